@@ -138,7 +138,10 @@ func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, n *lint.Cha
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: changedJSON(r, s.changeWarnings(c.ctx, s.deps.Cluster.State(), n, r))}, nil
+	after := s.deps.Cluster.State()
+	body := changedJSON(r, s.changeWarnings(c.ctx, after, n, r))
+	body.Notices = s.changeNotices(c.ctx, after, n, r)
+	return &answer{status: statusOf(r), body: body}, nil
 }
 
 // dryRun answers with what a change would do. With create, a missing fleet counts as an
@@ -155,6 +158,7 @@ func (s *Server) dryRun(c *call, command *fsmpb.Command, content, create bool, n
 		return nil, err
 	}
 	body := changedJSON(r, c.locate(s.changeWarnings(c.ctx, after, n, r)))
+	body.Notices = c.locate(s.changeNotices(c.ctx, after, n, r))
 	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, r)
 	row, _ := before.Fleet(tenant, fleet)
 	body.Revision = row.GetRevision()

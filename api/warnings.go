@@ -37,3 +37,11 @@ func (s *Server) changeWarnings(ctx context.Context, st *fsm.State, change *lint
 	}
 	return s.linter.Warnings(ctx, st, change, r)
 }
+
+// changeNotices is like changeWarnings, but returns the notices.
+func (s *Server) changeNotices(ctx context.Context, st *fsm.State, change *lint.Change, r *fsmpb.Result) []wire.FieldError {
+	if change == nil {
+		return nil
+	}
+	return s.linter.Notices(ctx, st, change, r)
+}

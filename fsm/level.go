@@ -31,8 +31,11 @@ const (
 	LevelCertificates = 9
 	// LevelSources knows sources of endpoints, and secrets that are for one address.
 	LevelSources = 10
+	// LevelPreconditions applies several writes as one command, and checks that a write or the
+	// result of background work is still wanted before it takes effect.
+	LevelPreconditions = 11
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 10
+	SupportedLevel = 11
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -2326,6 +2326,10 @@ components:
       additionalProperties: false
       properties:
         full: {type: boolean, description: Skip all steps}
+    Notices:
+      type: array
+      description: Advice about a write. Unlike `warnings`, notices do not fail `ecpctl apply --strict`.
+      items: {$ref: '#/components/schemas/FieldError'}
     Changed:
       type: object
       additionalProperties: false
@@ -2335,6 +2339,7 @@ components:
         index: {$ref: '#/components/schemas/Index'}
         changed: {type: array, items: {$ref: '#/components/schemas/Change'}}
         warnings: {type: array, items: {$ref: '#/components/schemas/FieldError'}}
+        notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
         affected: {$ref: '#/components/schemas/Affected'}
     Affected:
@@ -2449,6 +2454,7 @@ components:
         index: {$ref: '#/components/schemas/Index'}
         unchanged: {type: boolean}
         warnings: {type: array, items: {$ref: '#/components/schemas/FieldError'}}
+        notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
         rollback_to: {type: integer, minimum: 1, description: The latest previous version that has endpoints; set only if clusters are left without any}
 
@@ -2980,6 +2986,7 @@ components:
         index: {$ref: '#/components/schemas/Index'}
         unchanged: {type: boolean}
         warnings: {type: array, items: {$ref: '#/components/schemas/FieldError'}}
+        notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
         rollback_to: {type: integer, minimum: 1, description: The latest previous version available to the fleets that need the secret; set only if one of them has lost access}
 

@@ -69,7 +69,9 @@ type Changed struct {
 	Changed []Change `json:"changed"`
 	// Warnings name things that are allowed but probably not meant.
 	Warnings []FieldError `json:"warnings,omitempty"`
-	DryRun   bool         `json:"dry_run,omitempty"`
+	// Notices are advice. Unlike warnings, they do not fail `ecpctl apply --strict`.
+	Notices []FieldError `json:"notices,omitempty"`
+	DryRun  bool         `json:"dry_run,omitempty"`
 	// Affected is set in a dry run.
 	Affected *Affected `json:"affected,omitempty"`
 }
@@ -174,6 +176,8 @@ type EndpointsWritten struct {
 	Index     uint64       `json:"index"`
 	Unchanged bool         `json:"unchanged,omitempty"`
 	Warnings  []FieldError `json:"warnings,omitempty"`
+	// Notices are advice, as in Changed.
+	Notices []FieldError `json:"notices,omitempty"`
 	// DryRun means that nothing was stored. The rest is what the write would answer.
 	DryRun bool `json:"dry_run,omitempty"`
 	// RollbackTo is the number of the newest earlier content that has endpoints. It is there only when the write

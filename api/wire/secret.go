@@ -44,6 +44,8 @@ type SecretWritten struct {
 	Index     uint64       `json:"index"`
 	Unchanged bool         `json:"unchanged,omitempty"`
 	Warnings  []FieldError `json:"warnings,omitempty"`
+	// Notices are advice, as in Changed.
+	Notices []FieldError `json:"notices,omitempty"`
 	// DryRun means that nothing was stored. The rest is what the write would answer.
 	DryRun bool `json:"dry_run,omitempty"`
 	// RollbackTo is the number of the newest earlier content that all fleets may use that need the secret. It is

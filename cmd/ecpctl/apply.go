@@ -264,6 +264,7 @@ func (a *app) sayEndpoints(w *wire.EndpointsWritten) {
 		a.say("endpoints %s put", clean(w.Service))
 	}
 	a.warn(w.Warnings)
+	a.advise(w.Notices)
 	a.wayBack("endpoints", w.Service, w.RollbackTo)
 }
 
@@ -276,6 +277,7 @@ func (a *app) sayChanged(fleet string, c *wire.Changed) {
 		a.sayChanges(c.Changed)
 	}
 	a.warn(c.Warnings)
+	a.advise(c.Notices)
 }
 
 // maxSaid is how many changes are printed: people read no more.
@@ -374,6 +376,7 @@ func (f *applyFlags) change(ctx context.Context, c *client.Client, p *plan, o cl
 		return nil, relocate(err, p.origin)
 	}
 	changed.Warnings = relocateAll(changed.Warnings, p.origin)
+	changed.Notices = relocateAll(changed.Notices, p.origin)
 	return changed, nil
 }
 
@@ -466,4 +469,5 @@ func (a *app) sayDryRun(fleet string, c *wire.Changed) {
 		a.sayDiff(c.Changed)
 	}
 	a.warn(c.Warnings)
+	a.advise(c.Notices)
 }

@@ -155,6 +155,13 @@ func (a *app) warn(warnings []wire.FieldError) {
 	}
 }
 
+// advise prints notices on standard error.
+func (a *app) advise(notices []wire.FieldError) {
+	for _, n := range notices {
+		a.note("notice: %s", clean(withPath(n)))
+	}
+}
+
 // deleted prints that something was deleted, unless the call has failed.
 func (a *app) deleted(what string, d *wire.Deleted, err error) error {
 	return a.answer(d, err, func(t *table) { t.line("%s deleted", clean(what)) })

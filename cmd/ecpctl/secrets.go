@@ -168,6 +168,7 @@ func (a *app) putSecrets(ctx context.Context, c *client.Client, all []live, flee
 			a.say("secret %s put", clean(s.name))
 		}
 		a.warn(written.Warnings)
+		a.advise(written.Notices)
 		a.wayBack("secrets", s.name, written.RollbackTo)
 	}
 	return nil
