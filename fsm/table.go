@@ -10,9 +10,18 @@ import (
 
 // table is an immutable map in the order of its keys. A change returns a new one, which shares all other rows with the old one. newTable
 // makes the first one. A nil table yields nothing, and has no other use.
-type table[T any] struct{ tree part.Tree[T] }
+//
+// The tree holds any instead of T, at a cost of 16 bytes per row. Every package that imports fsm
+// compiles all instantiations of the tree again, and one per row type took ten seconds each time.
+type table[T any] struct{ tree part.Tree[any] }
 
-func newTable[T any]() *table[T] { return &table[T]{part.New[T](part.RootOnlyWatch)} }
+func newTable[T any]() *table[T] { return &table[T]{part.New[any](part.RootOnlyWatch)} }
+
+// asRow converts a value of the tree. An absent value becomes the zero row.
+func asRow[T any](value any) T {
+	row, _ := value.(T)
+	return row
+}
 
 // maxKey is the length of the longest key in a tree: part counts the bytes of a key in 16 bits. Names are much shorter.
 const maxKey = 1 << 15
@@ -30,7 +39,10 @@ func treeKey(k []byte) []byte {
 func (t *table[T]) Len() int { return t.tree.Len() }
 
 // Get returns the row of a key, and whether there is one.
-func (t *table[T]) Get(k []byte) (T, bool) { return t.tree.Get(treeKey(k)) }
+func (t *table[T]) Get(k []byte) (T, bool) {
+	value, ok := t.tree.Get(treeKey(k))
+	return asRow[T](value), ok
+}
 
 // Insert returns a table in which a key has the row. The key must not change afterwards.
 func (t *table[T]) Insert(k []byte, row T) *table[T] {
@@ -64,11 +76,13 @@ func (t *table[T]) below(under []byte, after string) iter.Seq2[[]byte, T] {
 		switch {
 		case t == nil:
 		case after == "":
-			t.tree.Prefix(under).All(yield)
+			t.tree.Prefix(under).All(func(k []byte, value any) bool { return yield(k, asRow[T](value)) })
 		default:
 			// The smallest key above: the same followed by a zero byte.
 			above := append(append(bytes.Clone(under), after...), 0)
-			t.tree.LowerBound(above).All(func(k []byte, row T) bool { return bytes.HasPrefix(k, under) && yield(k, row) })
+			t.tree.LowerBound(above).All(func(k []byte, value any) bool {
+				return bytes.HasPrefix(k, under) && yield(k, asRow[T](value))
+			})
 		}
 	}
 }
@@ -79,12 +93,15 @@ func (t *table[T]) Txn() *tableTxn[T] { return &tableTxn[T]{from: t, txn: t.tree
 // tableTxn is a table that is being changed.
 type tableTxn[T any] struct {
 	from    *table[T]
-	txn     *part.Txn[T]
+	txn     *part.Txn[any]
 	changed bool
 }
 
 // Get is like table.Get.
-func (t *tableTxn[T]) Get(k []byte) (T, bool) { return t.txn.Get(treeKey(k)) }
+func (t *tableTxn[T]) Get(k []byte) (T, bool) {
+	value, ok := t.txn.Get(treeKey(k))
+	return asRow[T](value), ok
+}
 
 // Insert stores a row.
 func (t *tableTxn[T]) Insert(k []byte, row T) {
