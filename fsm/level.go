@@ -69,7 +69,13 @@ func RequiredLevel(c *fsmpb.Command) uint32 {
 	case *fsmpb.Command_PutAccount, *fsmpb.Command_PutIssuer, *fsmpb.Command_DeleteIssuer,
 		*fsmpb.Command_PutCertificate, *fsmpb.Command_DeleteCertificate, *fsmpb.Command_RecordCertificate:
 		return LevelCertificates
-	case *fsmpb.Command_PutSource, *fsmpb.Command_DeleteSource, *fsmpb.Command_ReleaseSource, *fsmpb.Command_ReportSource:
+	case *fsmpb.Command_PutSource:
+		// An older leader would watch the wrong services.
+		if s := op.PutSource.GetSpec(); s.GetDatacenter() != "" || s.GetNamespace() != "" || s.GetAddress() == InCluster {
+			return LevelPreconditions
+		}
+		return LevelSources
+	case *fsmpb.Command_DeleteSource, *fsmpb.Command_ReleaseSource, *fsmpb.Command_ReportSource:
 		return LevelSources
 	case *fsmpb.Command_PutEndpoints:
 		if op.PutEndpoints.GetPlace() != fsmpb.EndpointsPart_PLACE_UNSPECIFIED {

@@ -16,6 +16,9 @@ import (
 // BySources is who the leader is in the log while it follows sources.
 const BySources = "sources"
 
+// InCluster is the address of a source that watches the Kubernetes cluster in which the nodes run.
+const InCluster = "in-cluster"
+
 // Source returns a tenant's source by name.
 func (s *State) Source(tenant, name string) (*fsmpb.Source, bool) {
 	return s.sources.Get(key(tenant, name))

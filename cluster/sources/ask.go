@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -70,6 +71,9 @@ func (d *Driver) ask(ctx context.Context, q *fsmpb.SourceQuery, out *fsmpb.Sourc
 		case a.Err != nil:
 			out.Failures[a.Service] = a.Err.Error()
 		default:
+			if note := noteOf(a); note != "" {
+				out.Failures[a.Service] = note
+			}
 			out.Found = append(out.Found, &fsmpb.FoundEndpoints{Service: a.Service, Body: registry.Encode(a.Service, "", a.Endpoints)})
 		}
 	}
@@ -77,6 +81,13 @@ func (d *Driver) ask(ctx context.Context, q *fsmpb.SourceQuery, out *fsmpb.Sourc
 
 // open connects to the registry of a source.
 func (d *Driver) open(tenant string, spec *fsmpb.SourceSpec) (registry.Registry, error) {
+	if spec.GetAddress() == fsm.InCluster {
+		target, err := d.InCluster.target(tenant, spec)
+		if err != nil {
+			return nil, err
+		}
+		return d.Open(target)
+	}
 	credential, err := d.credential(tenant, spec)
 	if err != nil {
 		return nil, err

@@ -33,6 +33,8 @@ type Options struct {
 	}
 	// Guard says where registries may be.
 	Guard *outbound.Guard
+	// InCluster gives access to the Kubernetes cluster in which the node runs; nil: no tenant has it.
+	InCluster *InCluster
 	// Open connects to a registry; nil: Open of this package.
 	Open     func(registry.Target) (registry.Registry, error)
 	Registry prometheus.Registerer

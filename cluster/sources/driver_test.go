@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -36,10 +37,14 @@ type fake struct {
 	late      string                    // why changes come late
 	changed   chan struct{}             // closed when has or down change
 	proposals int
+
+	results  map[string]registry.Answer // by service; see report
+	failOver func()                     // see scenario
 }
 
 func newFake(t testing.TB) *fake {
 	f := &fake{t: t, state: fsm.New(), has: map[string]map[string]int{}, down: map[string]error{}, changed: make(chan struct{})}
+	f.results = map[string]registry.Answer{}
 	f.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.LevelSources}}})
 	return f
 }
@@ -120,7 +125,7 @@ type fakeRegistry struct {
 func (r fakeRegistry) Follow(ctx context.Context, tell func(...registry.Answer)) error {
 	for {
 		r.mu.Lock()
-		var answers []registry.Answer
+		answers := slices.Collect(maps.Values(r.results))
 		name := r.Spec.Address
 		for service, n := range r.has[name] {
 			a := registry.Answer{Service: service, Late: r.late}
@@ -411,8 +416,9 @@ func TestUnusableEndpoints(t *testing.T) {
 			all = append(all, registry.Endpoint{Address: netip.MustParseAddrPort(a)})
 		}
 		var got []string
-		usable, err := f.usable(all)
-		for _, e := range usable {
+		usable := f.usable(registry.Answer{Endpoints: all})
+		err := usable.Err
+		for _, e := range usable.Endpoints {
 			got = append(got, e.Address.String())
 		}
 		if !slices.Equal(got, strings.Fields(want)) || (err != nil) != (want == "") {

@@ -1,21 +1,17 @@
 package sources
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm"
@@ -27,8 +23,6 @@ const (
 	minGather, maxGather = 200 * time.Millisecond, time.Second
 	// After a failure, a registry is asked again after minRetry, then after twice as long each time, up to maxRetry.
 	minRetry, maxRetry = time.Second, 30 * time.Second
-	// maxBatch and maxBatchBytes bound a command. Writes of others wait while one is replicated.
-	maxBatch, maxBatchBytes = 500, 128 << 10
 	// maxEndpoints is how many endpoints of one service a source may have.
 	maxEndpoints = 10_000
 )
@@ -53,13 +47,14 @@ type follower struct {
 	again   bool                       // judge again what was not believed
 
 	// Only settle uses these.
-	judge   judge
-	touched uint64         // the source in the state that had belongs to
-	had     map[string]int // how many endpoints each service has from the source
-	total   int
-	status  []*fsmpb.SourceServiceStatus
+	judge    judge
+	arrivals arrivals
+	touched  uint64                         // the version of the source that stored reflects
+	stored   map[string][]registry.Endpoint // each service's endpoints from this source
+	total    int                            // their number
+	status   []*fsmpb.SourceServiceStatus
 
-	doubts atomic.Bool // status has something
+	doubts atomic.Bool // some service is empty, held or failing
 }
 
 func newFollower(d *Driver, row *fsmpb.Source, b basis, stop context.CancelFunc) *follower {
@@ -76,7 +71,7 @@ func (f *follower) run(ctx context.Context) {
 	gather, retry := minGather, time.Duration(0)
 	for {
 		var due <-chan time.Time
-		if next := nextLook(f.spec, f.status, f.had); !next.IsZero() {
+		if next := nextLook(f.spec, f.status, f.stored); !next.IsZero() {
 			due = time.After(max(time.Until(next), minRetry)) // a read-only cluster lets it wait
 		}
 		select {
@@ -153,8 +148,10 @@ func (f *follower) tell(answers ...registry.Answer) {
 	}
 	for _, a := range answers {
 		if a.Err == nil {
-			a.Endpoints, a.Err = f.usable(a.Endpoints)
+			a = f.usable(a)
 		}
+		a.Excluded = slices.SortedFunc(slices.Values(a.Excluded), netip.AddrPort.Compare)
+		a.Notes = slices.Compact(slices.Sorted(slices.Values(a.Notes)))
 		old, known := f.answers[a.Service]
 		if known && sameAnswer(old, a) || fsm.Follows(f.spec, a.Service) == nil {
 			continue
@@ -175,7 +172,8 @@ func (f *follower) mark(service string) {
 }
 
 func sameAnswer(a, b registry.Answer) bool {
-	return slices.Equal(a.Endpoints, b.Endpoints) && textOf(a.Err) == textOf(b.Err) && a.Late == b.Late
+	return slices.Equal(a.Endpoints, b.Endpoints) && textOf(a.Err) == textOf(b.Err) && a.Late == b.Late &&
+		slices.Equal(a.Excluded, b.Excluded) && a.Unavailable == b.Unavailable && slices.Equal(a.Notes, b.Notes)
 }
 
 func textOf(err error) string {
@@ -185,25 +183,41 @@ func textOf(err error) string {
 	return err.Error()
 }
 
-// usable leaves out what a proxy must not be sent to, unless the operator of the nodes has named it: an endpoint on loopback is the
-// proxy itself, and a link-local one may be the cloud's metadata.
-func (f *follower) usable(all []registry.Endpoint) ([]registry.Endpoint, error) {
+// usable skips addresses that proxies must not be sent to unless --source-networks names them: a
+// loopback address is the proxy itself, and a link-local one may be the cloud's metadata service.
+func (f *follower) usable(a registry.Answer) registry.Answer {
 	var refused netip.AddrPort
-	out := slices.DeleteFunc(slices.Clone(all), func(e registry.Endpoint) bool {
+	var notes []string
+	a.Endpoints = slices.DeleteFunc(slices.Clone(a.Endpoints), func(e registry.Endpoint) bool {
 		ip := e.Address.Addr()
 		bad := !ip.IsValid() || ip.IsUnspecified() || ip.IsMulticast() || (ip.IsLoopback() || ip.IsLinkLocalUnicast()) && !f.driver.Guard.Names(e.Address)
 		if bad {
 			refused = e.Address
+			notes = append(notes, fmt.Sprintf("entry %q was skipped: the address is not allowed as an endpoint", e.Address))
 		}
 		return bad
 	})
 	switch {
-	case len(out) == 0 && len(all) > 0:
-		return nil, &unusableError{refused}
-	case len(out) > maxEndpoints:
-		return nil, errTooMany
+	case len(a.Endpoints) == 0 && len(notes) > 0:
+		a.Err = &unusableError{refused}
+	case len(a.Endpoints) > maxEndpoints:
+		a.Endpoints, a.Err = nil, errTooMany
+	default:
+		a.Endpoints, a.Notes = distinct(a.Endpoints), append(notes, a.Notes...)
 	}
-	return out, nil
+	return a
+}
+
+// distinct keeps one endpoint for each address, the one with the best priority.
+func distinct(all []registry.Endpoint) []registry.Endpoint {
+	slices.SortFunc(all, func(a, b registry.Endpoint) int {
+		if a.Address != b.Address {
+			return a.Address.Compare(b.Address)
+		}
+		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.Region, b.Region), cmp.Compare(a.Zone, b.Zone),
+			cmp.Compare(a.Weight, b.Weight))
+	})
+	return slices.CompactFunc(all, func(a, b registry.Endpoint) bool { return a.Address == b.Address })
 }
 
 // unusableError means that a source names only endpoints that proxies must not be sent to.
@@ -248,256 +262,4 @@ func (f *follower) wakeUp() {
 	case f.wake <- struct{}{}:
 	default: // it will look anyway
 	}
-}
-
-// recount reads from the state what each service has from the source, after somebody else has changed the source.
-func (f *follower) recount(st *fsm.State, row *fsmpb.Source) {
-	f.touched, f.had, f.total = row.GetTouched(), map[string]int{}, 0
-	for _, s := range f.spec.GetServices() {
-		e, _ := st.Endpoints(f.of.tenant, s.GetName())
-		f.had[s.GetName()] = fsm.CountEndpoints(fsm.Found(e, f.of.name))
-		f.total += f.had[s.GetName()]
-		f.mu.Lock()
-		if _, answered := f.answers[s.GetName()]; answered {
-			f.mark(s.GetName())
-		}
-		f.mu.Unlock()
-	}
-}
-
-// take returns the services to judge with their answers, and why the registry cannot be followed. complete: each service has had an
-// answer.
-func (f *follower) take(row *fsmpb.Source) (answers []registry.Answer, failure string, complete bool, since time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	complete = len(f.answers) == len(f.spec.GetServices())
-	if f.again {
-		for _, s := range row.GetStatus().GetServices() {
-			if _, answered := f.answers[s.GetName()]; answered {
-				f.mark(s.GetName())
-			}
-		}
-		f.again = false
-	}
-	for service := range f.dirty {
-		answers = append(answers, f.answers[service])
-	}
-	clear(f.dirty)
-	slices.SortFunc(answers, func(a, b registry.Answer) int { return strings.Compare(a.Service, b.Service) })
-	return answers, f.failure, complete, f.changed
-}
-
-// settle judges what the registry has answered, and proposes what is new.
-func (f *follower) settle(ctx context.Context) (proposed bool, err error) {
-	st := f.driver.Cluster.State()
-	row, ok := st.Source(f.of.tenant, f.of.name)
-	if !ok || row.Index != f.basis.index || st.ReadOnly() != nil {
-		return false, nil // the driver ends this follower, or an event wakes it
-	}
-	if row.Touched != f.touched || f.had == nil {
-		f.recount(st, row)
-	}
-	answers, failure, complete, since := f.take(row)
-	now := time.Now()
-	before := map[string]*fsmpb.SourceServiceStatus{}
-	for _, s := range row.GetStatus().GetServices() {
-		if fsm.Follows(f.spec, s.GetName()) != nil {
-			before[s.GetName()] = s
-		}
-	}
-	claims := make([]claim, len(answers))
-	for i, a := range answers {
-		claims[i] = f.claim(st, a, before[a.Service])
-	}
-	verdicts := f.judge.decide(now, f.total, time.Unix(0, row.GetReleasedAt()), claims)
-	var found []*fsmpb.FoundEndpoints
-	for i, v := range verdicts {
-		if !complete && v.claim.lost() > 0 {
-			verdicts[i] = verdict{}
-			f.markAgain(claims[i : i+1]) // nothing is removed before the registry has answered completely
-			continue
-		}
-		if before[v.claim.service] = v.status; v.status == nil {
-			delete(before, v.claim.service)
-		}
-		x, err := f.find(st, answers[i], v)
-		if err != nil {
-			return false, err
-		}
-		if x != nil {
-			found = append(found, x)
-		}
-	}
-	status := statusOf(row.GetStatus(), before, failure, complete, now)
-	if complete && status.State == fsmpb.SourceStatus_FOLLOWING {
-		status.Detail = f.lateness()
-	}
-	f.status = status.Services
-	f.doubts.Store(len(status.Services) > 0)
-	if proto.Equal(status, row.GetStatus()) {
-		status = nil
-	}
-	if len(found) == 0 && status == nil {
-		return false, nil
-	}
-	if err := f.propose(ctx, found, status); err != nil {
-		f.markAgain(claims)
-		return true, err
-	}
-	f.judge.applied(now, f.total, verdicts)
-	f.countAgain(found)
-	if len(found) > 0 {
-		f.driver.metrics.delay.Observe(time.Since(since).Seconds())
-	}
-	return true, nil
-}
-
-// lateness says why changes come late, and for how many services; it is empty if none does.
-func (f *follower) lateness() string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n, why := 0, ""
-	for _, a := range f.answers {
-		if a.Late != "" {
-			n, why = n+1, a.Late
-		}
-	}
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s (%d of %d services)", why, n, len(f.answers))
-}
-
-func (f *follower) markAgain(claims []claim) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, c := range claims {
-		f.mark(c.service)
-	}
-}
-
-func (f *follower) claim(st *fsm.State, a registry.Answer, before *fsmpb.SourceServiceStatus) claim {
-	e, _ := st.Endpoints(f.of.tenant, a.Service)
-	had := f.had[a.Service]
-	return claim{
-		service: a.Service, had: had, has: len(a.Endpoints), failed: textOf(a.Err), before: before,
-		others: fsm.CountEndpoints(e.GetBody())+fsm.CountEndpoints(e.GetAside()) > had,
-		keep:   keepLast(f.spec, fsm.Follows(f.spec, a.Service)),
-	}
-}
-
-// find returns what a verdict changes, nil for nothing. A service whose losses are not believed still gets what is new.
-func (f *follower) find(st *fsm.State, a registry.Answer, v verdict) (*fsmpb.FoundEndpoints, error) {
-	c := v.claim
-	if c.failed != "" || c.has == 0 && (!v.believed || c.had == 0) {
-		return nil, nil
-	}
-	row, _ := st.Endpoints(f.of.tenant, c.service)
-	had := fsm.Found(row, f.of.name)
-	if !v.believed {
-		old, err := registry.Decode(had)
-		if err != nil {
-			return nil, err
-		}
-		a.Endpoints = slices.Concat(a.Endpoints, old)
-	}
-	body := registry.Encode(c.service, f.of.name, a.Endpoints)
-	if bytes.Equal(body, had) {
-		return nil, nil
-	}
-	return &fsmpb.FoundEndpoints{Service: c.service, Body: body, MayEmpty: c.has == 0 && !c.others}, nil
-}
-
-// errChanged means that somebody else has changed the source meanwhile.
-var errChanged = errors.New("the source was modified concurrently")
-
-// propose writes what was found, in batches. Half of the time is left to the writes of others.
-func (f *follower) propose(ctx context.Context, found []*fsmpb.FoundEndpoints, status *fsmpb.SourceStatus) error {
-	for first := true; first || len(found) > 0; first = false {
-		n, size := 0, 0
-		for n < len(found) && n < maxBatch && (n == 0 || size+len(found[n].Body) <= maxBatchBytes) {
-			size += len(found[n].Body)
-			n++
-		}
-		report := &fsmpb.ReportSource{Tenant: f.of.tenant, Name: f.of.name, Touched: f.touched, Found: found[:n]}
-		if found = found[n:]; len(found) == 0 {
-			report.Status = status
-		}
-		began := time.Now()
-		result, err := f.report(ctx, report)
-		if err != nil {
-			f.had = nil // some batches may be written
-			return f.refused(ctx, err)
-		}
-		f.touched = result.GetIndex()
-		if len(found) > 0 {
-			time.Sleep(min(time.Since(began), 50*time.Millisecond))
-		}
-	}
-	return nil
-}
-
-func (f *follower) report(ctx context.Context, r *fsmpb.ReportSource) (*fsmpb.Result, error) {
-	result, err := f.driver.Cluster.Propose(ctx, &fsmpb.Command{By: fsm.BySources, Op: &fsmpb.Command_ReportSource{ReportSource: r}})
-	if err == nil && result.GetUnchanged() {
-		err = errChanged
-	}
-	return result, err
-}
-
-// refused says in the state that the tenant has no room for the endpoints.
-func (f *follower) refused(ctx context.Context, err error) error {
-	if fsm.CodeOf(err) != fsm.CodeQuotaExceeded {
-		return err
-	}
-	row, _ := f.driver.Cluster.State().Source(f.of.tenant, f.of.name)
-	status := &fsmpb.SourceStatus{State: fsmpb.SourceStatus_FAILING, Detail: err.Error(), Since: time.Now().UnixNano(), Services: row.GetStatus().GetServices()}
-	if row.GetStatus().GetState() == status.State {
-		return err
-	}
-	f.log.Warn("cannot store a source's endpoints: quota exceeded", "error", err)
-	_, wrong := f.report(ctx, &fsmpb.ReportSource{Tenant: f.of.tenant, Name: f.of.name, Touched: row.GetTouched(), Status: status})
-	return errors.Join(err, wrong)
-}
-
-// countAgain reads how many endpoints services have now. Apply keeps a service's last ones if others have gone at the same moment.
-func (f *follower) countAgain(found []*fsmpb.FoundEndpoints) {
-	st := f.driver.Cluster.State()
-	for _, x := range found {
-		row, _ := st.Endpoints(f.of.tenant, x.Service)
-		n := fsm.CountEndpoints(fsm.Found(row, f.of.name))
-		if n != fsm.CountEndpoints(x.Body) {
-			f.markAgain([]claim{{service: x.Service}})
-			f.wakeUp()
-		}
-		f.total += n - f.had[x.Service]
-		f.had[x.Service] = n
-	}
-}
-
-// statusOf returns the status of a source with that of its services. Its time is that at which its state began.
-func statusOf(old *fsmpb.SourceStatus, services map[string]*fsmpb.SourceServiceStatus, failure string, complete bool, now time.Time) *fsmpb.SourceStatus {
-	out := &fsmpb.SourceStatus{State: fsmpb.SourceStatus_FOLLOWING, Since: now.UnixNano()}
-	for _, name := range slices.Sorted(maps.Keys(services)) {
-		s := services[name]
-		out.Services = append(out.Services, s)
-		switch {
-		case s.State == fsmpb.SourceServiceStatus_HELD:
-			out.State, out.Detail = fsmpb.SourceStatus_HELD, ""
-		case s.State == fsmpb.SourceServiceStatus_FAILING && out.State == fsmpb.SourceStatus_FOLLOWING:
-			out.State, out.Detail = fsmpb.SourceStatus_FAILING, name+": "+s.Detail // the first one stands for all
-		}
-	}
-	switch {
-	case failure != "":
-		out.State, out.Detail = fsmpb.SourceStatus_FAILING, failure
-	case !complete && old != nil: // a new leader asks anew
-		out.State, out.Detail = old.State, old.Detail
-	case !complete:
-		out.State = fsmpb.SourceStatus_STARTING
-	}
-	if old != nil && old.State == out.State {
-		out.Since = old.Since
-	}
-	return out
 }

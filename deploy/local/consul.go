@@ -22,6 +22,8 @@ type Consul struct {
 	// Address is the HTTP URL and SecureAddress the HTTPS URL. CA is the path of the CA
 	// certificate.
 	Address, SecureAddress, CA string
+	// DNS is the address of the DNS interface, which uses the anonymous token.
+	DNS string
 	// Token has full permissions.
 	Token string
 
@@ -34,7 +36,7 @@ func StartConsul(ctx context.Context, dir string) (*Consul, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, err := FreePorts(5)
+	ports, err := FreePorts(6)
 	if err != nil {
 		return nil, err
 	}
@@ -45,11 +47,11 @@ func StartConsul(ctx context.Context, dir string) (*Consul, error) {
 	}
 	c := &Consul{
 		Address: "http://" + Loopback(ports[0]), SecureAddress: "https://" + Loopback(ports[1]), CA: filepath.Join(own, "nodes.crt"),
-		Token: "00000000-0000-0000-0000-000000000001",
+		Token: "00000000-0000-0000-0000-000000000001", DNS: Loopback(ports[5]),
 	}
 	settings, err := json.Marshal(map[string]any{
 		"bind_addr": "127.0.0.1", "client_addr": "127.0.0.1", "disable_update_check": true, "cert_file": pair + ".crt", "key_file": pair + ".key",
-		"ports": map[string]int{"http": ports[0], "https": ports[1], "server": ports[2], "serf_lan": ports[3], "serf_wan": ports[4], "dns": -1, "grpc": -1},
+		"ports": map[string]int{"http": ports[0], "https": ports[1], "server": ports[2], "serf_lan": ports[3], "serf_wan": ports[4], "dns": ports[5], "grpc": -1},
 		"acl":   map[string]any{"enabled": true, "default_policy": "deny", "tokens": map[string]string{"master": c.Token, "agent": c.Token}},
 	})
 	file := filepath.Join(dir, "consul.json")

@@ -2293,7 +2293,13 @@ type SourceSpec struct {
 	Zone     string `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
 	KeepLast string `protobuf:"bytes,11,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
 	// By name.
-	Services      []*SourceService `protobuf:"bytes,12,rep,name=services,proto3" json:"services,omitempty"`
+	Services []*SourceService `protobuf:"bytes,12,rep,name=services,proto3" json:"services,omitempty"`
+	// The scope of a Consul or Nomad source. Requires LevelPreconditions.
+	Datacenter string `protobuf:"bytes,13,opt,name=datacenter,proto3" json:"datacenter,omitempty"`
+	Namespace  string `protobuf:"bytes,14,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The URL of an HTTP source ends with a slash. The address never does, because credentials are
+	// matched against it.
+	TrailingSlash bool `protobuf:"varint,15,opt,name=trailing_slash,json=trailingSlash,proto3" json:"trailing_slash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2410,6 +2416,27 @@ func (x *SourceSpec) GetServices() []*SourceService {
 		return x.Services
 	}
 	return nil
+}
+
+func (x *SourceSpec) GetDatacenter() string {
+	if x != nil {
+		return x.Datacenter
+	}
+	return ""
+}
+
+func (x *SourceSpec) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SourceSpec) GetTrailingSlash() bool {
+	if x != nil {
+		return x.TrailingSlash
+	}
+	return false
 }
 
 // SourceService says where the endpoints of a service come from.
@@ -3618,8 +3645,12 @@ type Credential struct {
 	Ca    string `protobuf:"bytes,1,opt,name=ca,proto3" json:"ca,omitempty"`
 	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	// PEM of a certificate and its key.
-	Cert          string `protobuf:"bytes,3,opt,name=cert,proto3" json:"cert,omitempty"`
-	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	Cert string `protobuf:"bytes,3,opt,name=cert,proto3" json:"cert,omitempty"`
+	Key  string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	// The HTTP authentication scheme for the token; empty: the default for the kind of source.
+	Scheme string `protobuf:"bytes,5,opt,name=scheme,proto3" json:"scheme,omitempty"`
+	// The name to verify in the server's certificate; empty: the host in the address.
+	ServerName    string `protobuf:"bytes,6,opt,name=server_name,json=serverName,proto3" json:"server_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3678,6 +3709,20 @@ func (x *Credential) GetCert() string {
 func (x *Credential) GetKey() string {
 	if x != nil {
 		return x.Key
+	}
+	return ""
+}
+
+func (x *Credential) GetScheme() string {
+	if x != nil {
+		return x.Scheme
+	}
+	return ""
+}
+
+func (x *Credential) GetServerName() string {
+	if x != nil {
+		return x.ServerName
 	}
 	return ""
 }
@@ -5890,7 +5935,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x06status\x18\a \x01(\v2\x18.ecp.fsm.v1.SourceStatusR\x06status\x12\x18\n" +
 	"\atouched\x18\b \x01(\x04R\atouched\x12\x1f\n" +
 	"\vreleased_at\x18\t \x01(\x03R\n" +
-	"releasedAt\"\xc9\x02\n" +
+	"releasedAt\"\xae\x03\n" +
 	"\n" +
 	"SourceSpec\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
@@ -5905,7 +5950,12 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x04zone\x18\n" +
 	" \x01(\tR\x04zone\x12\x1b\n" +
 	"\tkeep_last\x18\v \x01(\tR\bkeepLast\x125\n" +
-	"\bservices\x18\f \x03(\v2\x19.ecp.fsm.v1.SourceServiceR\bservices\"\xd8\x02\n" +
+	"\bservices\x18\f \x03(\v2\x19.ecp.fsm.v1.SourceServiceR\bservices\x12\x1e\n" +
+	"\n" +
+	"datacenter\x18\r \x01(\tR\n" +
+	"datacenter\x12\x1c\n" +
+	"\tnamespace\x18\x0e \x01(\tR\tnamespace\x12%\n" +
+	"\x0etrailing_slash\x18\x0f \x01(\bR\rtrailingSlash\"\xd8\x02\n" +
 	"\rSourceService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -6021,13 +6071,16 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"SecretInfo\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12;\n" +
 	"\fcertificates\x18\x02 \x03(\v2\x17.ecp.fsm.v1.CertificateR\fcertificates\x12\x10\n" +
-	"\x03for\x18\x03 \x01(\tR\x03for\"X\n" +
+	"\x03for\x18\x03 \x01(\tR\x03for\"\x91\x01\n" +
 	"\n" +
 	"Credential\x12\x0e\n" +
 	"\x02ca\x18\x01 \x01(\tR\x02ca\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x12\n" +
 	"\x04cert\x18\x03 \x01(\tR\x04cert\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\tR\x03key\"\xd2\x01\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\x12\x16\n" +
+	"\x06scheme\x18\x05 \x01(\tR\x06scheme\x12\x1f\n" +
+	"\vserver_name\x18\x06 \x01(\tR\n" +
+	"serverName\"\xd2\x01\n" +
 	"\vCertificate\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1b\n" +

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -52,6 +53,11 @@ type Kind struct {
 	MaxWaiting int64
 	// Parse returns the healthy instances in an answer. Each begins with what the source says about all of them.
 	Parse func(answer []byte, placed registry.Endpoint) ([]Instance, error)
+	// Query has parameters for every request. Empty ones are omitted.
+	Query url.Values
+	// Health is set if the server also lists unhealthy instances. It reads the state of one instance's
+	// checks, using get to request a path.
+	Health func(get func(path string) ([]byte, error), service string, x Instance) (Health, error)
 }
 
 // Instance is an endpoint whose address may be a host name.
@@ -61,6 +67,10 @@ type Instance struct {
 	Host string
 	Port int
 	Tags []string
+	// ID identifies the instance to Kind.Health.
+	ID string
+	// Excluded means that the instance was deliberately taken out of service.
+	Excluded bool
 }
 
 // Registry is a server with blocking queries.
@@ -93,20 +103,31 @@ func (r *Registry) Follow(ctx context.Context, tell func(...registry.Answer)) er
 	return registry.Each(ctx, r.Spec, tell, r.follow)
 }
 
-// follow asks for a service again and again.
+// watch is the state that the queries for one service share.
+type watch struct {
+	*fsmpb.SourceService
+
+	resolver entries.Resolver
+	checks   map[string]check // by Instance.ID
+}
+
+// follow queries a service until ctx ends.
 func (r *Registry) follow(ctx context.Context, s *fsmpb.SourceService, tell func(registry.Answer)) {
-	// The index moves without a change too. So there is one query a second, but for the first after a quiet time.
+	// The index also moves without a change, so allow one query per second, with a burst of two.
 	pace := rate.NewLimiter(rate.Every(time.Second), 2)
+	w := &watch{SourceService: s}
 	var last answer
 	waits := false
 	for pace.Wait(ctx) == nil {
-		now, err := r.ask(ctx, s, last)
+		now, told, err := r.ask(ctx, w, last)
 		if err != nil && last.index > 0 { // connections break while they wait
 			last = answer{}
 			continue
 		}
 		waits = waits || now.http2 || err == nil && r.waiting.Add(1) <= r.kind.MaxWaiting
-		told := registry.Answer{Service: s.GetName(), Endpoints: now.endpoints, Err: err}
+		if err != nil {
+			told = registry.Answer{Service: s.GetName(), Err: err}
+		}
 		if !waits {
 			told.Late = fmt.Sprintf("changes may be delayed by up to %s, because %s allows only %d concurrent blocking queries over plain HTTP", pollEvery, r.kind.Name, r.kind.MaxWaiting)
 		}
@@ -125,73 +146,79 @@ func (r *Registry) follow(ctx context.Context, s *fsmpb.SourceService, tell func
 	}
 }
 
-// answer is what a server has said about a service.
+// answer is what the next query needs to know about the previous response.
 type answer struct {
-	// index is that of the last change. A query that has it waits for the next one; without, it is answered at once.
-	index     uint64
-	first     bool // the query had no index
-	endpoints []registry.Endpoint
-	named     bool // there are host names
-	http2     bool
+	// index is that of the last change. A query with it waits for the next change; a query without it
+	// returns immediately.
+	index uint64
+	first bool // the query had no index
+	http2 bool
+	// wait is how long the next query may block. Addresses of host names and separate health checks
+	// change without moving the index.
+	wait time.Duration
 }
 
-func (r *Registry) ask(ctx context.Context, s *fsmpb.SourceService, last answer) (now answer, err error) {
-	raw, now, err := r.get(ctx, s, last)
+func (r *Registry) ask(ctx context.Context, w *watch, last answer) (now answer, out registry.Answer, err error) {
+	raw, now, err := r.get(ctx, w.SourceService, last)
 	if err != nil {
-		return now, fmt.Errorf("query %s: %w", r.kind.Name, err)
+		return now, out, fmt.Errorf("query %s: %w", r.kind.Name, err)
 	}
-	instances, err := r.kind.Parse(raw, registry.Placed(r.Spec, s))
-	if err != nil { // its text may quote the answer, which may be of a server that the user cannot reach
-		return now, fmt.Errorf("the response from %s is not a list of instances", r.kind.Name)
+	instances, err := r.kind.Parse(raw, registry.Placed(r.Spec, w.SourceService))
+	if err != nil { // its text may quote the response of a server that the user cannot reach
+		return now, out, fmt.Errorf("the response from %s is not a list of instances", r.kind.Name)
 	}
-	if s.GetTag() != "" {
-		instances = slices.DeleteFunc(instances, func(x Instance) bool { return !slices.Contains(x.Tags, s.GetTag()) })
-	}
-	hosts := make([]string, len(instances))
 	for i, x := range instances {
-		hosts[i] = x.Host
-		_, err := netip.ParseAddr(x.Host)
-		now.named = now.named || err != nil
-	}
-	known := registry.LookUp(ctx, hosts)
-	for _, x := range instances {
-		port := cmp.Or(s.GetPort(), strconv.Itoa(x.Port))
-		n, err := strconv.ParseUint(port, 10, 16)
-		if err != nil || n == 0 {
-			return now, fmt.Errorf("%s is not a valid port, and %s reports no usable port for %s", port, r.kind.Name, x.Host)
-		}
-		if err := known[x.Host].Err; err != nil {
-			return now, err
-		}
-		for _, ip := range known[x.Host].Addresses {
-			x.Address = netip.AddrPortFrom(ip, uint16(n))
-			now.endpoints = append(now.endpoints, x.Endpoint)
+		if w.GetTag() != "" && !slices.Contains(x.Tags, w.GetTag()) {
+			instances[i].Excluded = true // removing the tag is deliberate
 		}
 	}
-	return now, nil
+	now.wait = maxWait
+	var notes []string
+	if r.kind.Health != nil {
+		instances, notes, now.wait = r.healthy(ctx, w, instances)
+	}
+	all := make([]entries.Entry, len(instances))
+	for i, x := range instances {
+		port := cmp.Or(w.GetPort(), strconv.Itoa(x.Port))
+		all[i] = entries.Entry{Endpoint: x.Endpoint, Host: x.Host, Port: port, Excluded: x.Excluded}
+		if _, err := netip.ParseAddr(x.Host); err != nil {
+			now.wait = min(now.wait, maxNameWait)
+		}
+	}
+	out = w.resolver.Resolve(w.GetName(), all, registry.LookUp(ctx, entries.Hosts(all)))
+	out.Notes = append(out.Notes, notes...)
+	return now, out, nil
 }
 
-// get sends a query, and returns the body of the answer and what the headers say.
+// scope returns the server's name for a service, and the parameters of requests about it.
+func (r *Registry) scope(s *fsmpb.SourceService) (service string, query url.Values) {
+	service, query = cmp.Or(s.GetService(), s.GetName()), url.Values{}
+	for key := range r.kind.Query {
+		if value := r.kind.Query.Get(key); value != "" {
+			query.Set(key, value)
+		}
+	}
+	if namespace, name, ok := strings.Cut(service, "/"); ok && r.kind.Namespaces {
+		query.Set("namespace", namespace)
+		service = name
+	}
+	return service, query
+}
+
+// get queries the instances of a service.
 func (r *Registry) get(ctx context.Context, s *fsmpb.SourceService, last answer) (raw []byte, now answer, err error) {
 	if last.index == 0 {
 		r.starts <- struct{}{}
 		defer func() { <-r.starts }()
 	}
-	query, timeout, service := url.Values{}, maxRequest, cmp.Or(s.GetService(), s.GetName())
-	if namespace, name, ok := strings.Cut(service, "/"); ok && r.kind.Namespaces {
-		query.Set("namespace", namespace)
-		service = name
-	}
+	service, query := r.scope(s)
+	timeout := maxRequest
 	if s.GetFilter() != "" {
 		query.Set("filter", s.GetFilter())
 	}
 	if last.index > 0 {
-		wait := maxWait
-		if last.named {
-			wait = maxNameWait
-		}
-		wait -= rand.N(wait / 4)  // otherwise all queries would end at the same time for ever
-		timeout += wait * 17 / 16 // servers add a sixteenth at most
+		wait := last.wait - rand.N(last.wait/4) // otherwise all queries would always end together
+		timeout += wait * 17 / 16               // servers add a sixteenth at most
 		query.Set("index", strconv.FormatUint(last.index, 10))
 		query.Set("wait", wait.Round(time.Millisecond).String())
 	}
@@ -207,13 +234,26 @@ func (r *Registry) get(ctx context.Context, s *fsmpb.SourceService, last answer)
 			}
 		}})
 	}
-	at := r.Spec.GetAddress() + r.kind.Path + url.PathEscape(service) + "?" + query.Encode()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, http.NoBody)
+	raw, now, err = r.request(ctx, r.kind.Path+url.PathEscape(service), query)
+	now.first = last.index == 0
+	return raw, now, err
+}
+
+// request returns the body of a response and the content of its headers.
+func (r *Registry) request(ctx context.Context, path string, query url.Values) (raw []byte, now answer, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.Spec.GetAddress()+path+"?"+query.Encode(), http.NoBody)
 	if err != nil {
 		return nil, now, err
 	}
-	if token := r.Credential.GetToken(); token != "" {
-		req.Header.Set("X-"+r.kind.Name+"-Token", token)
+	header, value := "X-"+r.kind.Name+"-Token", r.Credential.GetToken()
+	if r.Credential.GetScheme() != "" {
+		header = "Authorization"
+		if value, err = r.Authorization(); err != nil {
+			return nil, now, err
+		}
+	}
+	if value != "" {
+		req.Header.Set(header, value)
 	}
 	resp, err := r.client.Do(req)
 	if err != nil {
@@ -226,8 +266,8 @@ func (r *Registry) get(ctx context.Context, s *fsmpb.SourceService, last answer)
 	case resp.Header.Get("X-"+r.kind.Name+"-Results-Filtered-By-ACLs") == "true":
 		return nil, now, errors.New("the token does not have permission to read all instances")
 	}
-	now.first, now.http2 = last.index == 0, resp.ProtoMajor > 1
-	now.index, _ = strconv.ParseUint(resp.Header.Get("X-"+r.kind.Name+"-Index"), 10, 64) // without one, each query is answered at once
+	now.http2 = resp.ProtoMajor > 1
+	now.index, _ = strconv.ParseUint(resp.Header.Get("X-"+r.kind.Name+"-Index"), 10, 64) // without one, no query blocks
 	raw, err = io.ReadAll(resp.Body)
 	return raw, now, registry.Steady(err)
 }

@@ -3,6 +3,7 @@ package consul
 import (
 	"cmp"
 	"encoding/json"
+	"net/url"
 	"strings"
 
 	"github.com/org/envoy-control-plane/cluster/sources/blocking"
@@ -11,10 +12,14 @@ import (
 
 // Open makes a registry of a Consul. It connects to nothing yet.
 func Open(t registry.Target) (registry.Registry, error) {
-	return blocking.Open(t, blocking.Kind{Name: "Consul", Path: "/v1/health/service/", MaxWaiting: 150, Parse: parse})
+	return blocking.Open(t, blocking.Kind{
+		Name: "Consul", Path: "/v1/health/service/", MaxWaiting: 150, Parse: parse,
+		Query: url.Values{"dc": {t.Spec.GetDatacenter()}, "ns": {t.Spec.GetNamespace()}},
+	})
 }
 
-// parse returns the instances whose checks all pass or warn.
+// parse returns the instances whose checks all pass or warn, and marks those that an operator has
+// excluded: by maintenance mode, or by a weight of 0 for the warning state.
 func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, err error) {
 	var entries []struct {
 		Node struct {
@@ -28,21 +33,27 @@ func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, er
 			Meta    map[string]string
 			Weights struct{ Passing, Warning uint32 }
 		}
-		Checks []struct{ Status string }
+		Checks []struct{ CheckID, Status string }
 	}
 	err = json.Unmarshal(answer, &entries)
-next:
 	for _, e := range entries {
 		one := blocking.Instance{Endpoint: placed, Host: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port, Tags: e.Service.Tags}
-		weight := e.Service.Weights.Passing
+		weight, failing := e.Service.Weights.Passing, false
 		for _, check := range e.Checks {
-			switch check.Status {
-			case "passing":
-			case "warning":
+			switch {
+			case check.CheckID == "_node_maintenance", strings.HasPrefix(check.CheckID, "_service_maintenance:"):
+				one.Excluded = true
+			case check.Status == "warning":
 				weight = e.Service.Weights.Warning
-			default:
-				continue next
+			case check.Status != "passing":
+				failing = true
 			}
+		}
+		if failing && !one.Excluded {
+			continue
+		}
+		if weight == 0 && e.Service.Weights.Passing > 0 { // Consul before 1.2.3 has no weights
+			one.Excluded = true
 		}
 		one.Weight = cmp.Or(placed.Weight, weight)
 		if key, ok := strings.CutPrefix(placed.Zone, "meta."); ok {

@@ -2,6 +2,8 @@ package consul_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -125,6 +127,27 @@ func TestInstances(t *testing.T) {
 		wait, _ := time.ParseDuration(f.asked[len(f.asked)-1].Get("wait"))
 		return wait > 0 && wait <= 10*time.Second
 	})
+}
+
+func TestScopeAndCredentials(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if q := r.URL.Query(); q.Get("dc") == "eu" && q.Get("ns") == "shop" && r.Header.Get("X-Consul-Token") == "t0" && r.TLS.ServerName == "example.com" {
+			_, _ = io.WriteString(w, "["+instance("")+"]")
+		}
+	}))
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MinVersion: tls.VersionTLS12}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert := (&fake{Server: server}).authority()
+	spec := &fsmpb.SourceSpec{Address: server.URL, Datacenter: "eu", Namespace: "shop", Services: services("web")}
+	registrytest.Follow(t, consul.Open, spec, &fsmpb.Credential{
+		Token: "t0", Ca: cert, ServerName: "example.com", Cert: cert, Key: string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})),
+	}).Until("web", "10.0.0.1:80 weight 10")
 }
 
 // TestMovingIndex: an index that moves without a change does not flood Consul.

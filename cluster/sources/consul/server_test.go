@@ -5,9 +5,11 @@ package consul_test
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/cluster/sources/consul"
+	"github.com/org/envoy-control-plane/cluster/sources/dns"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -72,6 +74,56 @@ func TestConsul(t *testing.T) {
 		t.Fatal(err)
 	}
 	found.Until("web", "10.0.0.4:80 weight 10 zone z, 10.0.0.5:80 weight 10 zone z")
+}
+
+func TestOutOfService(t *testing.T) {
+	t.Parallel()
+	c, register := server(t)
+	put := func(path string, body any) {
+		t.Helper()
+		if err := c.Put(t.Context(), "/v1/agent/"+path, body); err != nil {
+			t.Fatal(err)
+		}
+	}
+	register("web", "10.0.0.1", "passing")
+	register("web", "10.0.0.2", "passing")
+	register("web", "10.0.0.3", "critical")
+	put("service/register", map[string]any{"Name": "web", "ID": "portless", "Address": "10.0.0.4"})
+	spec := &fsmpb.SourceSpec{Address: c.Address, Datacenter: "dc1", Services: services("web")}
+	found := registrytest.Follow(t, consul.Open, spec, &fsmpb.Credential{Token: c.Token})
+	found.Until("web", "10.0.0.1:80 weight 10, 10.0.0.2:80 weight 10")
+	found.UntilMentions("web", `[entry "10.0.0.4" was skipped: it has no valid port] excluded []`)
+
+	put("service/maintenance/web10.0.0.1?enable=true", nil)
+	put("service/register", map[string]any{
+		"Name": "web", "ID": "web10.0.0.5", "Address": "10.0.0.5", "Port": 80,
+		"Weights": map[string]int{"Passing": 10, "Warning": 0}, "Check": map[string]string{"TTL": "24h", "Status": "warning"},
+	})
+	found.UntilMentions("web", "excluded [10.0.0.1:80 10.0.0.5:80]")
+	found.Until("web", "10.0.0.2:80 weight 10")
+	put("maintenance?enable=true", nil)
+	found.UntilMentions("web", "excluded [10.0.0.1:80 10.0.0.2:80 10.0.0.3:80 10.0.0.5:80]")
+}
+
+// TestConsulDNS checks that DNS sources get all instances, although Consul silently truncates UDP responses.
+func TestConsulDNS(t *testing.T) {
+	t.Parallel()
+	c, register := server(t)
+	var hosts, weighted []string
+	for i := 10; i < 70; i++ {
+		address := fmt.Sprint("10.0.0.", i)
+		register("web", address, "passing")
+		hosts, weighted = append(hosts, address+":80"), append(weighted, address+":80 weight 10")
+	}
+	const anonymous = "/v1/acl/token/00000000-0000-0000-0000-000000000002"
+	if err := c.Put(t.Context(), anonymous, map[string]any{"Policies": []any{map[string]string{"Name": "global-management"}}}); err != nil {
+		t.Fatal(err)
+	}
+	found := registrytest.Follow(t, dns.Open, &fsmpb.SourceSpec{Servers: []string{c.DNS}, Services: []*fsmpb.SourceService{
+		{Name: "host", Host: "web.service.consul", Port: "80"}, {Name: "srv", Srv: "web.service.consul"},
+	}}, nil)
+	found.Until("host", strings.Join(hosts, ", "))
+	found.Until("srv", strings.Join(weighted, ", "))
 }
 
 // TestRights: without the right to read a service, Consul says that there is none.

@@ -3,7 +3,6 @@ package dns
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -14,9 +13,9 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/org/envoy-control-plane/cluster/outbound"
+	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -26,12 +25,10 @@ const (
 	minPause, maxPause = time.Second, 5 * time.Minute
 	// retryAfter is the pause after a failure, and after an answer without records.
 	retryAfter = 5 * time.Second
-	// maxRequest bounds how long a server may take to answer, and attempts how often each is asked before a name has failed.
-	maxRequest, attempts = 2 * time.Second, 2
 	// maxAsked is how many questions are asked at the same time.
 	maxAsked = 100
-	// maxMissed is in how many answers one after the other an address is missing until it is gone. Some servers send another part of a
-	// long list each time.
+	// maxMissed is the number of consecutive responses that must lack an address before it is removed,
+	// because some servers return a different subset each time. These queries are minPause apart.
 	maxMissed = 3
 	// maxPriority is the highest one that Envoy takes.
 	maxPriority = 128
@@ -63,16 +60,22 @@ func (r *Resolver) Follow(ctx context.Context, tell func(...registry.Answer)) er
 }
 
 func (r *Resolver) follow(ctx context.Context, s *fsmpb.SourceService, tell func(registry.Answer)) {
-	known := memory{}
+	known, hosts := memory{}, &entries.Resolver{}
 	for ctx.Err() == nil {
-		found, pause, err := r.find(ctx, s)
-		if err != nil {
+		found, pause := r.find(ctx, s, hosts)
+		switch {
+		case found.Err != nil:
 			pause = retryAfter
-			tell(registry.Answer{Service: s.GetName(), Err: err})
-		} else {
-			tell(registry.Answer{Service: s.GetName(), Endpoints: ranked(registry.Placed(r.spec, s).Priority, known.add(found))})
+		case found.Unavailable:
+			clear(known)
+		default:
+			found.Endpoints = ranked(registry.Placed(r.spec, s).Priority, known.add(found.Endpoints))
+			if known.unconfirmed() {
+				pause = minPause
+			}
 		}
-		registry.Pause(ctx, pause)
+		tell(found)
+		registry.Pause(ctx, max(pause, minPause))
 	}
 }
 
@@ -101,6 +104,16 @@ func (m memory) add(found []registry.Endpoint) (out []registry.Endpoint) {
 	return out
 }
 
+// unconfirmed reports whether an address was missing from the last response and is not removed yet.
+func (m memory) unconfirmed() bool {
+	for _, e := range m {
+		if e.missed > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // ranked numbers the priorities of SRV records from first on: they can be higher than Envoy takes.
 func ranked(first uint32, all []registry.Endpoint) []registry.Endpoint {
 	var priorities []uint32
@@ -116,52 +129,77 @@ func ranked(first uint32, all []registry.Endpoint) []registry.Endpoint {
 	return all
 }
 
-// find returns the endpoints of a service with the priorities of their records, and when to ask again.
-func (r *Resolver) find(ctx context.Context, s *fsmpb.SourceService) (out []registry.Endpoint, pause time.Duration, err error) {
-	port, _ := strconv.ParseUint(s.GetPort(), 10, 16)
-	records, pause := []dns.RR{&dns.SRV{Target: s.GetHost(), Port: uint16(port)}}, maxPause
-	switch {
-	case s.GetSrv() != "":
-		if records, pause, err = r.ask(ctx, s.GetSrv(), dns.TypeSRV); err != nil {
-			return nil, 0, err
-		}
-	case port == 0:
-		return nil, 0, fmt.Errorf("%q is not a valid port for %s", s.GetPort(), s.GetHost())
+// find returns a service's endpoints, with the priorities of their records, and when to query again.
+func (r *Resolver) find(ctx context.Context, s *fsmpb.SourceService, hosts *entries.Resolver) (registry.Answer, time.Duration) {
+	if s.GetSrv() == "" {
+		return r.findHost(ctx, s)
 	}
-	var mu sync.Mutex
-	group, ctx := errgroup.WithContext(ctx)
+	records, pause, err := r.ask(ctx, s.GetSrv(), dns.TypeSRV)
+	if err != nil {
+		return registry.Answer{Service: s.GetName(), Err: err}, 0
+	}
+	var all []entries.Entry
 	for _, record := range records {
 		srv, ok := record.(*dns.SRV)
 		if !ok {
 			continue
 		}
-		group.Go(func() error {
-			addresses, expires, err := r.lookUp(ctx, srv.Target)
-			mu.Lock()
-			defer mu.Unlock()
-			pause = min(pause, expires)
-			for _, ip := range addresses {
-				e := registry.Placed(r.spec, s)
-				e.Address, e.Priority, e.Weight = netip.AddrPortFrom(ip, srv.Port), uint32(srv.Priority), cmp.Or(e.Weight, uint32(srv.Weight))
-				out = append(out, e)
-			}
-			return err
-		})
+		if srv.Target == "." && len(records) == 1 { // RFC 2782
+			return registry.Answer{Service: s.GetName(), Unavailable: true}, pause
+		}
+		e := entries.Entry{Endpoint: registry.Placed(r.spec, s), Host: srv.Target, Port: strconv.Itoa(int(srv.Port))}
+		e.Priority, e.Weight = uint32(srv.Priority), cmp.Or(e.Weight, uint32(srv.Weight))
+		all = append(all, e)
 	}
-	err = group.Wait()
 	// If several records lead to one address, the last one counts. Servers send them in any order.
-	slices.SortFunc(out, func(a, b registry.Endpoint) int {
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Weight, b.Weight))
+	slices.SortFunc(all, func(a, b entries.Entry) int {
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Weight, b.Weight), cmp.Compare(a.Host, b.Host))
 	})
-	return out, max(pause, minPause), err
+	lookups, expires := r.lookUpAll(ctx, entries.Hosts(all))
+	return hosts.Resolve(s.GetName(), all, lookups), min(pause, expires)
 }
 
-// lookUp returns the IPv4 addresses of a host, if there are some, else those of IPv6.
-func (r *Resolver) lookUp(ctx context.Context, host string) (out []netip.Addr, expires time.Duration, err error) {
+// findHost is find for a service with a host name and a port.
+func (r *Resolver) findHost(ctx context.Context, s *fsmpb.SourceService) (registry.Answer, time.Duration) {
+	out := registry.Answer{Service: s.GetName()}
+	port, err := strconv.ParseUint(s.GetPort(), 10, 16)
+	if err != nil || port == 0 {
+		out.Err = fmt.Errorf("%q is not a valid port for %s", s.GetPort(), s.GetHost())
+		return out, 0
+	}
+	found, expires := r.lookUp(ctx, s.GetHost())
+	for _, ip := range found.Addresses {
+		e := registry.Placed(r.spec, s)
+		e.Address, e.Priority = netip.AddrPortFrom(ip, uint16(port)), 0
+		out.Endpoints = append(out.Endpoints, e)
+	}
+	out.Err = found.Err
+	return out, expires
+}
+
+// lookUpAll looks up hosts concurrently, and returns when the first result expires.
+func (r *Resolver) lookUpAll(ctx context.Context, hosts []string) (map[string]registry.Lookup, time.Duration) {
+	out, first := map[string]registry.Lookup{}, maxPause
+	var mu sync.Mutex
+	var working sync.WaitGroup
+	for _, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
+		working.Go(func() {
+			found, expires := r.lookUp(ctx, host)
+			mu.Lock()
+			defer mu.Unlock()
+			out[host], first = found, min(first, expires)
+		})
+	}
+	working.Wait()
+	return out, first
+}
+
+// lookUp returns the IPv4 addresses of a host, or its IPv6 addresses if it has none.
+func (r *Resolver) lookUp(ctx context.Context, host string) (out registry.Lookup, expires time.Duration) {
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		var records []dns.RR
-		if records, expires, err = r.ask(ctx, host, kind); err != nil {
-			return nil, 0, err
+		if records, expires, out.Err = r.ask(ctx, host, kind); out.Err != nil {
+			return out, retryAfter
 		}
 		for _, record := range records {
 			var ip netip.Addr
@@ -170,63 +208,12 @@ func (r *Resolver) lookUp(ctx context.Context, host string) (out []netip.Addr, e
 				ip, _ = netip.AddrFromSlice(x.A)
 			case *dns.AAAA:
 				ip, _ = netip.AddrFromSlice(x.AAAA)
-			default: // an alias
-				continue
 			}
-			out = append(out, ip.Unmap())
+			out.Addresses = append(out.Addresses, ip.Unmap())
 		}
-		if len(out) > 0 {
+		if len(out.Addresses) > 0 {
 			break
 		}
 	}
-	return out, expires, nil
-}
-
-// ask asks the servers one after the other, and returns the records of the first answer and when they expire. A name that does not
-// exist has none.
-func (r *Resolver) ask(ctx context.Context, name string, kind uint16) (records []dns.RR, expires time.Duration, err error) {
-	r.asked <- struct{}{}
-	defer func() { <-r.asked }()
-	question := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind)
-	err = errors.New("no DNS server is configured")
-	for range attempts {
-		for _, server := range r.servers {
-			var answer *dns.Msg
-			answer, err = r.exchange(ctx, "udp", server, question)
-			if err == nil && answer.Truncated {
-				answer, err = r.exchange(ctx, "tcp", server, question)
-			}
-			if err != nil {
-				continue
-			}
-			if answer.Rcode != dns.RcodeSuccess && answer.Rcode != dns.RcodeNameError {
-				err = fmt.Errorf("%s returned %s", server, dns.RcodeToString[answer.Rcode])
-				continue
-			}
-			if len(answer.Answer) == 0 {
-				return nil, retryAfter, nil
-			}
-			expires = maxPause
-			for _, record := range answer.Answer {
-				expires = min(expires, time.Duration(record.Header().Ttl)*time.Second)
-			}
-			return answer.Answer, expires, nil
-		}
-	}
-	return nil, 0, fmt.Errorf("look up %s: %w", name, err)
-}
-
-func (r *Resolver) exchange(ctx context.Context, network, server string, question *dns.Msg) (*dns.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, maxRequest)
-	defer cancel()
-	conn, err := r.dial(ctx, network, server)
-	if err != nil {
-		return nil, registry.Steady(err)
-	}
-	context.AfterFunc(ctx, func() { _ = conn.Close() }) // also when this function ends
-	answer, _, err := new(dns.Client).ExchangeWithConnContext(ctx, question, &dns.Conn{Conn: conn})
-	if ctx.Err() != nil {
-		return nil, fmt.Errorf("%s is not responding", server)
-	}
-	return answer, registry.Steady(err)
+	return out, expires
 }

@@ -2,17 +2,19 @@ package httpsd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -26,6 +28,8 @@ type Inventory struct {
 
 	client *http.Client
 	etag   string
+	// resolvers has one element for each service.
+	resolvers []entries.Resolver
 }
 
 // Open makes an Inventory. It connects to nothing yet.
@@ -34,7 +38,7 @@ func Open(t registry.Target) (*Inventory, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Inventory{Target: t, client: client}, nil
+	return &Inventory{Target: t, client: client, resolvers: make([]entries.Resolver, len(t.Spec.GetServices()))}, nil
 }
 
 // Follow implements registry.Registry. It asks again and again.
@@ -60,17 +64,22 @@ func (i *Inventory) Follow(ctx context.Context, tell func(...registry.Answer)) e
 	}
 }
 
-// group is an item of the list.
+// group is an item of the list. Its values are untyped, so that a malformed one affects only the
+// services that select the group.
 type group struct {
-	Targets []string          `json:"targets"`
-	Labels  map[string]string `json:"labels"`
+	Targets any            `json:"targets"`
+	Labels  map[string]any `json:"labels"`
 }
 
 // ask returns the list, nil if it is the same as before.
 func (i *Inventory) ask(ctx context.Context) ([]group, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxRequest)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, i.Spec.GetAddress(), http.NoBody)
+	address := i.Spec.GetAddress()
+	if i.Spec.GetTrailingSlash() {
+		address += "/"
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil {
 		return nil, fmt.Errorf("query the inventory: %w", err)
 	}
@@ -78,8 +87,12 @@ func (i *Inventory) ask(ctx context.Context) ([]group, error) {
 	if i.etag != "" {
 		req.Header.Set("If-None-Match", i.etag)
 	}
-	if token := i.Credential.GetToken(); token != "" {
-		req.Header.Set("Authorization", "Bearer "+token)
+	authorization, err := i.Authorization()
+	if err != nil {
+		return nil, err
+	}
+	if authorization != "" {
+		req.Header.Set("Authorization", authorization)
 	}
 	resp, err := i.client.Do(req)
 	if err != nil {
@@ -90,6 +103,8 @@ func (i *Inventory) ask(ctx context.Context) ([]group, error) {
 	case http.StatusOK:
 	case http.StatusNotModified:
 		return nil, nil
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+		return nil, fmt.Errorf("the inventory returned %s; redirects are not followed, so set the final URL", resp.Status)
 	default:
 		return nil, fmt.Errorf("the inventory returned %s", resp.Status)
 	}
@@ -105,81 +120,68 @@ func (i *Inventory) ask(ctx context.Context) ([]group, error) {
 	return groups, nil
 }
 
-// parse never quotes the text: it may be of a server that the user cannot reach.
+// parse ignores malformed groups, unless no group has a list of targets. Its error never quotes the
+// text, which may come from a server that the user cannot reach.
 func parse(raw []byte) ([]group, error) {
-	groups := []group{}
-	if err := json.Unmarshal(bytes.TrimPrefix(raw, []byte("\ufeff")), &groups); err != nil || groups == nil {
-		return nil, fmt.Errorf(`the inventory is not a JSON list such as [{"targets": ["10.0.0.1:80"], "labels": {"job": "web"}}]`)
+	var groups []group
+	err := json.Unmarshal(bytes.TrimPrefix(raw, []byte("\ufeff")), &groups) // continues after a type error
+	usable := slices.ContainsFunc(groups, func(g group) bool { _, ok := g.Targets.([]any); return ok })
+	if !usable && (err != nil || groups == nil || slices.ContainsFunc(groups, func(g group) bool { return g.Targets != nil })) {
+		return nil, errors.New(`the inventory is not a JSON list such as [{"targets": ["10.0.0.1:80"], "labels": {"job": "web"}}]`)
 	}
 	return groups, nil
 }
 
-// answers finds the targets of each service.
+// answers returns the result for each service.
 func (i *Inventory) answers(ctx context.Context, groups []group) []registry.Answer {
 	var hosts []string
-	targets := make([][]target, len(i.Spec.GetServices()))
-	wrong := make([]error, len(targets))
-	for n, service := range i.Spec.GetServices() {
-		for m, g := range groups {
+	services := i.Spec.GetServices()
+	targets, malformed := make([][]entries.Entry, len(services)), make([][]string, len(services))
+	for n, service := range services {
+		for _, g := range groups {
 			if !matches(service, g.Labels) {
 				continue
 			}
-			for k, text := range g.Targets {
-				t, ok := parseTarget(text, service.GetPort())
-				if !ok {
-					wrong[n] = fmt.Errorf("target %d of group %d has no port, or is not a valid host:port", k+1, m+1)
-					continue
-				}
-				hosts, targets[n] = append(hosts, t.host), append(targets[n], t)
+			list, ok := g.Targets.([]any)
+			if !ok && g.Targets != nil {
+				malformed[n] = []string{`a group was skipped: its "targets" is not a list`}
+			}
+			for _, target := range list {
+				host, port := parseTarget(fmt.Sprint(target))
+				targets[n] = append(targets[n], entries.Entry{
+					Endpoint: registry.Placed(i.Spec, service), Host: host, Port: cmp.Or(service.GetPort(), port),
+				})
 			}
 		}
+		hosts = append(hosts, entries.Hosts(targets[n])...)
 	}
 	known := registry.LookUp(ctx, hosts)
-	out := make([]registry.Answer, len(targets))
-	for n, service := range i.Spec.GetServices() {
-		out[n] = registry.Answer{Service: service.GetName(), Err: wrong[n]}
-		for _, t := range targets[n] {
-			found := known[t.host]
-			if found.Err != nil {
-				out[n].Err = found.Err
-			}
-			for _, ip := range found.Addresses {
-				e := registry.Placed(i.Spec, service)
-				e.Address = netip.AddrPortFrom(ip, t.port)
-				out[n].Endpoints = append(out[n].Endpoints, e)
-			}
-		}
+	out := make([]registry.Answer, len(services))
+	for n, service := range services {
+		out[n] = i.resolvers[n].Resolve(service.GetName(), targets[n], known)
+		out[n].Notes = append(out[n].Notes, malformed[n]...)
 	}
 	return out
 }
 
 // matches reports whether targets with these labels belong to a service.
-func matches(service *fsmpb.SourceService, labels map[string]string) bool {
+func matches(service *fsmpb.SourceService, labels map[string]any) bool {
 	if len(service.GetWhere()) == 0 {
 		return labels["job"] == service.GetName()
 	}
 	for _, want := range service.GetWhere() {
-		if has, ok := labels[want.GetKey()]; !ok || has != want.GetValue() {
+		if has, ok := labels[want.GetKey()]; !ok || fmt.Sprint(has) != want.GetValue() {
 			return false
 		}
 	}
 	return true
 }
 
-type target struct {
-	host string
-	port uint16
-}
-
-// parseTarget reads host:port. A port of the service counts more.
-func parseTarget(text, port string) (t target, ok bool) {
-	host, own, err := net.SplitHostPort(text)
+// parseTarget splits host:port. The port is empty if the target has none.
+func parseTarget(text string) (host, port string) {
+	host, port, err := net.SplitHostPort(text)
 	if err != nil {
-		host, own = strings.Trim(text, "[]"), port
+		return strings.Trim(text, "[]"), ""
 	}
-	if port != "" {
-		own = port
-	}
-	n, err := strconv.ParseUint(own, 10, 16)
-	return target{host, uint16(n)}, err == nil && n > 0 && host != ""
+	return host, port
 }

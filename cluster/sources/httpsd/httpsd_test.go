@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
+	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -64,6 +65,7 @@ func TestInventory(t *testing.T) {
 		_, _ = fmt.Fprint(w, "\ufeff"+`[
 			{"targets": ["10.0.0.1:80", "localhost:81", "[fd00::1]:82"], "labels": {"job": "web", "env": "prod"}},
 			{"targets": ["10.0.0.3", "10.0.0.4:1"], "labels": {"env": "test"}},
+			{"targets": "10.0.0.6:80", "labels": {"env": "test", "rack": 7}}, 7,
 			{"targets": ["10.0.0.5"]}]`)
 	}))
 	defer server.Close()
@@ -75,9 +77,9 @@ func TestInventory(t *testing.T) {
 		t.Fatalf("%d answers: %v", len(answers), err)
 	}
 	for _, all := range answers { // the second one is "not modified"
-		for i, want := range []string{"", "", "10.0.0.3:8080 10.0.0.4:8080", "10.0.0.1:80 127.0.0.1:81 [fd00::1]:82"} {
-			if got := addresses(all[i]); all[i].Err == nil && got != want || (all[i].Err != nil) != (all[i].Service == "bad") {
-				t.Errorf("%s has %q, %v", all[i].Service, got, all[i].Err)
+		for i, want := range []string{"", "10.0.0.4:1", "10.0.0.3:8080 10.0.0.4:8080", "10.0.0.1:80 127.0.0.1:81 [fd00::1]:82"} {
+			if got := addresses(all[i]); got != want || all[i].Err != nil || (len(all[i].Notes) == 2) != (all[i].Service == "bad") {
+				t.Errorf("%s has %+v", all[i].Service, all[i])
 			}
 		}
 	}
@@ -100,6 +102,25 @@ func TestBrokenInventory(t *testing.T) {
 	}
 }
 
+func TestSlashAndSchemes(t *testing.T) {
+	t.Parallel()
+	for want, credential := range map[string]*fsmpb.Credential{
+		"Basic YW5uOnB3": {Scheme: "Basic", Token: "ann:pw"}, "Token t0": {Scheme: "Token", Token: "t0"}, "": nil,
+	} {
+		mux := http.NewServeMux() // redirects /targets to /targets/
+		mux.HandleFunc("/targets/", func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Authorization") == want {
+				_, _ = fmt.Fprint(w, `[{"targets": ["10.0.0.1:80"], "labels": {"job": "web"}}]`)
+			}
+		})
+		server := httptest.NewServer(mux)
+		t.Cleanup(server.Close)
+		registrytest.Follow(t, func(target registry.Target) (registry.Registry, error) { return Open(target) }, &fsmpb.SourceSpec{
+			Address: server.URL + "/targets", TrailingSlash: true, EveryMs: 1000, Services: []*fsmpb.SourceService{{Name: "web"}},
+		}, credential).Until("web", "10.0.0.1:80")
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`[{"targets": ["10.0.0.1:80", "a"], "labels": {"job": "web"}}]`))
 	f.Fuzz(func(_ *testing.T, raw []byte) {
@@ -108,9 +129,8 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		for _, g := range groups {
-			for _, text := range g.Targets {
-				_, _ = parseTarget(text, "")
-			}
+			_, _ = parseTarget(fmt.Sprint(g.Targets))
+			matches(&fsmpb.SourceService{Name: "web"}, g.Labels)
 		}
 	})
 }

@@ -151,13 +151,21 @@ func (c *Cluster) list(ctx context.Context, p *part) error {
 func (c *Cluster) page(ctx context.Context, p *part, o metav1.ListOptions) (runtime.Object, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxRequest)
 	defer cancel()
-	page, err := c.request(c.lists, p, o).Do(ctx).Get()
+	r, err := c.request(c.lists, p, o)
+	if err != nil {
+		return nil, err
+	}
+	page, err := r.Do(ctx).Get()
 	return page, p.refused(err)
 }
 
 func (c *Cluster) watch(ctx context.Context, p *part, o metav1.ListOptions) (watch.Interface, error) {
 	o.Watch = true
-	w, err := c.request(c.watches, p, o).Watch(ctx)
+	r, err := c.request(c.watches, p, o)
+	if err != nil {
+		return nil, err
+	}
+	w, err := r.Watch(ctx)
 	if err != nil {
 		return nil, p.refused(err)
 	}
@@ -165,14 +173,15 @@ func (c *Cluster) watch(ctx context.Context, p *part, o metav1.ListOptions) (wat
 	return w, nil
 }
 
-func (c *Cluster) request(client *http.Client, p *part, o metav1.ListOptions) *rest.Request {
+func (c *Cluster) request(client *http.Client, p *part, o metav1.ListOptions) (*rest.Request, error) {
 	o.LabelSelector = p.selector
 	r := rest.NewRequestWithClient(c.address, "", c.content, client).MaxRetries(0).Verb(http.MethodGet).
 		AbsPath(p.api).Namespace(p.namespace).Resource(p.resource).VersionedParams(&o, metav1.ParameterCodec)
-	if token := c.Credential.GetToken(); token != "" {
-		r.SetHeader("Authorization", "Bearer "+token)
+	authorization, err := c.Authorization()
+	if authorization != "" {
+		r.SetHeader("Authorization", authorization)
 	}
-	return r
+	return r, err
 }
 
 // refusedError is why the server has not answered. It never quotes an answer, which may be of a server that the user cannot reach.

@@ -17,6 +17,8 @@ type object struct {
 	ports []port // by number
 	// Of a Node: its own addresses, if it is ready.
 	endpoints []endpoint
+	// excluded has the addresses of terminating pods, or of a node that must not get traffic.
+	excluded []netip.Addr
 	// local: the node ports of the Service lead only to pods of the same node.
 	local bool
 }
@@ -49,6 +51,9 @@ func read(x any) (service string, o object) {
 			if len(e.Addresses) > 0 && (ready || ptr.Deref(e.Conditions.Serving, false)) {
 				o.add(e.Addresses[0], ready, ptr.Deref(e.NodeName, ""), ptr.Deref(e.Zone, "")) // the others have no meaning
 			}
+			if len(e.Addresses) > 0 && !ready && ptr.Deref(e.Conditions.Terminating, false) {
+				o.exclude(e.Addresses[0])
+			}
 		}
 	case *corev1.Service:
 		service = x.Name
@@ -65,7 +70,11 @@ func read(x any) (service string, o object) {
 			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 		})
 		for _, a := range x.Status.Addresses {
-			if ready && a.Type == corev1.NodeInternalIP {
+			switch {
+			case a.Type != corev1.NodeInternalIP:
+			case outOfService(x):
+				o.exclude(a.Address)
+			case ready:
 				o.add(a.Address, true, x.Name, x.Labels[corev1.LabelTopologyZone])
 			}
 		}
@@ -79,4 +88,21 @@ func (o *object) add(address string, ready bool, node, zone string) {
 	if ip, err := netip.ParseAddr(address); err == nil {
 		o.endpoints = append(o.endpoints, endpoint{ip.Unmap(), ready, unique.Make(node), unique.Make(zone)})
 	}
+}
+
+func (o *object) exclude(address string) {
+	if ip, err := netip.ParseAddr(address); err == nil {
+		o.excluded = append(o.excluded, ip.Unmap())
+	}
+}
+
+// outOfService reports whether a node is excluded from load balancers or about to be deleted. A
+// cordoned node still forwards traffic.
+func outOfService(n *corev1.Node) bool {
+	if value, ok := n.Labels[corev1.LabelNodeExcludeBalancers]; ok && value != "false" {
+		return true
+	}
+	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
+		return t.Key == "ToBeDeletedByClusterAutoscaler" || t.Key == corev1.TaintNodeOutOfService
+	})
 }

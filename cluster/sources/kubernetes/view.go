@@ -93,10 +93,33 @@ func (v *view) answer(services []*fsmpb.SourceService) {
 	for _, s := range services {
 		found, err := v.endpoints(s)
 		if !errors.Is(err, errUnread) {
-			answers = append(answers, registry.Answer{Service: s.GetName(), Endpoints: found, Err: err})
+			answers = append(answers, registry.Answer{Service: s.GetName(), Endpoints: found, Excluded: v.excluded(s), Err: err})
 		}
 	}
 	v.tell(answers...)
+}
+
+// excluded returns the addresses of a service's terminating pods, or its node ports on nodes that
+// are out of service.
+func (v *view) excluded(s *fsmpb.SourceService) (out []netip.AddrPort) {
+	add := func(addresses []netip.Addr, ports []port) {
+		for _, ip := range addresses {
+			for _, p := range ports {
+				out = append(out, netip.AddrPortFrom(ip, p.number))
+			}
+		}
+	}
+	namespace, name := nameOf(s)
+	if v.nodes == nil {
+		for _, slice := range v.slices[namespace].objects.of[name] {
+			add(slice.excluded, slice.ports)
+		}
+		return out
+	}
+	for _, node := range v.nodes.objects.of[""] {
+		add(node.excluded, v.services[namespace].objects.of[name][name].ports)
+	}
+	return out
 }
 
 // place is where a service can be reached.

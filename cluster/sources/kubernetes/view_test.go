@@ -212,6 +212,39 @@ func TestNodePorts(t *testing.T) {
 	is("")
 }
 
+func TestExcluded(t *testing.T) {
+	t.Parallel()
+	services := []*fsmpb.SourceService{{Name: "web", Service: "shop/web"}}
+	pods := slice("a", ":80", "10.9.0.1 ready", "10.9.0.2 ending", "10.9.0.3 starting")
+	pods.Endpoints[1].Conditions.Terminating = new(true)
+	k := newKnown(&fsmpb.SourceSpec{Services: services})
+	k.list(k.slices["shop"], pods)
+	if got := fmt.Sprint(k.excluded(services[0])); got != "[10.9.0.2:80]" {
+		t.Errorf("the excluded pods are %s", got)
+	}
+	for name, c := range map[string]struct {
+		change   func(*corev1.Node)
+		excluded bool
+	}{
+		"labelled":   {func(n *corev1.Node) { n.Labels[corev1.LabelNodeExcludeBalancers] = "" }, true},
+		"tainted":    {func(n *corev1.Node) { n.Spec.Taints = []corev1.Taint{{Key: "ToBeDeletedByClusterAutoscaler"}} }, true},
+		"deleted":    {func(n *corev1.Node) { n.DeletionTimestamp = new(metav1.Now()) }, true},
+		"cordoned":   {func(n *corev1.Node) { n.Spec.Unschedulable = true }, false},
+		"unlabelled": {func(n *corev1.Node) { n.Labels[corev1.LabelNodeExcludeBalancers] = "false" }, false},
+	} {
+		k, n := newKnown(&fsmpb.SourceSpec{Reach: "nodes", Services: services}), node("a", "10.0.0.1", corev1.ConditionTrue)
+		c.change(n)
+		k.list(k.nodes, n)
+		k.list(k.slices["shop"], pods)
+		k.list(k.services["shop"], &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: corev1.ServiceSpec{
+			Ports: []corev1.ServicePort{{Port: 80, NodePort: 30080, Protocol: corev1.ProtocolTCP}},
+		}})
+		if excluded := k.excluded(services[0]); (k.told["web"] == "") != c.excluded || (len(excluded) == 1) != c.excluded {
+			t.Errorf("%s: the endpoints are %q, and %v are excluded", name, k.told["web"], excluded)
+		}
+	}
+}
+
 func TestNames(t *testing.T) {
 	t.Parallel()
 	for text, right := range map[string]bool{"web": true, "shop/web": true, "../nodes": false, "shop/web/1": false, "shop/": false, "Web": false, "web) or (a": false} {

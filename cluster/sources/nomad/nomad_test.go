@@ -27,3 +27,25 @@ func TestNamespaces(t *testing.T) {
 	found.Until("web", "10.0.0.1:80")
 	found.Until("other", "10.0.0.2:80")
 }
+
+func TestUnreadableChecks(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path + " " + r.URL.Query().Get("namespace") {
+		case "/v1/service/web shop":
+			_, _ = fmt.Fprint(w, `[{"Address": "10.0.0.1", "Port": 80, "AllocID": "hidden"},
+				{"Address": "10.0.0.2", "Port": 80, "AllocID": "other"}, {"Address": "10.0.0.3", "Port": 80, "AllocID": "new"}]`)
+		case "/v1/client/allocation/other/checks shop":
+			_, _ = fmt.Fprint(w, `{"1": {"Service": "web", "Status": "success"}, "2": {"Service": "admin", "Status": "failure"}}`)
+		case "/v1/client/allocation/new/checks shop":
+			_, _ = fmt.Fprint(w, `{"1": {"Service": "web", "Status": "pending"}}`)
+		default:
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	t.Cleanup(server.Close)
+	spec := &fsmpb.SourceSpec{Address: server.URL, Namespace: "shop", Services: []*fsmpb.SourceService{{Name: "web"}}}
+	found := registrytest.Follow(t, nomad.Open, spec, nil)
+	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
+	found.UntilMentions("web", "health checks cannot be read, so failing instances may get traffic (the server returned 403 Forbidden)")
+}

@@ -3,6 +3,11 @@
 package nomad_test
 
 import (
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/cluster/sources/nomad"
@@ -35,6 +40,22 @@ func TestNomad(t *testing.T) {
 	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
 	found.Until("tagged", "10.0.0.2:80")
 	found.Until("filtered", "10.0.0.1:80")
+
+	// Nomad keeps the registration of an instance whose check fails.
+	backend := httptest.NewServer(http.NotFoundHandler())
+	defer backend.Close()
+	host, port, _ := net.SplitHostPort(backend.Listener.Addr().String())
+	job, err := json.Marshal(local.NomadJob("checked", host, port, false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const check = `"Checks":[{"Type":"tcp","Interval":1000000000,"Timeout":1000000000,"OnUpdate":"ignore"}],"Provider"`
+	if err := server.Put(t.Context(), "/v1/jobs", json.RawMessage(strings.Replace(string(job), `"Provider"`, check, 1))); err != nil {
+		t.Fatal(err)
+	}
+	found.Until("web", "10.0.0.1:80, 10.0.0.2:80, "+host+":"+port)
+	backend.Close()
+	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
 
 	if err := <-registrytest.Follow(t, nomad.Open, spec, nil).Failures; err == nil || err.Error() != "query Nomad: the server returned 403 Forbidden" {
 		t.Errorf("without the right: %v", err)

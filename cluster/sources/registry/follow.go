@@ -41,7 +41,7 @@ func Each(ctx context.Context, spec *fsmpb.SourceSpec, tell func(...Answer), fol
 				return ctx.Err()
 			}
 			delete(failed, a.Service)
-			if a.Err != nil {
+			if a.Err != nil && len(a.Excluded) == 0 { // exclusions must get through
 				failed[a.Service] = a
 			}
 			switch {
@@ -49,7 +49,7 @@ func Each(ctx context.Context, spec *fsmpb.SourceSpec, tell func(...Answer), fol
 				return a.Err
 			case works:
 				tell(a)
-			case a.Err == nil: // the failures until now are those of services
+			case failed[a.Service].Err == nil: // the failures until now are those of services
 				works = true
 				tell(append(slices.Collect(maps.Values(failed)), a)...)
 			}

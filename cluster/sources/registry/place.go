@@ -62,7 +62,11 @@ func lookUp(ctx context.Context, host string) Lookup {
 	for _, family := range []string{"ip4", "ip6"} {
 		found, err := net.DefaultResolver.LookupNetIP(ctx, family, host)
 		if missing, ok := errors.AsType[*net.DNSError](err); err != nil && (!ok || !missing.IsNotFound) {
-			return Lookup{Err: fmt.Errorf("look up %s: %w", host, err)}
+			// The resolver's own message contains a local port, which would change the status each time.
+			if ok && missing.IsTimeout {
+				return Lookup{Err: fmt.Errorf("look up %.100s: the DNS server is not responding", host)}
+			}
+			return Lookup{Err: fmt.Errorf("look up %.100s: the DNS query failed", host)}
 		}
 		for i := range found {
 			found[i] = found[i].Unmap()

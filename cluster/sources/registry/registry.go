@@ -1,11 +1,15 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"os"
+	"strings"
 
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -32,6 +36,15 @@ type Answer struct {
 	Err error
 	// Late is why changes of the service come late, empty if they do not.
 	Late string
+	// Excluded lists addresses that the registry explicitly marks as out of service. Unlike addresses
+	// that are merely missing, they are never retained. It also counts if Err is set. An address that
+	// is in Endpoints too is in service.
+	Excluded []netip.AddrPort
+	// Unavailable means that the registry explicitly marks the whole service as out of service.
+	Unavailable bool
+	// Notes name entries that were skipped or could not be checked. They are stored in the status, so
+	// their text must not vary between queries.
+	Notes []string
 }
 
 // Registry is a server that knows where services are.
@@ -48,6 +61,27 @@ type Target struct {
 	// Credential is for Spec.Address.
 	Credential *fsmpb.Credential
 	Guard      *outbound.Guard
+	// TokenFile, if set, contains a token that is rotated, and replaces the token in Credential.
+	TokenFile string
+}
+
+// Authorization returns the value of the Authorization header, or "" if there is no token.
+func (t Target) Authorization() (string, error) {
+	scheme, token := cmp.Or(t.Credential.GetScheme(), "Bearer"), t.Credential.GetToken()
+	if t.TokenFile != "" {
+		text, err := os.ReadFile(t.TokenFile)
+		if err != nil {
+			return "", fmt.Errorf("read the service account token: %w", err)
+		}
+		token = strings.TrimSpace(string(text))
+	}
+	if token == "" {
+		return "", nil
+	}
+	if strings.EqualFold(scheme, "Basic") {
+		token = base64.StdEncoding.EncodeToString([]byte(token))
+	}
+	return scheme + " " + token, nil
 }
 
 // Client returns an HTTP client for the source's address.
@@ -69,6 +103,7 @@ func (t Target) Transport() (*http.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
+	transport.TLSClientConfig.ServerName = t.Credential.GetServerName()
 	if cert := t.Credential.GetCert(); cert != "" {
 		pair, err := tls.X509KeyPair([]byte(cert), []byte(t.Credential.GetKey()))
 		if err != nil {

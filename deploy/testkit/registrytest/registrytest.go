@@ -96,6 +96,19 @@ func (f *Follower) Until(service, want string) {
 	})
 }
 
+// UntilMentions waits until the notes or excluded addresses of a service's latest result contain a text.
+func (f *Follower) UntilMentions(service, want string) {
+	f.t.Helper()
+	testkit.Eventually(f.t, service, func() error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if got := fmt.Sprint(f.answers[service].Notes, " excluded ", f.answers[service].Excluded); !strings.Contains(got, want) {
+			return fmt.Errorf("%q does not mention %q", got, want)
+		}
+		return nil
+	})
+}
+
 func text(a registry.Answer) string {
 	if a.Err != nil {
 		return a.Err.Error()

@@ -1,0 +1,87 @@
+package sources
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/org/envoy-control-plane/cluster/sources/registry"
+)
+
+const (
+	// reuseWindow is how long an address counts as new in a service. Services are watched separately,
+	// so the new owner of an address may report it before the old owner's loss arrives.
+	reuseWindow = time.Minute
+	// sharedWithin is the interval within which services that share their instances report a new one.
+	sharedWithin = 2 * time.Second
+)
+
+// arrivals records when addresses recently appeared in the services of one source. The zero value
+// is ready for use.
+type arrivals struct {
+	by     map[netip.AddrPort][]arrival
+	pruned time.Time
+}
+
+type arrival struct {
+	service string
+	at      time.Time
+}
+
+// record notes the addresses in a result that the service does not have yet.
+func (r *arrivals) record(now time.Time, a registry.Answer, stored []registry.Endpoint) {
+	if r.by == nil {
+		r.by = map[netip.AddrPort][]arrival{}
+	}
+	if now.Sub(r.pruned) >= reuseWindow {
+		r.pruned = now
+		maps.DeleteFunc(r.by, func(_ netip.AddrPort, all []arrival) bool {
+			return now.Sub(all[len(all)-1].at) >= reuseWindow
+		})
+	}
+	known := addressesOf(stored)
+	for _, e := range a.Endpoints {
+		if !known[e.Address] {
+			others := slices.DeleteFunc(r.by[e.Address], func(x arrival) bool { return x.service == a.Service })
+			r.by[e.Address] = append(others, arrival{a.Service, now})
+		}
+	}
+}
+
+// reused reports whether an address that a service no longer reports has gone to another service.
+func (r *arrivals) reused(now time.Time, service string, address netip.AddrPort) bool {
+	var own time.Time
+	all := r.by[address]
+	if i := slices.IndexFunc(all, func(x arrival) bool { return x.service == service }); i >= 0 {
+		own = all[i].at
+	}
+	return slices.ContainsFunc(all, func(x arrival) bool {
+		return x.service != service && now.Sub(x.at) < reuseWindow && (x.at.Equal(now) || x.at.Sub(own) > sharedWithin)
+	})
+}
+
+// missing divides the stored endpoints that a result lacks. Those that are explicitly out of
+// service, or now belong to another service, are only counted. The rest may be retained.
+func (r *arrivals) missing(now time.Time, a registry.Answer, stored []registry.Endpoint) (retainable []registry.Endpoint, excluded int) {
+	reported := addressesOf(a.Endpoints)
+	for _, e := range stored {
+		_, out := slices.BinarySearchFunc(a.Excluded, e.Address, netip.AddrPort.Compare) // sorted by tell
+		switch {
+		case reported[e.Address]:
+		case out || a.Unavailable || r.reused(now, a.Service, e.Address):
+			excluded++
+		default:
+			retainable = append(retainable, e)
+		}
+	}
+	return retainable, excluded
+}
+
+func addressesOf(all []registry.Endpoint) map[netip.AddrPort]bool {
+	out := make(map[netip.AddrPort]bool, len(all))
+	for _, e := range all {
+		out[e.Address] = true
+	}
+	return out
+}
