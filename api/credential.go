@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/json"
+	"fmt"
 	"strings"
+	"time"
 
+	"golang.org/x/net/http/httpguts"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -37,27 +40,11 @@ func (s *Server) putCredential(c *call, raw []byte) (*answer, error) {
 			d.Errors[i].Detail = "must be a string"
 		}
 	}
-	in.For = d.address("for", in.For, true)
-	in.Token = strings.TrimSpace(in.Token)
-	switch pair := in.Cert != "" || in.Key != ""; {
-	case pair == (in.Token != ""):
-		d.Fail(wire.CodeInvalid, "", "specify either \"token\", or both \"cert\" and \"key\"")
-	case pair:
-		if _, err := tls.X509KeyPair([]byte(in.Cert), []byte(in.Key)); err != nil {
-			d.Fail(wire.CodeInvalid, "cert", "the certificate and key do not match, or are not in PEM format")
-		}
-	case !printableASCII(in.Token):
-		d.Fail(wire.CodeInvalid, "token", "contains a character that is not allowed in an HTTP header")
-	}
-	if in.CA != "" {
-		if err := checkCA([]byte(in.CA)); err != nil {
-			d.Fail(wire.CodeInvalid, "ca", "%v", err)
-		}
-	}
+	credential := d.credential(&in)
 	if err := d.Err(); err != nil {
 		return nil, withoutText(err)
 	}
-	plain, err := proto.Marshal(&fsmpb.Credential{Ca: in.CA, Token: in.Token, Cert: in.Cert, Key: in.Key})
+	plain, err := proto.Marshal(credential)
 	if err != nil {
 		return nil, err
 	}
@@ -70,5 +57,59 @@ func (s *Server) putCredential(c *call, raw []byte) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.writeSecret(c, sum, command, nil)
+	out, err := s.writeSecret(c, sum, command, nil)
+	if err != nil {
+		return nil, err
+	}
+	if written, ok := out.body.(wire.SecretWritten); ok {
+		written.Notices = append(written.Notices, expiryNotices(credential, time.Now())...)
+		out.body = written
+	}
+	return out, nil
+}
+
+// credential validates and normalizes the body of a PUT. Its errors never quote a secret.
+func (d decoder) credential(in *wire.Credential) *fsmpb.Credential {
+	in.For = d.address("for", in.For, true)
+	in.Token = strings.TrimSpace(in.Token)
+	if in.Cert != "" || in.Key != "" {
+		if _, err := tls.X509KeyPair([]byte(in.Cert), []byte(in.Key)); err != nil {
+			d.Fail(wire.CodeInvalid, "cert", "the certificate and key do not match, or are not in PEM format")
+		}
+	} else if in.Token == "" {
+		d.Fail(wire.CodeInvalid, "", "specify \"token\", or \"cert\" and \"key\", or all three")
+	}
+	switch basic := strings.EqualFold(in.Scheme, "Basic"); {
+	case in.Scheme != "" && !httpguts.ValidHeaderFieldName(in.Scheme): // the same syntax
+		d.Fail(wire.CodeInvalid, "scheme", "must be a single word, such as Basic or Token")
+	case in.Scheme != "" && in.Token == "":
+		d.Fail(wire.CodeInvalid, "scheme", "requires a token")
+	case basic && (!strings.Contains(in.Token, ":") || strings.ContainsAny(in.Token, "\r\n")):
+		d.Fail(wire.CodeInvalid, "token", "must be USER:PASSWORD for basic authentication, not encoded in base64")
+	case !basic && !printableASCII(in.Token):
+		d.Fail(wire.CodeInvalid, "token", "contains a character that is not allowed in an HTTP header")
+	}
+	if in.CA != "" {
+		if err := checkCA([]byte(in.CA)); err != nil {
+			d.Fail(wire.CodeInvalid, "ca", "%v", err)
+		}
+	}
+	return &fsmpb.Credential{
+		Ca: in.CA, Token: in.Token, Cert: in.Cert, Key: in.Key, Scheme: in.Scheme,
+		ServerName: d.Text("tls_server_name", in.TLSServerName, maxURLBytes),
+	}
+}
+
+// expiryNotices says when a credential expires, because nothing renews it.
+func expiryNotices(c *fsmpb.Credential, now time.Time) []wire.FieldError {
+	validity := credentialValidity(c, now.UnixNano())
+	if validity == nil {
+		return nil
+	}
+	at, verb := instantJSON(validity.GetNotAfter()), "expires"
+	if at.Before(now) {
+		verb = "expired"
+	}
+	return []wire.FieldError{{Detail: fmt.Sprintf("the credential %s at %s, after which its sources stop updating "+
+		"endpoints. It is not renewed automatically: replace it in time, or use a long-lived credential", verb, at.Format(time.RFC3339))}}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -49,6 +50,12 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 	server := func(kind, field, address, secret, ca string) {
 		kinds = append(kinds, kind)
 		spec.Kind, spec.Secret, spec.Ca = kind, secret, d.Text(kind+".ca", ca, maxCABytes)
+		if kind == kindKubernetes && address == fsm.InCluster {
+			if spec.Address = address; secret != "" || ca != "" {
+				d.Fail(wire.CodeInvalid, kind, "address %q uses the nodes' service account: remove secret and ca", address)
+			}
+			return
+		}
 		spec.Address = d.address(decode.FieldPath(kind, field), address, kind == kindHTTP)
 		if detail := checkFreeName(secret); secret != "" && detail != "" {
 			d.Fail(wire.CodeInvalidName, kind+".secret", "%s", detail)
@@ -61,6 +68,7 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 	}
 	if x := in.Consul; x != nil {
 		server(kindConsul, "address", x.Address, x.Secret, x.CA)
+		d.scope(spec, x)
 	}
 	if x := in.Kubernetes; x != nil {
 		server(kindKubernetes, "address", x.Address, x.Secret, x.CA)
@@ -74,12 +82,14 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 	}
 	if x := in.HTTP; x != nil {
 		server(kindHTTP, "url", x.URL, x.Secret, x.CA)
+		spec.TrailingSlash = strings.HasSuffix(x.URL, "/") && strings.Count(x.URL, "/") > 3 // not for http://host/
 		spec.EveryMs = d.every("every", cmp.Or(in.Every, x.Every))
 	} else if in.Every != "" {
 		d.Fail(wire.CodeInvalid, "every", "only valid for sources of kind \"http\"")
 	}
 	if x := in.Nomad; x != nil {
 		server(kindNomad, "address", x.Address, x.Secret, x.CA)
+		d.scope(spec, x)
 	}
 	if len(kinds) != 1 {
 		spec.Kind = ""
@@ -95,6 +105,15 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 		spec.Services = append(spec.Services, d.sourceService(spec.Kind, name, in.Services[name]))
 	}
 	return spec
+}
+
+// scope converts the datacenter and namespace of a Consul or Nomad server.
+func (d decoder) scope(spec *fsmpb.SourceSpec, in *wire.SourceServer) {
+	spec.Datacenter = d.Text(spec.Kind+".datacenter", in.Datacenter, maxTextBytes)
+	spec.Namespace = d.Text(spec.Kind+".namespace", in.Namespace, maxTextBytes)
+	if spec.Kind == kindNomad && in.Datacenter != "" {
+		d.Fail(wire.CodeInvalid, "nomad.datacenter", `only valid for Consul; give the services a filter such as 'Datacenter == "dc1"'`)
+	}
 }
 
 // address returns the URL of a server without a slash at its end.

@@ -1,17 +1,23 @@
 package api
 
 import (
+	"cmp"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"iter"
 	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// listExpiries lists the certificates of connected proxies and those in secrets. The first to expire come first.
-func listExpiries(_ *Server, c *call, st *fsm.State) (any, error) {
+// listExpiries lists the certificates of connected proxies, and the secrets that expire, soonest first.
+func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
 	t, err := tenantOf(c, st)
 	if err != nil {
 		return nil, err
@@ -23,11 +29,11 @@ func listExpiries(_ *Server, c *call, st *fsm.State) (any, error) {
 	place := func(x wire.Expiry) string { return fmt.Sprintf("%020d %s %s", x.Expires.UnixNano(), x.Kind, x.Name) }
 	all := func(wire.Expiry) bool { return true }
 	same := func(x wire.Expiry) wire.Expiry { return x }
-	return paged(p, sortedAfter(p.after, c.expiries(st, t.GetName()), place), place, all, same), nil
+	return paged(p, sortedAfter(p.after, c.expiries(s.deps.Secrets, st, t.GetName()), place), place, all, same), nil
 }
 
 // expiries yields what the caller may see, in no order.
-func (c *call) expiries(st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
+func (c *call) expiries(keys Sealer, st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
 	now := time.Now()
 	matters := func(row *fsmpb.Proxy) bool { // one that is away may be so because of its certificate
 		return len(row.GetStreams()) > 0 || row.GetCredential().GetNotAfter() <= now.UnixNano()
@@ -43,7 +49,7 @@ func (c *call) expiries(st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
 			}
 		}
 		for x := range st.SecretsOf(tenant, "") {
-			cert := fsm.FirstToExpire(x)
+			cert := Validity(keys, x)
 			if cert != nil && c.mayUse(x) && !yield(wire.Expiry{
 				Kind: wire.ExpirySecret, Name: x.GetName(), Fleets: x.GetFleets(),
 				Expires: instantJSON(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
@@ -52,4 +58,49 @@ func (c *call) expiries(st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
 			}
 		}
 	}
+}
+
+// Validity returns the validity period of whichever part of a secret expires first: a certificate,
+// or a credential's token. It returns nil if none is known to expire. Credentials are decrypted for
+// this, so that it also works for those stored by earlier versions; keys may be nil.
+func Validity(keys Sealer, x *fsmpb.Secret) *fsmpb.Certificate {
+	if x.GetInfo().GetFor() == "" || keys == nil {
+		return fsm.FirstToExpire(x)
+	}
+	plain, err := keys.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed())
+	defer clear(plain)
+	var c fsmpb.Credential
+	if err != nil || proto.Unmarshal(plain, &c) != nil {
+		return nil // the source's status reports this
+	}
+	return credentialValidity(&c, x.GetAt())
+}
+
+// credentialExpiry returns when a credential expires, or nil for other secrets.
+func (s *Server) credentialExpiry(x *fsmpb.Secret) *time.Time {
+	if x.GetInfo().GetFor() == "" {
+		return nil
+	}
+	return nanosJSON(Validity(s.deps.Secrets, x).GetNotAfter())
+}
+
+// credentialValidity is Validity for a decrypted credential. stored stands in for a token's missing
+// issue time. Only a JWT reveals its expiry; verifying it is the registry's job.
+func credentialValidity(c *fsmpb.Credential, stored int64) (first *fsmpb.Certificate) {
+	consider := func(from, until time.Time) {
+		// Nanoseconds overflow in 2262, and "never" is often written as the year 9999.
+		if until.Year() < 2200 && (first == nil || until.UnixNano() < first.NotAfter) {
+			first = &fsmpb.Certificate{NotBefore: from.UnixNano(), NotAfter: until.UnixNano()}
+		}
+	}
+	var claims jwt.RegisteredClaims
+	if _, _, err := jwt.NewParser().ParseUnverified(c.GetToken(), &claims); err == nil && claims.ExpiresAt != nil {
+		consider(cmp.Or(claims.IssuedAt, jwt.NewNumericDate(time.Unix(0, stored))).Time, claims.ExpiresAt.Time)
+	}
+	for block, rest := pem.Decode([]byte(c.GetCert())); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			consider(cert.NotBefore, cert.NotAfter)
+		}
+	}
+	return first
 }

@@ -41,7 +41,7 @@ func secretJSON(x *fsmpb.Secret) wire.Secret {
 	return out
 }
 
-func listSecrets(_ *Server, c *call, st *fsm.State) (any, error) {
+func listSecrets(s *Server, c *call, st *fsm.State) (any, error) {
 	if _, err := tenantOf(c, st); err != nil {
 		return nil, err
 	}
@@ -55,12 +55,12 @@ func listSecrets(_ *Server, c *call, st *fsm.State) (any, error) {
 	}
 	return paged(p, st.SecretsOf(c.param("tenant"), p.after), (*fsmpb.Secret).GetName, c.mayUse, func(x *fsmpb.Secret) wire.Secret {
 		out := secretJSON(x)
-		out.UsedBy = uses[x.GetName()]
+		out.UsedBy, out.Expires = uses[x.GetName()], s.credentialExpiry(x)
 		return out
 	}), nil
 }
 
-func getSecret(_ *Server, c *call, st *fsm.State) (any, error) {
+func getSecret(s *Server, c *call, st *fsm.State) (any, error) {
 	if _, err := tenantOf(c, st); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,9 @@ func getSecret(_ *Server, c *call, st *fsm.State) (any, error) {
 	if !ok || !c.mayUse(row) {
 		return nil, refuse(wire.CodeSecretNotFound, "tenant %q has no secret %q", c.param("tenant"), c.param("secret"))
 	}
-	return secretJSON(row), nil
+	out := secretJSON(row)
+	out.Expires = s.credentialExpiry(row)
+	return out, nil
 }
 
 // mayUse reports whether one of the caller's fleets may use a secret.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/assignment"
+	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -24,13 +25,16 @@ const (
 	maxTried = 8 * time.Second
 )
 
-func sourceJSON(st *fsm.State, x *fsmpb.Source, heard map[string]int64) wire.Source {
+func (s *Server) sourceJSON(st *fsm.State, x *fsmpb.Source, heard map[string]int64) wire.Source {
 	out := wire.Source{
 		Name: x.GetName(), Tenant: x.GetTenant(), SourceDefinition: definitionJSON(x.GetSpec()), Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(),
 		Status: wire.SourceStatus{
 			State: strings.ToLower(x.GetStatus().GetState().String()), Detail: x.GetStatus().GetDetail(),
 			Since: nanosJSON(x.GetStatus().GetSince()), Answered: nanosJSON(heard[x.GetName()]), Services: []wire.SourceServiceStatus{},
 		},
+	}
+	if secret, ok := st.Secret(x.GetTenant(), x.GetSpec().GetSecret()); ok {
+		out.Status.CredentialExpires = s.credentialExpiry(secret)
 	}
 	said := map[string]*fsmpb.SourceServiceStatus{}
 	for _, s := range x.GetStatus().GetServices() {
@@ -57,7 +61,7 @@ func listSources(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	heard := s.askLeader(c.ctx, maxHeard, &fsmpb.SourceQuery{Tenant: c.param("tenant")}).GetHeard()
 	return paged(p, st.Sources(c.param("tenant"), p.after), (*fsmpb.Source).GetName, nil, func(x *fsmpb.Source) wire.Source {
-		return sourceJSON(st, x, heard)
+		return s.sourceJSON(st, x, heard)
 	}), nil
 }
 
@@ -69,7 +73,7 @@ func getSource(s *Server, c *call, st *fsm.State) (any, error) {
 	if !ok {
 		return nil, refuse(wire.CodeSourceNotFound, "tenant %q has no source %q", c.param("tenant"), c.param("source"))
 	}
-	return sourceJSON(st, row, s.askLeader(c.ctx, maxHeard, &fsmpb.SourceQuery{Tenant: row.GetTenant()}).GetHeard()), nil
+	return s.sourceJSON(st, row, s.askLeader(c.ctx, maxHeard, &fsmpb.SourceQuery{Tenant: row.GetTenant()}).GetHeard()), nil
 }
 
 // askLeader asks the leader about sources. Without an answer it returns nil.
@@ -122,7 +126,11 @@ func (s *Server) writeSource(c *call, raw []byte, tenant, name string, command *
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: wire.SourceWritten{Name: name, Tenant: tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}}, nil
+	out := wire.SourceWritten{Name: name, Tenant: tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
+	if put := command.GetPutSource(); put != nil {
+		out.Notices = lint.SourceNotices(s.deps.Cluster.State(), tenant, put.GetSpec())
+	}
+	return &answer{status: statusOf(r), body: out}, nil
 }
 
 // keepOrForce reads what to do with endpoints that only a source has found, when it no longer does.
@@ -163,6 +171,7 @@ func (s *Server) trySource(c *call, command *fsmpb.PutSource) (*answer, error) {
 		return nil, refuseAll([]wire.FieldError{{Path: command.Spec.GetKind(), Detail: found.GetFailure(), Code: wire.CodeInvalid}})
 	}
 	out := wire.SourceWritten{Name: command.Name, Tenant: command.Tenant, Index: before.Index(), Unchanged: r.GetUnchanged(), DryRun: true}
+	out.Notices = lint.SourceNotices(before, command.Tenant, command.Spec)
 	now := map[string][]string{}
 	for _, f := range found.GetFound() {
 		now[f.GetService()] = assignment.Addresses(f.GetBody())
@@ -244,7 +253,12 @@ func definitionJSON(spec *fsmpb.SourceSpec) wire.SourceDefinition {
 	out := wire.SourceDefinition{
 		Priority: spec.GetPriority(), Region: spec.GetRegion(), Zone: spec.GetZone(), KeepLast: spec.GetKeepLast(), Services: map[string]wire.SourceService{},
 	}
-	server := &wire.SourceServer{Address: spec.GetAddress(), Secret: spec.GetSecret(), CA: spec.GetCa()}
+	server := &wire.SourceServer{
+		Address: spec.GetAddress(), Secret: spec.GetSecret(), CA: spec.GetCa(), Datacenter: spec.GetDatacenter(), Namespace: spec.GetNamespace(),
+	}
+	if spec.GetTrailingSlash() {
+		server.Address += "/"
+	}
 	switch spec.GetKind() {
 	case kindConsul:
 		out.Consul = server

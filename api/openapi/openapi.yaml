@@ -694,7 +694,9 @@ paths:
         private key must match its certificate. Errors never quote the body.
 
         If the body has `for`, it is instead a credential that the control plane presents to the server at that address:
-        `{"for", "token", "ca"}`, or PEM `cert` and `key` instead of the token for mTLS. A credential is sent only to that
+        `{"for", "token", "ca"}`, with PEM `cert` and `key` instead of the token, or in addition to it, for mTLS. `scheme`
+        sets the token's HTTP authentication scheme (for `Basic`, the token is `USER:PASSWORD`), and `tls_server_name` the name
+        to verify in the server's certificate. A credential is sent only to that
         address, never to a proxy.
 
         An operator of individual fleets can write secrets only for those fleets.
@@ -2472,15 +2474,17 @@ components:
       additionalProperties: false
       required: [address]
       properties:
-        address: &sourceAddress {type: string, maxLength: 2048, description: 'For example https://registry.example.com:8501'}
+        address: {type: string, maxLength: 2048, description: 'For example https://registry.example.com:8501'}
         secret: &sourceSecret {type: string, description: Name of the secret that holds the credential for this address}
         ca: &sourceCA {type: string, description: PEM CA certificates for verifying the server; defaults to the secret's CAs or the system roots}
+        datacenter: {type: string, description: Consul only; defaults to the server's datacenter}
+        namespace: {type: string, description: The namespace of the services; defaults to that of the token (Consul) or `default` (Nomad)}
     SourceKubernetes:
       type: object
       additionalProperties: false
       required: [address]
       properties:
-        address: *sourceAddress
+        address: {type: string, maxLength: 2048, description: 'The API server''s URL, or `in-cluster` to use the nodes'' own API server and service account'}
         secret: *sourceSecret
         ca: *sourceCA
         reach: {type: string, description: 'Defaults to `pods`. `nodes` uses node ports, for proxies that cannot reach pods', enum: [pods, nodes]}
@@ -2563,6 +2567,7 @@ components:
         since: {type: string, format: date-time, description: When this state began}
         answered: {type: string, format: date-time, description: 'When the source last responded, if reported by the leader'}
         services: {type: array, items: {$ref: '#/components/schemas/SourceServiceStatus'}}
+        credential_expires: {type: string, format: date-time, description: 'When the token or client certificate expires, if known'}
     SourceServiceStatus:
       type: object
       additionalProperties: false
@@ -2583,6 +2588,7 @@ components:
         unchanged: {type: boolean}
         dry_run: {type: boolean}
         services: {type: array, description: 'With `dry_run`: what would change', items: {$ref: '#/components/schemas/SourceFound'}}
+        notices: {$ref: '#/components/schemas/Notices'}
     SourceFound:
       type: object
       additionalProperties: false
@@ -2592,7 +2598,7 @@ components:
         adds: {type: array, description: Addresses with ports, items: {type: string}}
         removes: {type: array, items: {type: string}}
         keeps: {type: integer, minimum: 0, description: Number of unchanged endpoints}
-        detail: {type: string, description: Why the source has no endpoints for the service}
+        detail: {type: string, description: 'Skipped entries, or why the source has no endpoints for the service'}
 
     Issuer:
       type: object
@@ -2935,6 +2941,7 @@ components:
         certificates: {type: array, description: The first 50 certificates in the secret, items: {$ref: '#/components/schemas/Certificate'}}
         fleets: {type: array, description: 'Fleets that may use the secret; if absent, all fleets in the tenant', items: {$ref: '#/components/schemas/OwnName'}}
         for: {type: string, description: The server address that this credential is for; absent for proxy secrets}
+        expires: {type: string, format: date-time, description: 'When a credential''s token or client certificate expires, if known'}
         used_by: {type: array, maxItems: 100, description: 'With `used_by`: the first 100 resources that use the secret', items: {$ref: '#/components/schemas/Use'}}
     Certificate:
       type: object

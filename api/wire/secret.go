@@ -20,6 +20,8 @@ type Secret struct {
 	Fleets []string `json:"fleets,omitempty"`
 	// For is the address that it is the credential for; absent: it is for proxies.
 	For string `json:"for,omitempty"`
+	// Expires is when a credential's token or client certificate expires, if that is known.
+	Expires *time.Time `json:"expires,omitempty"`
 	// UsedBy has the resources that need the secret, if the request asks for them.
 	UsedBy []Use `json:"used_by,omitempty"`
 }
@@ -72,8 +74,8 @@ type Expiry struct {
 	Soon bool `json:"soon"`
 }
 
-// Credential is a secret for a server that the control plane asks, such as a source. It never reaches a proxy. It has a token, or a
-// certificate and its key in PEM.
+// Credential is a secret for a server that the control plane queries, such as a source. It never
+// reaches a proxy. It has a token, a PEM client certificate with its key, or both.
 type Credential struct {
 	// For is the only address that it is sent to.
 	For   string `json:"for"`
@@ -81,4 +83,8 @@ type Credential struct {
 	Token string `json:"token,omitempty"`
 	Cert  string `json:"cert,omitempty"`
 	Key   string `json:"key,omitempty"`
+	// Scheme is the HTTP authentication scheme for the token. For "Basic", the token is USER:PASSWORD.
+	Scheme string `json:"scheme,omitempty"`
+	// TLSServerName is the name to verify in the server's certificate, if it is not the host in For.
+	TLSServerName string `json:"tls_server_name,omitempty"`
 }

@@ -32,10 +32,14 @@ type SourceServer struct {
 	Secret string `json:"secret,omitempty"`
 	// CA signs the server's certificate, in PEM; absent: that of the secret, or those of the system.
 	CA string `json:"ca,omitempty"`
+	// Datacenter is only for Consul. Both default to those of the server or token.
+	Datacenter string `json:"datacenter,omitempty"`
+	Namespace  string `json:"namespace,omitempty"`
 }
 
 // SourceKubernetes is the API server of a Kubernetes cluster.
 type SourceKubernetes struct {
+	// Address is a URL, or "in-cluster" to use the nodes' own API server and service account.
 	Address string `json:"address"`
 	Secret  string `json:"secret,omitempty"`
 	CA      string `json:"ca,omitempty"`
@@ -126,6 +130,8 @@ type SourceStatus struct {
 	Since    *time.Time            `json:"since,omitempty"`
 	Answered *time.Time            `json:"answered,omitempty"`
 	Services []SourceServiceStatus `json:"services"`
+	// CredentialExpires is when the source's token or client certificate expires, if that is known.
+	CredentialExpires *time.Time `json:"credential_expires,omitempty"`
 }
 
 // SourceServiceStatus is what a service has from a source.
@@ -146,6 +152,8 @@ type SourceWritten struct {
 	DryRun    bool   `json:"dry_run,omitempty"`
 	// Services are what a dry run has found.
 	Services []SourceFound `json:"services,omitempty"`
+	// Notices are advice, as in Changed.
+	Notices []FieldError `json:"notices,omitempty"`
 }
 
 // SourceFound says what a source would change of a service. Adds and Removes are addresses with ports.
@@ -155,7 +163,7 @@ type SourceFound struct {
 	Removes []string `json:"removes"`
 	// Keeps is how many endpoints stay.
 	Keeps int `json:"keeps"`
-	// Detail is why the source has no endpoints of the service.
+	// Detail names skipped entries, or says why the source has no endpoints for the service.
 	Detail string `json:"detail,omitempty"`
 }
 

@@ -1,68 +1,98 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
+	"context"
 	"encoding/pem"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// credentialFlags are those of a secret for a server that the control plane asks.
+// credentialFlags describe a secret for a server that the control plane queries.
 type credentialFlags struct {
-	file, ca, address   string
-	kubeconfig, context string
+	file, cert, key, scheme string
+	address, ca, serverName string
+	kubeconfig, context     string
 }
 
 func (f credentialFlags) given() bool { return f != credentialFlags{} }
 
-// read makes a credential of the files. A file with a certificate and its key is told from one with a token.
-func (f credentialFlags) read() (wire.Credential, error) {
-	switch {
-	case f.kubeconfig != "" && f.file+f.ca+f.address == "":
-		return f.ofCluster()
-	case f.file == "" || f.address == "":
-		return wire.Credential{}, misuse("specify either --credential-file together with --for, or --kubeconfig alone")
+func (a *app) putCredential(ctx context.Context, c *client.Client, args []string, f credentialFlags) error {
+	if len(args) != 1 {
+		return misuse("a secret name is required")
 	}
-	out := wire.Credential{For: f.address}
-	text, err := os.ReadFile(f.file)
+	in, ignored, err := f.read()
 	if err != nil {
-		return out, misuse("--credential-file: %w", err)
+		return err
 	}
-	if f.ca != "" {
-		ca, err := os.ReadFile(f.ca)
-		if err != nil {
-			return out, misuse("--credential-ca: %w", err)
-		}
-		out.CA = string(ca)
+	w, err := c.PutCredential(ctx, args[0], in)
+	if f.serverName == "" && unknown(err, partServerName) { // it came from the kubeconfig
+		in.TLSServerName, ignored = "", append(ignored, "tls-server-name is not used until the nodes are upgraded")
+		w, err = c.PutCredential(ctx, args[0], in)
 	}
-	if !bytes.Contains(text, []byte("-----BEGIN ")) {
-		out.Token = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
-		if out.Token == "" {
-			return out, fmt.Errorf("--credential-file: %s is empty", f.file)
-		}
-		return out, nil
+	if err != nil {
+		return err
 	}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if one := string(pem.EncodeToMemory(block)); block.Type == "CERTIFICATE" {
-			out.Cert += one
-		} else {
-			out.Key += one
-		}
+	a.say("%s, for %s", clean(putLine("secret", w.Name, w.Unchanged)), clean(in.For))
+	for _, text := range ignored {
+		a.note("warning: %s", clean(text))
 	}
-	return out, nil
+	a.advise(w.Notices)
+	return showWritten(a, []wire.SecretWritten{*w}, nil)
 }
 
-// ofCluster makes a credential for the API server of a Kubernetes cluster.
-func (f credentialFlags) ofCluster() (wire.Credential, error) {
-	raw, err := os.ReadFile(f.kubeconfig)
-	if err != nil {
-		return wire.Credential{}, misuse("--kubeconfig: %w", err)
+// read builds a credential from the files. ignored describes kubeconfig settings that have no effect.
+func (f credentialFlags) read() (out wire.Credential, ignored []string, err error) {
+	switch {
+	case f.kubeconfig != "" && f.file+f.ca+f.address+f.scheme == "":
+		raw, err := os.ReadFile(f.kubeconfig)
+		if err != nil {
+			return out, nil, misuse("--kubeconfig: %w", err)
+		}
+		out, ignored, err = readKubeconfig(raw, filepath.Dir(f.kubeconfig), f.context)
+		out.TLSServerName = cmp.Or(f.serverName, out.TLSServerName)
+		return out, ignored, err
+	case f.file+f.cert == "" || f.address == "":
+		return out, nil, misuse("specify either --for with --credential-file or --cert and --key, or --kubeconfig alone")
 	}
-	var out wire.Credential
-	out.For, out.CA, out.Token, out.Cert, out.Key, err = readKubeconfig(raw, filepath.Dir(f.kubeconfig), f.context)
-	return out, err
+	out = wire.Credential{For: f.address, Scheme: f.scheme, TLSServerName: f.serverName}
+	read := func(flag, file string) string {
+		if file == "" || err != nil {
+			return ""
+		}
+		text, failure := os.ReadFile(file)
+		if failure != nil {
+			err = misuse("%s: %w", flag, failure)
+		}
+		return strings.TrimPrefix(string(text), "\ufeff")
+	}
+	out.CA, out.Cert, out.Key = read("--credential-ca", f.ca), read("--cert", f.cert), read("--key", f.key)
+	text := read("--credential-file", f.file)
+	switch {
+	case err != nil || f.file == "":
+	case strings.Contains(text, "-----BEGIN "):
+		out.Cert, out.Key = splitPEM(text)
+	case strings.TrimSpace(text) == "":
+		err = fmt.Errorf("--credential-file: %s is empty", f.file)
+	default:
+		out.Token = strings.TrimSpace(text)
+	}
+	return out, nil, err
+}
+
+// splitPEM separates the certificates in a text from the key.
+func splitPEM(text string) (cert, key string) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if one := string(pem.EncodeToMemory(block)); block.Type == "CERTIFICATE" {
+			cert += one
+		} else {
+			key += one
+		}
+	}
+	return cert, key
 }

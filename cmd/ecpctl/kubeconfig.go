@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/org/envoy-control-plane/api/wire"
 )
 
 // kubeconfig is what matters of such a file.
@@ -26,9 +28,12 @@ type kubeconfigEntry struct {
 		CA       string `json:"certificate-authority"`
 		CAData   []byte `json:"certificate-authority-data"`
 		Insecure bool   `json:"insecure-skip-tls-verify"`
+
+		ServerName string `json:"tls-server-name"`
+		ProxyURL   string `json:"proxy-url"`
 	}
 	User struct {
-		Token, TokenFile string
+		Token, TokenFile, As string
 
 		Cert     string `json:"client-certificate"`
 		CertData []byte `json:"client-certificate-data"`
@@ -39,12 +44,12 @@ type kubeconfigEntry struct {
 	}
 }
 
-// readKubeconfig returns the address of a cluster with a token, or with a certificate and its key. They are those of a context, or of the
-// current one. dir is the folder of the kubeconfig, which may name other files.
-func readKubeconfig(raw []byte, dir, context string) (address, ca, token, cert, key string, err error) {
+// readKubeconfig returns the credential of a context, or of the current one, and describes the
+// settings that it ignores. dir is the kubeconfig's directory, for relative file names.
+func readKubeconfig(raw []byte, dir, context string) (out wire.Credential, ignored []string, err error) {
 	cluster, user, err := pickContext(raw, context)
 	if err != nil {
-		return "", "", "", "", "", fmt.Errorf("the kubeconfig %w", err)
+		return out, nil, fmt.Errorf("the kubeconfig %w", err)
 	}
 	read := func(data []byte, file string) string {
 		if len(data) > 0 || file == "" {
@@ -57,15 +62,22 @@ func readKubeconfig(raw []byte, dir, context string) (address, ca, token, cert, 
 		err = errors.Join(err, wrong)
 		return string(text)
 	}
-	ca = read(cluster.Cluster.CAData, cluster.Cluster.CA)
-	u := user.User
-	if token = strings.TrimSpace(cmp.Or(read(nil, u.TokenFile), u.Token)); token == "" {
-		cert, key = read(u.CertData, u.Cert), read(u.KeyData, u.Key)
+	c, u := cluster.Cluster, user.User
+	out = wire.Credential{For: c.Server, CA: read(c.CAData, c.CA), TLSServerName: c.ServerName}
+	if out.Token = strings.TrimSpace(cmp.Or(read(nil, u.TokenFile), u.Token)); out.Token == "" {
+		out.Cert, out.Key = read(u.CertData, u.Cert), read(u.KeyData, u.Key)
 	}
-	if err == nil && token == "" && (cert == "" || key == "") {
+	if err == nil && out.Token == "" && (out.Cert == "" || out.Key == "") {
 		err = fmt.Errorf("the kubeconfig has neither a token nor a certificate and key for user %q", user.Name)
 	}
-	return cluster.Cluster.Server, ca, token, cert, key, err
+	if c.ProxyURL != "" {
+		ignored = append(ignored, "the kubeconfig's proxy-url is not used, because a proxy would bypass --source-networks; "+
+			"the nodes must be able to reach "+c.Server+" directly")
+	}
+	if u.As != "" {
+		ignored = append(ignored, "the kubeconfig's impersonation (as) is not used; the source has the permissions of the credential itself")
+	}
+	return out, ignored, err
 }
 
 // pickContext returns the cluster and the user of a context.
@@ -88,7 +100,7 @@ func pickContext(raw []byte, name string) (cluster, user kubeconfigEntry, err er
 	case cluster.Cluster.Insecure:
 		err = fmt.Errorf("sets insecure-skip-tls-verify for cluster %q, but the control plane always verifies the server certificate; set certificate-authority instead", cluster.Name)
 	case user.User.Exec != nil || user.User.Provider != nil:
-		err = fmt.Errorf("uses a credential plugin for user %q, which the control plane cannot run; create a service account and pass the output of `kubectl create token` with --credential-file", user.Name)
+		err = fmt.Errorf("uses a credential plugin for user %q, which the control plane cannot run; create a service account with a long-lived token (a Secret of type kubernetes.io/service-account-token) and pass the token with --credential-file", user.Name)
 	}
 	return cluster, user, err
 }

@@ -58,29 +58,39 @@ func TestKubeconfig(t *testing.T) {
 		"7":           "https://10.0.0.3:6443||secret||",
 	} {
 		for _, text := range []string{text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")} {
-			address, ca, token, cert, key, err := readKubeconfig([]byte(text), dir, use)
-			if got := strings.Join([]string{address, ca, token, cert, key}, "|"); err != nil || got != want {
+			c, ignored, err := readKubeconfig([]byte(text), dir, use)
+			if got := strings.Join([]string{c.For, c.CA, c.Token, c.Cert, c.Key}, "|"); err != nil || got != want || ignored != nil {
 				t.Errorf("%q: it is %s, %v", use, got, err)
 			}
 		}
 	}
 	for use, want := range map[string]string{
-		"program":   "kubectl create token",
-		"provider":  "kubectl create token",
+		"program":   "service-account-token",
+		"provider":  "service-account-token",
 		"nobody":    "neither a token nor a certificate",
 		"unchecked": "insecure-skip-tls-verify",
 		"missing":   `no user "missing"`,
 		"lost":      "lost.crt",
 		"other":     `no context "other"; available: ["one" "files"`,
 	} {
-		if address, _, _, _, _, err := readKubeconfig([]byte(text), dir, use); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: it is %s, %v", use, address, err)
+		if c, _, err := readKubeconfig([]byte(text), dir, use); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: it is %s, %v", use, c.For, err)
 		}
 	}
 	for _, text := range []string{"", "[]", "a: b: c", "contexts: 7", base64.StdEncoding.EncodeToString([]byte(text))} {
-		if address, _, _, _, _, err := readKubeconfig([]byte(text), dir, ""); err == nil {
-			t.Errorf("%.20q: it is %s", text, address)
+		if c, _, err := readKubeconfig([]byte(text), dir, ""); err == nil {
+			t.Errorf("%.20q: it is %s", text, c.For)
 		}
+	}
+}
+
+func TestKubeconfigConnectionSettings(t *testing.T) {
+	t.Parallel()
+	text := strings.Replace(kubeconfigText, "certificate-authority-data:", `tls-server-name: api.internal, proxy-url: "socks5://ann:hidden@proxy", certificate-authority-data:`, 1)
+	c, ignored, err := readKubeconfig([]byte(text), "", "")
+	if err != nil || c.TLSServerName != "api.internal" || len(ignored) != 1 ||
+		!strings.Contains(ignored[0], "proxy-url") || strings.Contains(ignored[0], "hidden") {
+		t.Errorf("got %+v, %q, %v", c, ignored, err)
 	}
 }
 
@@ -88,9 +98,9 @@ func FuzzKubeconfig(f *testing.F) {
 	f.Add([]byte(kubeconfigText), "")
 	f.Add([]byte(kubeconfigText), "certificate")
 	f.Fuzz(func(t *testing.T, raw []byte, use string) {
-		address, _, token, cert, key, err := readKubeconfig(raw, "nowhere", use)
-		if err == nil && (address == "" || token == "" && (cert == "" || key == "")) {
-			t.Errorf("%q gives %q without a credential", raw, address)
+		c, _, err := readKubeconfig(raw, "nowhere", use)
+		if err == nil && (c.For == "" || c.Token == "" && (c.Cert == "" || c.Key == "")) {
+			t.Errorf("%q gives %q without a credential", raw, c.For)
 		}
 	})
 }

@@ -22,6 +22,11 @@ const (
 	partSecret   = "query.secret"
 	partPart     = "query.part"
 	partDNS      = "dns"
+
+	partScheme     = "scheme"
+	partServerName = "tls_server_name"
+	partDatacenter = "consul.datacenter"
+	partNamespace  = "consul.namespace"
 )
 
 // olderError is a refusal by a node that does not know the path, or a part of the request.
@@ -38,7 +43,8 @@ func unknown(err error, parts ...string) bool {
 
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
-	if unknown(err, partCreate, partDryRun, partForce, partDeleted, partStrategy, partSettings, partPart, partDNS) {
+	if unknown(err, partCreate, partDryRun, partForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
+		unknown(err, partScheme, partServerName, partDatacenter, partNamespace) {
 		return olderError{err}
 	}
 	if client.CodeOf(err) != wire.CodeUnknownPath || slices.Contains(args, "") { // an empty name gives such a path too

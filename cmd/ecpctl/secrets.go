@@ -40,11 +40,19 @@ func (a *app) secretsList() *cobra.Command {
 			return showAll(a, all, err, func(t *table, items ...wire.Secret) {
 				t.row("NAME", "KIND", "EXPIRES", "KEY", "VERSION", "AT", "BY", "FLEETS")
 				for _, s := range items {
-					t.row(s.Name, s.Kind, expiry(s.Certificates), s.KeyID, s.Version, s.At, s.By, cmp.Or(strings.Join(s.Fleets, ","), "all"))
+					t.row(s.Name, s.Kind, secretExpiry(s), s.KeyID, s.Version, s.At, s.By, cmp.Or(strings.Join(s.Fleets, ","), "all"))
 				}
 			})
 		}),
 	}
+}
+
+// secretExpiry is like expiry, but also covers credentials.
+func secretExpiry(s wire.Secret) any {
+	if s.Expires != nil {
+		return *s.Expires
+	}
+	return expiry(s.Certificates)
 }
 
 // expiry returns when the first certificate expires, or "" if there is none.
@@ -75,6 +83,9 @@ func (a *app) secretsGet() *cobra.Command {
 				for _, c := range s.Certificates {
 					t.row(c.Subject, strings.Join(c.DNSNames, ","), c.NotBefore, c.NotAfter, c.Fingerprint)
 				}
+				if s.Expires != nil {
+					t.row("credential", s.For, "", s.Expires, "")
+				}
 			})
 		}),
 	}
@@ -95,7 +106,8 @@ Without --fleets, an existing secret keeps its allowed fleets, and a new secret 
 fleets for which you have the operator role.
 
 With --for, the secret is a credential that the control plane uses for another server, such as a
-service discovery source. It is only sent to that address, never to a proxy.`,
+service discovery source. It is only sent to that address, never to a proxy. It consists of a token
+(--credential-file), a client certificate (--cert and --key), or both.`,
 		Example: `  ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem
   ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem --fleets edge
   ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem --fleets '*'
@@ -110,11 +122,14 @@ service discovery source. It is only sent to that address, never to a proxy.`,
 	flags.StringSliceVar(&fleets, "fleets", nil, "restrict the secret to these fleets; '*' allows all fleets for which you have the operator role")
 	flags.StringVar(&credential.file, "credential-file", "", "`FILE` with a token, or a PEM client certificate and key, for the --for server")
 	flags.StringVar(&credential.ca, "credential-ca", "", "PEM `FILE` with the CA certificates that verify the --for server (default: the nodes' system trust store)")
+	flags.StringVar(&credential.scheme, "credential-scheme", "", "HTTP authentication `SCHEME` for the token, such as Token; for Basic, the file contains USER:PASSWORD (default: Bearer, or the registry's own header)")
+	flags.StringVar(&credential.serverName, "tls-server-name", "", "`NAME` to verify in the certificate of the --for server (default: its host)")
 	flags.StringVar(&credential.address, "for", "", "`URL` of the only server that the credential is sent to")
 	flags.StringVar(&credential.kubeconfig, "kubeconfig", "", "kubeconfig `FILE` with the cluster's address, its CA certificate, and a token or client certificate")
 	flags.StringVar(&credential.context, "context", "", "kubeconfig context to use (default: the current context)")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if credential.given() {
+			credential.cert, credential.key = cert, key
 			return a.putCredential(cmd.Context(), c, args, credential)
 		}
 		p, err := a.secretsPlan(files, args, cert, key)
@@ -172,22 +187,6 @@ func (a *app) putSecrets(ctx context.Context, c *client.Client, all []live, flee
 		a.wayBack("secrets", s.name, written.RollbackTo)
 	}
 	return nil
-}
-
-func (a *app) putCredential(ctx context.Context, c *client.Client, args []string, f credentialFlags) error {
-	if len(args) != 1 {
-		return misuse("a secret name is required")
-	}
-	in, err := f.read()
-	if err != nil {
-		return err
-	}
-	w, err := c.PutCredential(ctx, args[0], in)
-	if err != nil {
-		return err
-	}
-	a.say("%s, for %s", clean(putLine("secret", w.Name, w.Unchanged)), clean(in.For))
-	return showWritten(a, []wire.SecretWritten{*w}, nil)
 }
 
 func (a *app) secretsDelete() *cobra.Command {

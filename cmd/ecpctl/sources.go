@@ -95,6 +95,9 @@ func sourceDetail(t *table, s *wire.Source) {
 	t.row("Kind:", kindOf(s.SourceDefinition))
 	t.row("State:", s.Status.State, s.Status.Detail)
 	t.row("Answered:", s.Status.Answered)
+	if s.Status.CredentialExpires != nil {
+		t.row("Credential expires:", s.Status.CredentialExpires)
+	}
 	t.line("")
 	t.row("SERVICE", "STATE", "ENDPOINTS", "DETAIL")
 	for _, x := range s.Status.Services {
@@ -144,6 +147,7 @@ plane queries the sources and shows which endpoints would be added, removed and 
 			if !o.DryRun {
 				a.say("%s", clean(putLine("source", w.Name, w.Unchanged)))
 			}
+			a.advise(w.Notices)
 		}
 		if o.DryRun && a.wantsTable() {
 			return a.show(written, func(t *table) { differences(t, written) })

@@ -46,11 +46,15 @@ func TestCredentialFiles(t *testing.T) {
 	}{
 		{credentialFlags{file: write("token", "\ufeffabc\r\n"), address: "https://a"}, wire.Credential{For: "https://a", Token: "abc"}},
 		{credentialFlags{file: write("both", key+cert), ca: write("ca", "x"), address: "https://a"}, wire.Credential{For: "https://a", CA: "x", Cert: cert, Key: key}},
+		{
+			credentialFlags{file: write("basic", "ann:pw\n"), scheme: "Basic", cert: write("cert", cert), key: write("key", key), serverName: "b", address: "https://a"},
+			wire.Credential{For: "https://a", Token: "ann:pw", Scheme: "Basic", Cert: cert, Key: key, TLSServerName: "b"},
+		},
 		{credentialFlags{file: write("none", "\n"), address: "https://a"}, wire.Credential{}},
 		{credentialFlags{file: "token"}, wire.Credential{}},
 		{credentialFlags{kubeconfig: "file", address: "https://a"}, wire.Credential{}},
 	} {
-		got, err := c.flags.read()
+		got, _, err := c.flags.read()
 		if (err != nil) != (c.want.For == "") || err == nil && got != c.want {
 			text, _ := json.Marshal(got)
 			t.Errorf("%+v gives %s, %v", c.flags, text, err)

@@ -70,7 +70,8 @@ func newServer(ctx context.Context, c *config, log *slog.Logger) (*server, error
 	if err != nil {
 		return nil, err
 	}
-	s.registry.MustRegister(newFleetCollector(s.cluster.State), newCertificateCollector(c.identity.files()), newRenewedCollector(s.cluster.State), newSourceCollector(s.cluster.State), newWarningCollector(s.warnings))
+	fleets := newFleetCollector(s.cluster.State)
+	s.registry.MustRegister(fleets, newCertificateCollector(c.identity.files()), newRenewedCollector(s.cluster.State), newSourceCollector(s.cluster.State), newWarningCollector(s.warnings))
 	if c.backupTarget != nil {
 		s.backup = backup.New(backup.Config{
 			Target: c.backupTarget, Every: c.backupEvery, Keep: c.backupKeep, KeepFor: c.backupKeepFor,
@@ -81,7 +82,7 @@ func newServer(ctx context.Context, c *config, log *slog.Logger) (*server, error
 		Signer: signer, Directories: c.acmeDirectories, CloseAccount: s.renewals.CloseAccount,
 	}
 	if c.keys != nil {
-		deps.Secrets = c.keys
+		deps.Secrets, fleets.keys = c.keys, c.keys
 	}
 	if s.archive != nil {
 		deps.Archive = s.archive
@@ -112,6 +113,7 @@ func (s *server) newDrivers() []cluster.Observer {
 	s.rollouts = rollout.New(s.log.With("part", "rollouts"), lateCluster{s})
 	s.renewals = newRenewer(s.cfg, s)
 	follow := sources.Options{Log: s.log.With("part", "sources"), Cluster: lateCluster{s}, Guard: s.guard, Registry: s.registry}
+	follow.InCluster = &s.cfg.inCluster
 	if s.cfg.keys != nil {
 		follow.Keys = s.cfg.keys
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cluster/backup"
 	"github.com/org/envoy-control-plane/cluster/outbound"
+	"github.com/org/envoy-control-plane/cluster/sources"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -67,6 +68,7 @@ type config struct {
 	acmeDirectories []string
 	sourceNetworks  []string
 	networks        []outbound.Network // read from sourceNetworks
+	inCluster       sources.InCluster
 	secretsKeyFile  string
 	keys            *keyring.Ring // read from secretsKeyFile, nil without
 
@@ -159,6 +161,8 @@ var settings = []setting{
 	{"jwks-claims", "JWKS_CLAIMS"},
 	{"acme-directories", "ACME_DIRECTORIES"},
 	{"source-networks", "SOURCE_NETWORKS"},
+	{"in-cluster-tenants", "IN_CLUSTER_TENANTS"},
+	{"in-cluster-dir", "IN_CLUSTER_DIR"},
 	{"jwt-issuer", "JWT_ISSUER"},
 	{"jwt-audience", "JWT_AUDIENCE"},
 	{"caller-rate", "CALLER_RATE"},
@@ -228,6 +232,10 @@ func (c *config) register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&c.sourceNetworks, "source-networks", nil, "networks in which the leader may connect "+
 		"to servers that tenants configure, such as service registries; CIDRs with an optional port: 10.0.0.0/8, "+
 		"192.168.1.5/32:8500 (default: none)")
+	flags.StringSliceVar(&c.inCluster.Tenants, "in-cluster-tenants", nil, "tenants whose Kubernetes sources may use "+
+		"this node's own service account, with address: in-cluster (default: none)")
+	flags.StringVar(&c.inCluster.Dir, "in-cluster-dir", "/var/run/secrets/kubernetes.io/serviceaccount",
+		"directory with the token and ca.crt of this node's Kubernetes service account")
 	flags.StringVar(&c.secretsKeyFile, "secrets-key-file", "", "file with the keys that encrypt secrets and "+
 		"sign backups, one per line, each 32 random bytes in base64; the first key encrypts, all keys decrypt "+
 		"(default: the API rejects secrets)")

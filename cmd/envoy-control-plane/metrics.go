@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/assignment"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/build"
@@ -54,6 +55,7 @@ const maxFleetSeries = 1000
 // node reports the same. Each scrape walks over all proxies.
 type fleetCollector struct {
 	state                     func() *fsm.State
+	keys                      api.Sealer // decrypts credentials to find their expiry; may be nil
 	fleets, revision, proxies *prometheus.Desc
 	rollout, bytes, bound     *prometheus.Desc
 	emptied, expiring         *prometheus.Desc
@@ -75,7 +77,7 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 		emptied: d("ecp_fleet_emptied_clusters", "Upstream clusters that a fleet uses and that have lost all their endpoints.",
 			"tenant", "fleet"),
 		expiring: d("ecp_expiring_certificates",
-			"Certificates that are overdue for renewal, among those of connected proxies and those stored in secrets. "+
+			"Certificates that are overdue for renewal, among those of connected proxies and those stored in secrets, including service discovery credentials. "+
 				"Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.",
 			"tenant", "kind"),
 		bytes: d("ecp_state_bytes", "Memory used by the replicated state, by kind.", "kind"),
@@ -162,7 +164,7 @@ func (f *fleetCollector) countExpiring(st *fsm.State, gauge func(*prometheus.Des
 	}
 	for t := range st.Tenants("") {
 		for x := range st.SecretsOf(t.Name, "") {
-			if fsm.ExpiresSoon(fsm.FirstToExpire(x), now) {
+			if fsm.ExpiresSoon(api.Validity(f.keys, x), now) {
 				expiring[key{t.Name, wire.ExpirySecret}]++
 			}
 		}

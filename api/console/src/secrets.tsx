@@ -31,7 +31,7 @@ export function Secrets({ tenant }: { tenant: string }) {
         {(s) => (
           <tr key={s.name}>
             <td><a href={link(tenant, "secrets", s.name)}>{s.name}</a></td>
-            <td><Expiry of={s.certificates} /></td>
+            <td><Expiry of={s.expires ? [{ not_after: s.expires }] : s.certificates} /></td>
             <td class="wide">{few([...new Set(s.certificates.flatMap(namesOf))])}</td>
             <td class="wide">{kindOf(s)}</td>
             <td class="wide">{few(fleetsOf(s.used_by))}</td>
@@ -57,6 +57,7 @@ export function SecretPage({ tenant, name }: { tenant: string; name: string }) {
       <div class="row"><h1>{name}</h1><span>{kindOf(s)}</span></div>
       <dl class="facts">
         <dt>Last change</dt><dd><Ago at={s.at} /> by {s.by}</dd>
+        {s.expires && <><dt>Expires</dt><dd><Expiry of={[{ not_after: s.expires }]} /></dd></>}
         <dt>Available to</dt><dd>{s.fleets?.join(", ") ?? "all fleets"}</dd>
         <dt>Used by</dt><dd><Uses tenant={tenant} of={{ secret: name }} /></dd>
       </dl>
@@ -111,7 +112,7 @@ function Past({ tenant, name, past }: { tenant: string; name: string; past: Past
 }
 
 /** When the first of the certificates expires. */
-function Expiry({ of }: { of: Certificate[] }) {
+function Expiry({ of }: { of: Pick<Certificate, "not_after">[] }) {
   const first = Math.min(...of.map((c) => Date.parse(c.not_after)));
   if (!of.length) return <>–</>;
   const date = <time dateTime={new Date(first).toISOString()} title={new Date(first).toLocaleString()}>{new Date(first).toLocaleDateString()}</time>;
