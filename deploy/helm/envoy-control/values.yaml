@@ -117,6 +117,11 @@ acme:
 # policy allows egress to exactly these networks. If empty, none are allowed.
 sources:
   networks: []
+  # Tenants whose sources may watch this Kubernetes cluster with the nodes' own service account
+  # ("address: in-cluster"). If there are any, the chart mounts the account's token and, unless
+  # createClusterRole is false, lets it list and watch EndpointSlices, Services and Nodes.
+  inClusterTenants: []
+  createClusterRole: true
 
 # Secret or ConfigMap with the CA certificate (key "ca.crt") of an external Postgres. If set, the
 # nodes connect over TLS and verify the server's hostname (sslmode=verify-full).
@@ -244,6 +249,11 @@ networkPolicy:
     to: []
   s3:
     port: 443
+    to: []
+  # Egress to the Kubernetes API server, if sources.inClusterTenants is set. Policies apply to the
+  # server's own address and port, not to those of the "kubernetes" Service.
+  kubernetes:
+    ports: [443, 6443]
     to: []
   # Egress to the OIDC provider in jwks.url. An empty "to" allows any destination on the port.
   jwks:

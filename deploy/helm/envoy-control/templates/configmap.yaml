@@ -82,6 +82,9 @@ data:
   {{- with .Values.sources.networks }}
     {{- $_ := set $data "SOURCE_NETWORKS" (join "," .) }}
   {{- end }}
+  {{- with .Values.sources.inClusterTenants }}
+    {{- $_ := set $data "IN_CLUSTER_TENANTS" (join "," .) }}
+  {{- end }}
   {{- with .Values.ingress.trustedProxies }}
     {{- $_ := set $data "TRUSTED_PROXIES" (join "," .) }}
   {{- end }}

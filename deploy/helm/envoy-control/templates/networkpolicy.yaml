@@ -122,6 +122,16 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+    {{- if $.Values.sources.inClusterTenants }}
+    - ports:
+        {{- range (.kubernetes).ports | default (list 443 6443) }}
+        - {protocol: TCP, port: {{ . }}}
+        {{- end }}
+      {{- with (.kubernetes).to }}
+      to:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- range $.Values.sources.networks }}
     {{- include "ec.network" . | nindent 4 }}
     {{- end }}

@@ -53,7 +53,7 @@ spec:
       {{- if or .Values.serviceAccount.create .Values.serviceAccount.name }}
       serviceAccountName: {{ .Values.serviceAccount.name | default (include "ec.fullname" .) }}
       {{- end }}
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ not (empty .Values.sources.inClusterTenants) }}
       # Service link variables could be mistaken for settings.
       enableServiceLinks: false
       {{- with .Values.image.pullSecrets }}
