@@ -65,6 +65,8 @@ func TestFollowedConsul(t *testing.T) {
 	w := c.serveWeb()
 	w.served(0, 1)
 	end := w.keepAsking()
+	put("service/register", map[string]any{"ID": "portless", "Name": "web"})
+	c.says("was skipped: it has no valid port", "sources", "consul")
 	register(2)
 	w.served(0, 1, 2)
 	fail(1)
@@ -87,6 +89,34 @@ func TestFollowedConsul(t *testing.T) {
 	fail(2)
 	w.served(3)
 	end()
+
+	// Maintenance stops the traffic even to the only instance, which still passes its health checks.
+	register(0)
+	c.ecpctl(0, "", "sources", "delete", "reserve", "--force")
+	w.served(0)
+	const checked = `{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: web, type: EDS,
+  eds_cluster_config: {eds_config: {ads: {}, resource_api_version: V3}}, ignore_health_on_host_removal: %t,
+  health_checks: [{timeout: 5s, interval: 1s, unhealthy_threshold: 9, healthy_threshold: 1, tcp_health_check: {}}]}`
+	for _, ignore := range []bool{false, true} {
+		out := c.ecpctl(0, fmt.Sprintf(checked, ignore), "apply", "-f", "-", "--fleet", "edge", "--strict", "--wait", "-o", "json")
+		if strings.Contains(out, "ignore_health_on_host_removal") == ignore {
+			t.Errorf("with ignore_health_on_host_removal: %t, apply prints %s", ignore, out)
+		}
+	}
+	w.served(0)
+	put("service/maintenance/web-0?enable=true", nil)
+	w.unavailable()
+}
+
+// unavailable waits until Envoy has no upstream left.
+func (w website) unavailable() {
+	w.t.Helper()
+	testkit.Eventually(w.t, "no healthy upstream", func() error {
+		if body, err := w.ask(); !strings.Contains(body, "no healthy upstream") {
+			return errors.Join(fmt.Errorf("the response is %q", body), err)
+		}
+		return nil
+	})
 }
 
 // TestFollowedKubernetes: ready pods of all slices get the requests, and those that still serve while they end if no other is left. A
@@ -143,8 +173,9 @@ func TestFollowedKubernetes(t *testing.T) {
 
 	c := startCluster(t, 1, "", "--source-networks", "127.0.0.0/8", "--secrets-key-file", secretsKey(t))
 	c.ecpctl(0, "", "secrets", "put", "k8s", "--kubeconfig", reader("first"))
-	const source = "name: k8s\nkubernetes: {address: %q, secret: k8s%s}\nservices: {web: {service: default/web}}\n"
+	const source = "name: k8s\nkubernetes: {address: %q, secret: k8s%s}\nservices: {web: {service: default/web}, pay: {}}\n"
 	c.ecpctl(0, fmt.Sprintf(source, kubernetes.URL, ""), "sources", "apply", "-f", "-")
+	c.says("Credential expires:", "sources", "k8s")
 	w := c.serveWeb()
 	w.served(0, 1)
 	end := w.keepAsking()
@@ -182,6 +213,13 @@ func TestFollowedKubernetes(t *testing.T) {
 	kubectl("", "delete", "endpointslices", "web-2")
 	c.says("the last 1 stay", "sources", "k8s")
 	w.served(2)
+	end()
+
+	// The retained address goes to another service.
+	_, reused, _ := net.SplitHostPort(upstreams[2])
+	kubectl(fmt.Sprintf(`{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: pay, labels: {kubernetes.io/service-name: pay}},
+		addressType: IPv4, ports: [{port: %s}], endpoints: [{addresses: [%s]}]}`, reused, host), "apply", "-f", "-")
+	w.unavailable()
 
 	// Now by node ports. With the policy Local, only nodes with a ready pod answer.
 	port := freePorts(t, 1)[0]
@@ -199,7 +237,8 @@ func TestFollowedKubernetes(t *testing.T) {
 	w.served(3)
 	kubectl("", "patch", "service", "web", "-p", `{"spec": {"externalTrafficPolicy": "Cluster"}}`)
 	w.served(3, 4)
-	end()
+	kubectl("", "label", "node", "one", "node.kubernetes.io/exclude-from-external-load-balancers=")
+	w.served(4)
 }
 
 // ownAddress returns an address of this machine that others can reach.
