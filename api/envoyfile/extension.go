@@ -56,7 +56,11 @@ func Untyped(message, name string, inCluster bool) string {
 	return "Envoy looks up extensions by type, not by name: add its @type"
 }
 
-const httpFilter = "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter"
+const (
+	httpFilter        = "envoy.extensions.filters.network.http_connection_manager.v3.HttpFilter"
+	networkFilter     = "envoy.config.listener.v3.Filter"
+	connectionManager = "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"
+)
 
 // SettingsType returns the type of the settings that a route has for an HTTP filter, "" if the filter is unknown.
 func SettingsType(filter string) string {

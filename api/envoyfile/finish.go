@@ -14,12 +14,15 @@ import (
 // Finish returns the resources of all files. They refer to the new control plane where they referred to the one that the
 // Envoy has now, to files, or to secrets of the bootstrap.
 func (i *Importer) Finish() (*Imported, error) {
-	translated, err := translate(i.all, i.bootstrap)
-	if err != nil {
+	t := newTranslator(i)
+	if err := t.translate(); err != nil {
 		return nil, err
 	}
-	i.remarks = append(i.remarks, translated...)
-	out := &Imported{Bootstrap: i.ownBootstrap()}
+	i.remarks = append(i.remarks, t.remarks()...)
+	out := &Imported{
+		Bootstrap: i.ownBootstrap(), BootstrapFile: i.bootstrapFile,
+		Problems: slices.Concat(t.problems, i.checkStaticClusters()),
+	}
 	i.nameListeners()
 	for _, m := range i.all {
 		if m.body.text("@type") != TypeSecret {
@@ -151,10 +154,14 @@ func (i *Importer) withLive(fleet, live []message) []message {
 	return fleet
 }
 
-// what names a resource, such as `cluster "web"`.
+// what names a resource, such as `cluster "web"`. A listener without a name goes by its address.
 func what(o object) string {
-	typeURL := o.text("@type")
-	return fmt.Sprintf("%s %q", strings.ToLower(typeURL[strings.LastIndexByte(typeURL, '.')+1:]), nameOf(o))
+	typeURL, name := o.text("@type"), nameOf(o)
+	kind := strings.ToLower(typeURL[strings.LastIndexByte(typeURL, '.')+1:])
+	if name == "" && kind == "listener" {
+		name = addressOf(o)
+	}
+	return fmt.Sprintf("%s %q", kind, name)
 }
 
 // connect lets a resource get from the new control plane what it got from the old one, and the secrets that it found in

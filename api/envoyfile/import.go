@@ -32,6 +32,17 @@ type Imported struct {
 	Bootstrap map[string]any
 	// Sources are clusters of the bootstrap by which resources get a part of their configuration from elsewhere.
 	Sources []string
+	// BootstrapFile is the index of the file that contains the bootstrap.
+	BootstrapFile int
+	// Problems are settings that Envoy rejects and that cannot be translated.
+	Problems []Problem
+}
+
+// Problem is a setting that must be fixed in the input.
+type Problem struct {
+	File     int    // index of the file, in the order of the calls to Read
+	Resource string // such as `cluster "web"`; empty for the bootstrap's own settings
+	Detail   string
 }
 
 // Resource is one message.
@@ -56,7 +67,8 @@ type Importer struct {
 	// clusterFile: the Envoy has its clusters from a file, which may give them no version.
 	clusterFile bool
 	// bootstrap has some of them; nil: there is none.
-	bootstrap object
+	bootstrap     object
+	bootstrapFile int
 	// servers are the clusters and targets by which the Envoy reaches its present control plane.
 	servers []string
 	// sources are the clusters and targets of all other sources of configuration, which resources name.
@@ -127,7 +139,7 @@ func (i *Importer) Read(name string, raw []byte) error {
 
 // readBootstrap adds the resources of a bootstrap.
 func (i *Importer) readBootstrap(b object) {
-	i.bootstrap = b
+	i.bootstrap, i.bootstrapFile = b, len(i.files)-1
 	i.servers = serversIn(b.field("dynamic_resources"))
 	cds := b.object("dynamic_resources").object("cds_config")
 	i.clusterFile = cds.text("path") != "" || cds.object("path_config_source") != nil
@@ -183,15 +195,11 @@ func (i *Importer) remark(format string, args ...any) {
 func serversIn(v any) []string {
 	var out []string
 	visit("", v, func(_ string, o object) {
-		for _, name := range []string{o.text("cluster_name"), o.text("target_uri")} {
-			if name != "" {
-				out = append(out, name)
-			}
-		}
-		names, _ := o.field("cluster_names").([]any)
-		for _, name := range names {
-			if name, ok := name.(string); ok {
-				out = append(out, name)
+		for _, field := range []string{"cluster_name", "target_uri", "cluster_names"} {
+			for _, name := range list(o.field(field)) {
+				if name, _ := name.(string); name != "" {
+					out = append(out, name)
+				}
 			}
 		}
 	})

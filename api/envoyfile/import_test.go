@@ -316,11 +316,14 @@ func FuzzImport(f *testing.F) {
 		f.Add([]byte(strings.Replace(strings.Replace(oldHTTP, "%", part, 1), "%", `"match": {"regex": 1}, "per_filter_config": {"envoy.lua": {}}, "cors": {"allow_origin": "a", "enabled": 1}`, 1)))
 	}
 	f.Add([]byte(strings.Replace(oneCluster, "%", `"hosts": 1, "tls_context": 1, "health_checks": {"http_health_check": {"use_http2": {"value": true}, "service_name": []}}`, 1)))
+	f.Add([]byte(`{"rate_limit_service": {"cluster_name": 1}, "static_resources": {"clusters": [{"extension_protocol_options": {"envoy.redis_proxy": 1},
+	  "eds_cluster_config": {"eds_config": {"api_config_source": {"api_type": "GRPC", "cluster_name": {}, "transport_api_version": {}}}}}, 1]}}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		got, err := importOne(raw)
 		if err != nil {
 			return
 		}
+		got.Retained()
 		for _, r := range got.Resources {
 			var o map[string]any
 			if err := json.Unmarshal(r.Raw, &o); err != nil || o["@type"] == nil || r.What == "" {

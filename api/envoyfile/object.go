@@ -43,6 +43,19 @@ func (o object) take(name string) (v any, ok bool) {
 	return v, ok
 }
 
+// set stores a value at a path of fields, and creates the objects on the way.
+func (o object) set(v any, path ...string) {
+	for _, name := range path[:len(path)-1] {
+		if o.object(name) == nil {
+			o.remove(name)
+			o[name] = keys{}
+		}
+		o = o.object(name)
+	}
+	o.remove(path[len(path)-1])
+	o[path[len(path)-1]] = v
+}
+
 // add appends to a list.
 func (o object) add(name string, v any) {
 	var all []any

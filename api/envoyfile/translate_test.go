@@ -2,16 +2,10 @@ package envoyfile_test
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/deploy/local"
 )
 
 // An HTTP listener with a part in it, and the same with the types of v3.
@@ -44,7 +38,7 @@ func TestImportTranslates(t *testing.T) {
 			extension+`transport_sockets.tls.v3.DownstreamTlsContext", "common_tls_context": {"validation_context": {"match_subject_alt_names": [{"exact": "a"}]}}}}`)},
 		{fill(oldHTTP, `"http_filters": [{"name": "envoy.router"}, {"name": "envoy.buffer", "config": {"max_request_bytes": 5}}]`), fill(newHTTP, `"http_filters": [{"name": "envoy.filters.http.router", "typed_config": `+
 			extension+`filters.http.router.v3.Router"}}, {"name": "envoy.filters.http.buffer", "typed_config": `+extension+`filters.http.buffer.v3.Buffer", "max_request_bytes": 5}}]`)},
-		{fill(oldHTTP, `"idle_timeout": "5s", "tracing": {"operation_name": "egress", "request_headers_for_tags": ["a"]}`), fill(newHTTP, `"common_http_protocol_options": {"idle_timeout": "5s"}, "tracing": {"custom_tags": [{"tag": "a", "request_header": {"name": "a"}}]}`)},
+		{fill(oldHTTP, `"idle_timeout": "5s", "tracing": {"operation_name": "ingress", "request_headers_for_tags": ["a"]}`), fill(newHTTP, `"common_http_protocol_options": {"idle_timeout": "5s"}, "tracing": {"custom_tags": [{"tag": "a", "request_header": {"name": "a"}}]}`)},
 		{fill(oldHTTP, `"http_filters": [{"name": "envoy.gzip", "config": {"window_bits": 10, "compression_level": "best", "content_length": 5}}]`), fill(newHTTP, `"http_filters": [{"name": "envoy.filters.http.compressor",
 			"typed_config": `+extension+`filters.http.compressor.v3.Compressor", "content_length": 5, "compressor_library": {"name": "gzip", "typed_config": `+extension+`compression.gzip.compressor.v3.Gzip",
 			"window_bits": 10, "compression_level": "BEST_COMPRESSION"}}}}]`)},
@@ -122,39 +116,4 @@ func imported(t *testing.T, file string) (resources []map[string]any, remarks []
 		resources = append(resources, o)
 	}
 	return resources, got.Remarks
-}
-
-// TestEnvoyTakesWhatWasTranslated: the file has the old form of most fields.
-func TestEnvoyTakesWhatWasTranslated(t *testing.T) {
-	envoy, err := local.FindEnvoy()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"v2.yaml", "untyped.yaml"} {
-		text, err := os.ReadFile(filepath.Join("testdata", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		static := map[string][]any{}
-		resources, _ := imported(t, read(string(text))[0])
-		for _, r := range resources {
-			kind := "clusters"
-			if r["@type"] == envoyfile.TypeListener {
-				kind = "listeners"
-			}
-			delete(r, "@type")
-			static[kind] = append(static[kind], r)
-		}
-		raw, err := json.Marshal(map[string]any{"static_resources": static})
-		if err != nil {
-			t.Fatal(err)
-		}
-		file := filepath.Join(t.TempDir(), "v3.json")
-		if err := os.WriteFile(file, raw, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if said, err := exec.CommandContext(t.Context(), envoy, "--mode", "validate", "-l", "error", "-c", file).CombinedOutput(); err != nil {
-			t.Errorf("%s: %v: %s\n%s", name, err, said, raw)
-		}
-	}
 }

@@ -30,10 +30,16 @@ var resources = [...]string{
 	"envoy.config.bootstrap.v3.Bootstrap", "envoy.config.cluster.v3.Cluster", "envoy.config.core.v3.TypedExtensionConfig", "envoy.config.endpoint.v3.ClusterLoadAssignment",
 	"envoy.config.listener.v3.Listener", "envoy.config.route.v3.RouteConfiguration", "envoy.config.route.v3.ScopedRouteConfiguration",
 	"envoy.config.route.v3.VirtualHost", "envoy.extensions.transport_sockets.tls.v3.Secret",
+	// Envoy does not list a cluster's protocol options among the types of its extensions.
+	"envoy.extensions.filters.network.redis_proxy.v3.RedisProtocolOptions",
+	"envoy.extensions.filters.network.thrift_proxy.v3.ThriftProtocolOptions",
 }
 
-// leaves are messages that count as if they contained no other: what they contain has not changed since the v2 API.
-var leaves = [...]string{"envoy.config.core.v3.ConfigSource", "envoy.config.core.v3.GrpcService", "envoy.config.core.v3.Metadata"}
+// inspected are messages that have no reserved fields but that the importer translates or checks.
+var inspected = [...]string{
+	"envoy.config.core.v3.ApiConfigSource", "envoy.config.core.v3.HeaderValue", "envoy.config.route.v3.RateLimit.Action",
+	"envoy.type.matcher.v3.RegexMatcher",
+}
 
 func main() {
 	if err := write(context.Background()); err != nil {
@@ -163,11 +169,11 @@ func submessages(types []string) map[string]string {
 	var add func(md protoreflect.MessageDescriptor)
 	add = func(md protoreflect.MessageDescriptor) {
 		name := string(md.FullName())
-		if all[name] != nil || slices.Contains(leaves[:], name) || strings.HasPrefix(name, "google.") {
+		if all[name] != nil || strings.HasPrefix(name, "google.") {
 			return
 		}
 		all[name] = map[string]string{}
-		leads[name] = md.ReservedNames().Len()+md.ReservedRanges().Len() > 0
+		leads[name] = md.ReservedNames().Len()+md.ReservedRanges().Len() > 0 || slices.Contains(inspected[:], name)
 		for i := range md.Fields().Len() {
 			f := md.Fields().Get(i)
 			field, of := f.TextName(), f.Message()
