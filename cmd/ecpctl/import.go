@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -23,7 +24,6 @@ import (
 func (a *app) importCommand() *cobra.Command {
 	m := &moving{}
 	f := &applyFlags{expand: a.envoyFiles, forgive: []forgiver{a.forgive}}
-	f.convert = func(files []document) ([]document, error) { return a.importFrom(files, m) }
 	cmd := &cobra.Command{
 		Use:   "import FILE|DIR|- --fleet FLEET",
 		Short: "Create a fleet from an existing Envoy configuration",
@@ -36,6 +36,10 @@ The command reports everything that it converts or skips, such as bootstrap-only
 private keys, which /config_dump redacts. Endpoints and secrets are shared within the tenant, so
 importing overwrites any with the same names. Afterwards, use "ecpctl get resources" to export the
 configuration for version control.
+
+The command names each gRPC server that must now implement the v3 API, and warns if a filter would
+let requests through unchecked until it does. It writes nothing if a setting has no v3 equivalent,
+if RE2 rejects a regular expression or, with --bootstrap, if the new bootstrap would be invalid.
 
 With --bootstrap, the command also writes a bootstrap that connects the Envoy to the fleet and keeps
 its admin port, stats, tracing and the clusters that they refer to. Stop the old Envoy before you
@@ -60,6 +64,7 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 	cmd.Flags().StringVar(&m.out, "bootstrap", "", "also write the proxy's new bootstrap to this `FILE`")
 	cmd.Flags().StringVar(&m.id, "id", "", "proxy `ID` for --bootstrap (default: the imported node.id, or else the bootstrap's file name)")
 	cmd.Flags().StringVar(&m.pki, "pki", "", "`DIRECTORY` of the CA that issues an mTLS certificate for --bootstrap (default: connect without TLS)")
+	cmd.Flags().StringSliceVar(&m.xds, "xds", nil, "xDS addresses of the nodes for --bootstrap, as `HOST:PORT,...` (default: all nodes)")
 	a.runApply(cmd, f)
 	apply := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -71,21 +76,39 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 		m.taken = func(name string, secret json.RawMessage) (bool, error) {
 			return secretTaken(cmd.Context(), c, f.fleet, name, secret)
 		}
+		f.convert = func(files []document) ([]document, error) {
+			docs, err := a.importFrom(files, m)
+			if err == nil {
+				err = a.checkImport(cmd.Context(), c, f.fleet, files, m)
+			}
+			if err == nil && m.out != "" {
+				err = a.prepareBootstrap(cmd.Context(), f.fleet, m)
+			}
+			return docs, err
+		}
 		if err := apply(cmd, args); err != nil || m.out == "" || f.dryRun {
 			return err
 		}
-		return a.move(cmd.Context(), f.fleet, m)
+		if err := bootstrap.WriteFile(m.out, m.options, m.material); err != nil {
+			return fmt.Errorf("the configuration was imported, but the bootstrap was not written: %w", err)
+		}
+		a.say("envoy -c %s    # proxy %s", wire.ShellWord(m.out), clean(m.options.Proxy))
+		return nil
 	}
 	return cmd
 }
 
-// moving is how an imported Envoy gets connected.
+// moving is the state of an import.
 type moving struct {
 	out, id, pki string
+	xds          []string
 	live         bool
 	taken        func(name string, secret json.RawMessage) (bool, error)
-	// found is what its files have.
+	// found is the content of the input.
 	found *envoyfile.Imported
+	// options and material describe the new bootstrap, which is written last.
+	options  bootstrap.Options
+	material *bootstrap.Material
 }
 
 // secretTaken reports whether another fleet than the given one needs a secret with a name, and would get another content.
@@ -107,36 +130,48 @@ func secretTaken(ctx context.Context, c *client.Client, fleet, name string, secr
 	return false, nil
 }
 
-// move writes the bootstrap of an Envoy whose configuration the fleet has now.
-func (a *app) move(ctx context.Context, fleet string, m *moving) error {
+// prepareBootstrap does everything for --bootstrap except writing it, so that an error occurs before
+// the fleet has changed.
+func (a *app) prepareBootstrap(ctx context.Context, fleet string, m *moving) (err error) {
+	if err := needFleet(fleet); err != nil {
+		return err
+	}
 	if m.found.Bootstrap == nil {
 		return errors.New("--bootstrap: the input contains no Envoy bootstrap; generate a new one with \"ecpctl bootstrap\"")
+	}
+	if err := checkWritable(m.out); err != nil {
+		return fmt.Errorf("nothing was imported: --bootstrap %s: %w", m.out, err)
 	}
 	node, _ := m.found.Bootstrap["node"].(map[string]any)
 	known, _ := node["id"].(string)
 	name := strings.TrimSuffix(filepath.Base(m.out), filepath.Ext(m.out))
-	o := bootstrap.Options{Proxy: cmp.Or(m.id, known, name), Fleet: fleet, Own: m.found.Bootstrap, Sources: m.found.Sources, OwnAddresses: true}
+	o := bootstrap.Options{Proxy: cmp.Or(m.id, known, name), Fleet: fleet, XDS: m.xds, Own: m.found.Bootstrap, Sources: m.found.Sources}
 	if before, _ := node["cluster"].(string); before != "" && before != fleet {
 		a.note("node.cluster changed from %q to the fleet name, which may affect tracing and rate limiting", clean(before))
 	}
 	if a.tenant != client.DefaultTenant {
 		o.Tenant = a.tenant
 	}
-	var err error
-	if o.XDS, err = a.xdsAddresses(ctx); err != nil {
-		return err
+	if len(o.XDS) == 0 {
+		if o.XDS, err = a.xdsAddresses(ctx); err != nil {
+			return err
+		}
+		o.OwnAddresses = true
 	}
-	var material *bootstrap.Material
 	if m.pki != "" {
 		issue := &issuing{pki: m.pki, validFor: proxyLife}
-		if material, err = issue.material(o); err != nil {
+		if m.material, err = issue.material(o); err != nil {
 			return err
 		}
 	}
-	if err := bootstrap.WriteFile(m.out, o, material); err != nil {
-		return err
+	text, err := bootstrap.Envoy(o)
+	if err != nil {
+		return misuse("%w", err)
 	}
-	a.say("envoy -c %s    # proxy %s", wire.ShellWord(m.out), clean(o.Proxy))
+	if bytes.Contains(text, []byte("[redacted]")) || bytes.Contains(text, []byte("W3JlZGFjdGVkXQ==")) { // as text, as bytes
+		a.advise([]wire.FieldError{{Path: m.out, Detail: "the dump redacts some values in the bootstrap: fill them in before you start Envoy"}})
+	}
+	m.options = o
 	return nil
 }
 

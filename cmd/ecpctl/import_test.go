@@ -65,3 +65,55 @@ func TestImportKnowsTheTimeOfWait(t *testing.T) {
 	t.Parallel()
 	ecpctl(t, deadServer(t), "", "import", "envoy.yaml", "--fleet", "edge", "--wait", "30s").exits(exitUsage).complains("use --wait=30s")
 }
+
+// TestImportValidatesBeforeWriting: a failed import leaves neither a fleet nor a file.
+func TestImportValidatesBeforeWriting(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	dir := t.TempDir()
+	out := filepath.Join(dir, "edge-1.yaml")
+	const (
+		web    = "static_resources: {clusters: [{name: web}]}\n"
+		statsd = "stats_sinks: [{name: envoy.statsd, config: {tcp_cluster_name: stats}}]\n"
+	)
+	for _, c := range []struct {
+		file, want string
+		flags      []string
+	}{
+		{web + "stats_flush_intervall: 5s", "stats_flush_intervall: envoy.config.bootstrap.v3.Bootstrap has no such field", nil},
+		{web + "stats_flush_intervall: 5s", "stats_flush_intervall", []string{"--dry-run"}},
+		{web + "stats_flush_interval: 600s", "stats_flush_interval: value must be", nil},
+		{web + "admin: {address: {socket_address: {address: 127.0.0.1, port_value: 99010}}}", "admin.address.socket_address.port_value", nil},
+		{web + "stats_sinks: [{name: envoy.statsd, config: {prefx: a}}]", "stats_sinks[0].typed_config.prefx", nil},
+		{web + statsd, `Envoy needs cluster "stats"`, nil},
+		{statsd + "static_resources: {clusters: [{name: web}, {name: stats, typ: STATIC}]}", "static_resources.clusters[1].typ", nil},
+		{"static_resources: {listners: [], clusters: [{name: web}]}", "static_resources.listners", nil},
+		{
+			"static_resources: {clusters: [{name: web, eds_cluster_config: {eds_config: {api_config_source: {cluster_names: [sds]}}}}]}",
+			`(cluster "web"): server "sds" uses the v1 API`, nil,
+		},
+		{`resources: [{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: web}]`, "contains no Envoy bootstrap", nil},
+		{web, "no such file or directory", []string{"--bootstrap", filepath.Join(dir, "missing", "a.yaml")}},
+		{web, "is a directory", []string{"--bootstrap", dir}},
+	} {
+		args := append([]string{"import", "-", "--fleet", "edge", "--bootstrap", out}, c.flags...)
+		ecpctl(t, s, c.file, args...).exits(exitFailed).complains(c.want)
+	}
+	ecpctl(t, s, web, "import", "-", "--fleet", "edge", "--bootstrap", out, "--pki", dir).exits(exitUsage).complains("--pki")
+	ecpctl(t, s, "", "get", "resources", "--fleet", "edge").exits(exitFailed).complains("fleet_not_found")
+	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
+		t.Errorf("the directory contains %v (%v)", files, err)
+	}
+
+	ecpctl(t, s, web+"stats_flush_intervall: 5s", "import", "-", "--fleet", "edge").exits(exitDone).
+		complains("notice: stdin", "stats_flush_intervall: envoy.config.bootstrap.v3.Bootstrap has no such field")
+
+	// Unlike a fleet, a bootstrap may contain a private key.
+	withKey := statsd + `static_resources: {clusters: [{name: web}, {name: stats, tls_context: {common_tls_context: {
+  tls_certificates: [{private_key: {inline_string: "-----BEGIN PRIVATE KEY-----"}}]}}}]}`
+	ecpctl(t, s, withKey, "import", "-", "--fleet", "edge", "--bootstrap", out, "--xds", "cp.example.com:18000").exits(exitDone)
+	text, err := os.ReadFile(out)
+	if err != nil || !strings.Contains(string(text), "BEGIN PRIVATE KEY") || !strings.Contains(string(text), "cp.example.com") {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
