@@ -137,6 +137,7 @@ func (n *Node) establishLeadership(ctx context.Context, rt *runtime) {
 				n.log.Info("leader", "term", term)
 				n.leadership.set(term)
 				n.initCluster(ctx, rt)
+				rt.proposer.queueBudget(ctx, n.State().FeatureLevel())
 				n.membership.recordIfIdle(ctx, rt)
 				return
 			}
@@ -167,7 +168,7 @@ func (n *Node) initCluster(ctx context.Context, rt *runtime) {
 		body, err := proto.Marshal(&fsmpb.Command{By: "cluster", Op: &fsmpb.Command_InitCluster{InitCluster: init}})
 		if err == nil {
 			var r *fsmpb.Result
-			if r, err = rt.proposer.submit(ctx, body); err == nil {
+			if r, err = rt.proposer.submitInit(ctx, body, init.FeatureLevel); err == nil {
 				err = fsm.ResultError(r)
 			}
 		}

@@ -114,7 +114,11 @@ func (n *Node) proposeOnce(ctx context.Context, body []byte) (*fsmpb.Result, err
 		return nil, errNoLeader
 	}
 	if rt.raft.State() == raft.Leader {
-		return rt.proposer.submit(ctx, body)
+		x, err := rt.proposer.admit(ctx, body)
+		if err != nil {
+			return nil, err
+		}
+		return rt.proposer.await(ctx, x)
 	}
 	result, err := rt.forwarder.submit(ctx, body)
 	if err != nil {

@@ -186,7 +186,7 @@ func enqueue(ctx context.Context, rt *runtime, command []byte) (*proposal, error
 	if err := rt.proposer.n.fetchBackups(ctx, c); err != nil {
 		return nil, err
 	}
-	return rt.proposer.put(ctx, command)
+	return rt.proposer.admit(ctx, command)
 }
 
 // refuseReserved refuses the commands that only the leader's own process makes. It alone knows

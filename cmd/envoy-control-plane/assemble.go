@@ -100,7 +100,7 @@ func newServer(ctx context.Context, c *config, log *slog.Logger) (*server, error
 	}
 	s.reaper = &reaper{
 		log: log.With("part", "reaper"), cluster: s.cluster,
-		every: 5 * time.Second, grace: 15 * time.Second, retention: c.proxyRetention, budget: uint64(c.stateBudget) << 20,
+		every: 5 * time.Second, grace: 15 * time.Second, retention: c.proxyRetention,
 	}
 	s.grpc = grpc.NewServer(append(s.xds.ServerOptions(), grpc.Creds(s.xds.Credentials()))...)
 	s.xds.Register(s.grpc)
@@ -141,6 +141,7 @@ func clusterConfig(c *config) cluster.Config {
 		NonVoter: !c.voter, Zone: c.zone, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,
 		GossipKeys: c.identity.gossipKeys, ReplaceAfter: c.replaceAfter, ForgetAfter: c.forgetAfter, LogAhead: logAhead, Build: build.Version(),
 		APIAddress: c.advertised(c.httpPort), XDSAddress: c.advertised(c.xdsPort),
+		StateBudget: uint64(c.stateBudget) << 20,
 	}
 }
 

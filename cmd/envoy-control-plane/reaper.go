@@ -23,7 +23,6 @@ type reaper struct {
 	every     time.Duration // time between two checks
 	grace     time.Duration // after which a node that does not answer is gone
 	retention time.Duration // after which a disconnected proxy is forgotten; 0: never
-	budget    uint64        // --state-budget in bytes
 }
 
 // Run checks until the context ends.
@@ -42,7 +41,6 @@ func (r *reaper) Run(ctx context.Context) error {
 			}
 			r.dropLostNodes(ctx, now, since)
 			r.forget(ctx, now)
-			r.setBudget(ctx)
 		}
 	}
 }
@@ -87,18 +85,6 @@ func (r *reaper) forget(ctx context.Context, now time.Time) {
 	}})
 	if err != nil {
 		r.log.Warn("cannot delete the records of disconnected proxies yet", "error", err)
-	}
-}
-
-// setBudget makes the leader's setting that of the cluster: all nodes must apply the same bounds.
-func (r *reaper) setBudget(ctx context.Context) {
-	st := r.cluster.State()
-	if st.FeatureLevel() < fsm.LevelBudget || st.Budget() == r.budget {
-		return
-	}
-	_, err := r.cluster.Propose(ctx, &fsmpb.Command{By: "cluster", Op: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Bytes: r.budget}}})
-	if err != nil {
-		r.log.Warn("cannot apply --state-budget to the cluster yet", "error", err)
 	}
 }
 

@@ -105,17 +105,3 @@ func TestReaperForgetsProxies(t *testing.T) {
 	r.retention = time.Hour
 	known(2*time.Hour, false)
 }
-
-func TestTheLeadersBudgetHolds(t *testing.T) {
-	c := &lone{state: fsm.New()}
-	r := &reaper{log: slog.New(slog.DiscardHandler), cluster: c, budget: 1 << 30}
-	r.setBudget(t.Context())
-	if c.state.Budget() != fsm.DefaultBudget {
-		t.Error("an older node would not know the command")
-	}
-	_, _ = c.Propose(t.Context(), &fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.LevelBudget}}})
-	r.setBudget(t.Context())
-	if c.state.Budget() != 1<<30 {
-		t.Errorf("the budget is %d", c.state.Budget())
-	}
-}
