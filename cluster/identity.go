@@ -53,6 +53,16 @@ func loadIdentity(dir, nodeID string) (*identity, error) {
 	return i, nil
 }
 
+// StoredNodeID returns the ID of the node that owns a data directory, or "" if the directory has no
+// readable identity.
+func StoredNodeID(dir string) string {
+	i, err := readIdentity(dir)
+	if err != nil {
+		return ""
+	}
+	return i.id.NodeId
+}
+
 // readIdentity reads the identity in dir and changes nothing.
 func readIdentity(dir string) (*identity, error) {
 	path := filepath.Join(dir, identityFile)

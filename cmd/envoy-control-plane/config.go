@@ -6,14 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
-	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cluster/backup"
@@ -91,6 +88,8 @@ type config struct {
 	logLevel, logFormat string
 
 	origins map[string]origin // of the flags that load found set; nil before
+
+	fileWarnings []string // about the file of --config
 }
 
 // noDatabase as --database-url takes the archive out of the cluster, so that
@@ -272,7 +271,7 @@ func (c *config) register(flags *pflag.FlagSet) {
 // left to defaults and checks all of it. The error names every mistake.
 func (c *config) load(flags *pflag.FlagSet, getenv func(string) string) error {
 	file, err := readConfigFile(flags)
-	if file == nil && err != nil {
+	if file == nil {
 		return err
 	}
 	wrong := []error{err}
@@ -284,7 +283,7 @@ func (c *config) load(flags *pflag.FlagSet, getenv func(string) string) error {
 		}
 		value, from, name := getenv(s.env), origin{source: fromEnvironment}, s.env
 		if value == "" {
-			value, from, name = file[s.flag], origin{source: fromFile}, "config file: "+s.flag
+			value, from, name = file.values[s.flag], origin{source: fromFile}, "config file: "+s.flag
 		}
 		if value == "" {
 			continue
@@ -295,6 +294,7 @@ func (c *config) load(flags *pflag.FlagSet, getenv func(string) string) error {
 		}
 		c.origins[s.flag] = from
 	}
+	c.fileWarnings = append(file.warnings, c.keepIdentity(file)...)
 	wrong = append(wrong, c.identity.read(c.nodeID, getenv)...)
 	wrong = append(wrong, c.readKeys()...)
 	wrong = append(wrong, c.readBackups()...)
@@ -302,47 +302,6 @@ func (c *config) load(flags *pflag.FlagSet, getenv func(string) string) error {
 	c.fill()
 	wrong = append(wrong, c.check()...)
 	return errors.Join(wrong...)
-}
-
-// readConfigFile returns the file's values as flags take them.
-func readConfigFile(flags *pflag.FlagSet) (map[string]string, error) {
-	path, _ := flags.GetString("config")
-	if path == "" {
-		return nil, nil
-	}
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("--config: %w", err)
-	}
-	var values map[string]any
-	if err := yaml.Unmarshal(raw, &values); err != nil {
-		return nil, fmt.Errorf("--config %s: %w", path, err)
-	}
-	out := make(map[string]string, len(values))
-	var wrong []error
-	for name, value := range values {
-		if !slices.ContainsFunc(settings, func(s setting) bool { return s.flag == name }) {
-			wrong = append(wrong, fmt.Errorf("--config %s: unknown setting %q", path, name))
-			continue
-		}
-		out[name] = flagText(value)
-	}
-	return out, errors.Join(wrong...)
-}
-
-// flagText writes a YAML value the way a flag takes it.
-func flagText(value any) string {
-	switch v := value.(type) {
-	case []any:
-		parts := make([]string, len(v))
-		for i, p := range v {
-			parts[i] = flagText(p)
-		}
-		return strings.Join(parts, ",")
-	case float64:
-		return strconv.FormatFloat(v, 'f', -1, 64)
-	}
-	return fmt.Sprint(value)
 }
 
 // fill sets the defaults that depend on other settings.

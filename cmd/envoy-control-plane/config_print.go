@@ -44,6 +44,9 @@ Exit codes: 0 the settings are valid, 2 serve would reject them.`,
 			if c.origins == nil {
 				return wrong // the file cannot be read
 			}
+			for _, text := range c.fileWarnings {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+			}
 			all := c.print(cmd.Flags(), os.Getenv)
 			if output == "json" {
 				e := json.NewEncoder(cmd.OutOrStdout())

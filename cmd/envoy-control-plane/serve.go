@@ -105,6 +105,9 @@ func (s *server) run(ctx context.Context) error {
 	if reason := s.cfg.certificateProblem(); reason != "" {
 		s.log.Warn("ecpctl and browsers will reject this node's certificate", "reason", reason)
 	}
+	for _, reason := range s.cfg.fileWarnings {
+		s.log.Warn("the configuration file needs attention", "reason", reason)
+	}
 	for _, w := range s.warnings {
 		s.log.Warn("a setting is unsafe", "setting", w.setting, "reason", w.text)
 	}
