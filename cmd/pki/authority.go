@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // Names of the two authorities, and of their files NAME.crt and NAME.key.
@@ -43,13 +43,16 @@ type Authority struct {
 	trustDomain string
 }
 
-// Init makes both authorities of a cluster in a directory. Those that exist stay.
+// Init creates both CAs of a cluster in a directory. It leaves an existing CA unchanged, even if only
+// its certificate is there because the key is kept elsewhere.
 func Init(dir, trustDomain string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("create the CA directory: %w", err)
 	}
 	for _, name := range []string{Nodes, Proxies} {
-		if _, err := os.Stat(filepath.Join(dir, name+".key")); err == nil {
+		_, noKey := os.Stat(filepath.Join(dir, name+".key"))
+		_, noCertificate := os.Stat(filepath.Join(dir, name+".crt"))
+		if noKey == nil || noCertificate == nil {
 			continue
 		}
 		if err := makeAuthority(dir, name, trustDomain); err != nil {
@@ -187,22 +190,13 @@ func encodeCertificate(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// Write stores the pair as PREFIX.crt and PREFIX.key. Only the owner can read the key. Each file
-// changes at once, so that a program that watches it never reads half of it.
+// Write stores the pair as PREFIX.crt and PREFIX.key. Only the owner can read the key. Each file is
+// replaced atomically, and is on disk when Write returns.
 func (p *Pair) Write(prefix string) error {
-	return errors.Join(writeFile(prefix+".key", p.Key, 0o600), writeFile(prefix+".crt", p.Certificate, 0o644))
-}
-
-func writeFile(path string, content []byte, mode os.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
-	if err != nil {
+	if err := atomicfile.Write(prefix+".key", p.Key, 0o600); err != nil {
 		return err
 	}
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Chmod(mode), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Write(prefix+".crt", p.Certificate, 0o644)
 }
 
 // readCertificates returns the certificates in a PEM file, at least one.

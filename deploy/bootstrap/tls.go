@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // TLS names the two files from which an Envoy reads its certificate, and the authority of the nodes. Envoy
@@ -110,14 +112,8 @@ func writeSecret(path, name string, secret object) error {
 	return replaceFile(path, text)
 }
 
-// replaceFile writes a file that only its owner can read. Envoy notices a file that is moved to its place.
-func replaceFile(path string, text []byte) error {
-	next := path + ".new"
-	if err := os.WriteFile(next, text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(next, path)
-}
+// replaceFile writes a file that only its owner can read.
+func replaceFile(path string, text []byte) error { return atomicfile.Write(path, text, 0o600) }
 
 // transportSocket makes the connection to the nodes use TLS. Envoy offers no more than TLS 1.2 unless told.
 func (t *TLS) transportSocket() object {
