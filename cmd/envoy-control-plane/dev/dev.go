@@ -74,7 +74,8 @@ func Run(ctx context.Context, o Options) error {
 	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, step := range []func(context.Context) error{
-		c.startUpstreams, c.startPostgres, c.makeKeys, c.startNodes, c.applySample, c.startEnvoys, c.waitRouted,
+		c.startUpstreams, c.startPostgres, c.makeKeys, c.startNodes,
+		c.addServices, c.applySample, c.startEnvoys, c.waitRouted,
 	} {
 		if err := step(starting); err != nil {
 			if ctx.Err() != nil {

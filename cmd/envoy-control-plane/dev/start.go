@@ -23,6 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 func (c *cluster) startPostgres(ctx context.Context) error {
@@ -60,18 +61,14 @@ func (c *cluster) makeKeys(context.Context) error {
 	return errors.Join(pki.Init(c.pki(), pki.DefaultTrustDomain), makeKey(c.secretsKey()), makeKey(c.gossipKey()))
 }
 
+// makeKey writes a random key to a file, unless the file exists.
 func makeKey(path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, os.ErrExist) {
+	if _, err := os.Stat(path); err == nil {
 		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("dev: %w", err)
 	}
 	secret := make([]byte, 32)
 	_, _ = rand.Read(secret) // it never fails
-	_, err = f.WriteString(base64.StdEncoding.EncodeToString(secret) + "\n")
-	if err := errors.Join(err, f.Close()); err != nil {
+	if err := atomicfile.Write(path, []byte(base64.StdEncoding.EncodeToString(secret)+"\n"), 0o600); err != nil {
 		return fmt.Errorf("dev: write a key: %w", err)
 	}
 	return nil
@@ -139,22 +136,27 @@ func (c *cluster) servers() string {
 	return strings.Join(urls, ",")
 }
 
-// applySample applies the quickstart, with the offset added to its port. Its endpoints come from the inventory.
-func (c *cluster) applySample(ctx context.Context) error {
-	if err := c.follow(ctx); err != nil {
-		return err
+// ecpctlWith runs ecpctl against the nodes, with input on its standard input.
+func (c *cluster) ecpctlWith(ctx context.Context, input string, args ...string) error {
+	//nolint:gosec // our own program
+	cmd := exec.CommandContext(ctx, c.ecpctl, append([]string{"--server", c.servers()}, args...)...)
+	cmd.Stdin = strings.NewReader(input)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
 	}
+	return nil
+}
+
+// applySample applies the quickstart, with the offset added to its port.
+func (c *cluster) applySample(ctx context.Context) error {
 	text, err := examples.QuickstartFleet()
 	if err != nil {
 		return err
 	}
 	text = bytes.ReplaceAll(text, []byte(strconv.Itoa(listenerPort)), []byte(strconv.Itoa(c.port(listenerPort))))
 	c.say("applying the sample fleet %q ...", fleet)
-	//nolint:gosec // our own program
-	cmd := exec.CommandContext(ctx, c.ecpctl, "--server", c.servers(), "apply", "-f", "-", "--fleet", fleet, "-m", "quickstart")
-	cmd.Stdin = bytes.NewReader(text)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("dev: apply the sample fleet: %w\n%s", err, out)
+	if err := c.ecpctlWith(ctx, string(text), "apply", "-f", "-", "--fleet", fleet, "-m", "quickstart"); err != nil {
+		return fmt.Errorf("dev: apply the sample fleet: %w", err)
 	}
 	change, err := examples.Canary()
 	if err == nil {

@@ -54,8 +54,9 @@ func (c *cluster) printTour() {
 	c.say("  %s apply -f %s --fleet %s --wait", ecpctl, wire.ShellWord(c.change()), fleet)
 	c.say("  %s proxies", ecpctl)
 	c.say("  %s history", ecpctl)
-	c.say("  %s endpoints get web", ecpctl)
-	c.say("  kill %d           # an upstream: its endpoint is removed, and no request fails", c.upstreams[0].Pid())
+	c.say("  %s endpoints get %s  # the running upstreams, from service discovery", ecpctl, discoveredService)
+	c.say("  kill %d           # an upstream: discovery removes it, and Envoy retries on the other one",
+		c.upstreams[upstreams-1].Pid())
 	for _, n := range c.nodes {
 		if n.ID == leader && len(c.nodes) > 2 {
 			c.say("  kill -9 %d        # the leader; it is restarted after %s", n.Pid(), restartWait)

@@ -5,15 +5,22 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local/launch"
 )
 
-// upstreams is how many processes the service "web" has.
+// upstreams is the number of demo upstream processes.
 const upstreams = 2
+
+// Both services consist of the upstreams. They are separate because a service that has a source
+// rejects the plain endpoint writes that the guides and examples make to "web".
+const (
+	manualService     = "web"
+	discoveredService = "demo"
+)
 
 // Serve runs an upstream until ctx ends.
 func Serve(ctx context.Context, address, name string) error {
@@ -50,17 +57,28 @@ func (c *cluster) list(w http.ResponseWriter, _ *http.Request) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode([]map[string]any{{"targets": targets, "labels": map[string]string{"job": "web"}}}) // fails only if the node has disconnected
+	_ = json.NewEncoder(w).Encode([]map[string]any{{"targets": targets, "labels": map[string]string{"job": discoveredService}}}) // fails only if the node has disconnected
 }
 
-// follow lets the cluster follow the inventory.
-func (c *cluster) follow(ctx context.Context) error {
-	source := fmt.Sprintf("name: inventory\nhttp: {url: \"http://%s/\"}\nevery: 1s\nservices: {web: {}}\n", launch.Loopback(c.port(inventoryPort)))
-	//nolint:gosec // our own program
-	cmd := exec.CommandContext(ctx, c.ecpctl, "--server", c.servers(), "sources", "apply", "-f", "-")
-	cmd.Stdin = strings.NewReader(source)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("dev: add the inventory as a source: %w\n%s", err, out)
+// addServices adds the inventory as a source, and writes the endpoints of the sample fleet.
+func (c *cluster) addServices(ctx context.Context) error {
+	source := fmt.Sprintf("name: inventory\nhttp: {url: \"http://%s/\"}\nevery: 1s\nservices: {%s: {}}\n",
+		launch.Loopback(c.port(inventoryPort)), discoveredService)
+	// --keep, because in the data of an earlier run the source may supply a service that is in use.
+	if err := c.ecpctlWith(ctx, source, "sources", "apply", "-f", "-", "--keep"); err != nil {
+		return fmt.Errorf("dev: add the inventory as a source: %w", err)
+	}
+	put := []string{"endpoints", "put", manualService}
+	for i := range upstreams {
+		put = append(put, launch.Loopback(c.port(upstreamPort)+i))
+	}
+	err := c.ecpctlWith(ctx, "", put...)
+	if err != nil && strings.Contains(err.Error(), string(wire.CodeHasSource)) {
+		// The user has given the service a source in an earlier run.
+		err = c.ecpctlWith(ctx, "", append(put, "--add")...)
+	}
+	if err != nil {
+		return fmt.Errorf("dev: write the sample endpoints: %w", err)
 	}
 	return nil
 }
