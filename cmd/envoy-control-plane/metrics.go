@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // newRegistry makes the registry of the node's metrics, with those of the Go runtime
@@ -77,7 +78,8 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 		emptied: d("ecp_fleet_emptied_clusters", "Upstream clusters that a fleet uses and that have lost all their endpoints.",
 			"tenant", "fleet"),
 		expiring: d("ecp_expiring_certificates",
-			"Certificates that are overdue for renewal, among those of connected proxies and those stored in secrets, including service discovery credentials. "+
+			"Certificates that are overdue for renewal, among those of proxies and those stored in secrets, including service discovery credentials. "+
+				"A disconnected proxy counts if its certificate was overdue when it disconnected and has expired. "+
 				"Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.",
 			"tenant", "kind"),
 		bytes: d("ecp_state_bytes", "Memory used by the replicated state, by kind.", "kind"),
@@ -158,7 +160,7 @@ func (f *fleetCollector) countExpiring(st *fsm.State, gauge func(*prometheus.Des
 	type key struct{ tenant, kind string }
 	expiring := map[key]int{{"", wire.ExpiryProxy}: 0, {"", wire.ExpirySecret}: 0} // so that there are series
 	for p := range st.AllProxies() {
-		if len(p.Streams) > 0 && fsm.ExpiresSoon(p.Credential, now) {
+		if overdue(p, now) {
 			expiring[key{p.Tenant, wire.ExpiryProxy}]++
 		}
 	}
@@ -172,6 +174,16 @@ func (f *fleetCollector) countExpiring(st *fsm.State, gauge func(*prometheus.Des
 	for k, n := range expiring {
 		gauge(f.expiring, float64(n), k.tenant, k.kind)
 	}
+}
+
+// overdue reports whether a proxy's certificate needs attention. Expiry disconnects the proxy, and
+// that must not resolve the alert. A proxy that left before renewal was due, such as one removed by
+// an autoscaler, does not count.
+func overdue(p *fsmpb.Proxy, now time.Time) bool {
+	if len(p.Streams) > 0 {
+		return fsm.ExpiresSoon(p.Credential, now)
+	}
+	return p.Credential.GetNotAfter() <= now.UnixNano() && fsm.ExpiresSoon(p.Credential, time.Unix(0, p.ChangedAt))
 }
 
 // countProxies counts the proxies of each fleet. The key "" has those whose fleet

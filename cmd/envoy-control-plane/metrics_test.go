@@ -7,6 +7,7 @@ import (
 	"time"
 
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"google.golang.org/protobuf/proto"
 
@@ -145,7 +146,7 @@ func TestExpiringCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const want = `# HELP ecp_expiring_certificates Certificates that are overdue for renewal, among those of connected proxies and those stored in secrets. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.
+	const want = `# HELP ecp_expiring_certificates Certificates that are overdue for renewal, among those of proxies and those stored in secrets, including service discovery credentials. A disconnected proxy counts if its certificate was overdue when it disconnected and has expired. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.
 # TYPE ecp_expiring_certificates gauge
 ecp_expiring_certificates{kind="proxy",tenant=""} 0
 ecp_expiring_certificates{kind="proxy",tenant="default"} 2
@@ -154,5 +155,36 @@ ecp_expiring_certificates{kind="secret",tenant="default"} 2
 `
 	if err := testutil.CollectAndCompare(newFleetCollector(c.State), strings.NewReader(want), "ecp_expiring_certificates"); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestExpiredProxyCertificatesStillCount(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Now()
+	for name, c := range map[string]struct {
+		left, expires time.Duration // relative to now
+		want          int
+	}{
+		"disconnected by the expiry":   {left: -time.Hour, expires: -time.Hour, want: 1},
+		"restarted just before expiry": {left: -2 * time.Hour, expires: -time.Hour, want: 1},
+		"retired before renewal":       {left: -20 * day, expires: -time.Hour},
+		"not expired yet":              {left: -time.Hour, expires: time.Hour},
+	} {
+		credential := &fsmpb.Certificate{NotBefore: now.Add(-30 * day).UnixNano(), NotAfter: now.Add(c.expires).UnixNano()}
+		reports := &fsmpb.ReportProxies{Node: "n", NodeStart: 1, Batch: 1, Reports: []*fsmpb.ProxyReport{
+			{Tenant: "default", Id: "p", Stream: 1, Report: &fsmpb.ProxyReport_Connected_{
+				Connected: &fsmpb.ProxyReport_Connected{Fleet: "edge", Credential: credential},
+			}},
+			{Tenant: "default", Id: "p", Stream: 1, Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}}},
+		}}
+		st, _, _ := fsm.New().Apply(1, &fsmpb.Entry{Stamp: now.Add(c.left).UnixNano(), Commands: []*fsmpb.Command{
+			{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.SupportedLevel}}},
+			{Op: &fsmpb.Command_ReportProxies{ReportProxies: reports}},
+		}})
+		got := 0
+		newFleetCollector(nil).countExpiring(st, func(_ *prometheus.Desc, v float64, _ ...string) { got += int(v) })
+		if got != c.want {
+			t.Errorf("%s: %d certificates count, want %d", name, got, c.want)
+		}
 	}
 }
