@@ -226,7 +226,8 @@ func (i *issuing) material(o bootstrap.Options) (*bootstrap.Material, error) {
 	if i.cert == "" && i.key == "" {
 		m, err := pki.ForProxy(i.pki, cmp.Or(o.Tenant, client.DefaultTenant), o.Fleet, o.Proxy, i.validFor)
 		if err != nil {
-			return nil, misuse("--pki: %w; create the CAs with \"envoy-control-plane ca init --dir %s\", or use --cert", err, i.pki)
+			return nil, misuse("--pki: %w; no certificate was issued. Set --pki to the directory of the cluster's existing CAs "+
+				"(the nodes reject certificates from a new CA), or use --cert", err)
 		}
 		return m, nil
 	}

@@ -21,20 +21,26 @@ func (a *app) createCommand() *cobra.Command {
 
 func (a *app) createTenant() *cobra.Command {
 	var flags []string
+	var replace bool
 	cmd := &cobra.Command{
 		Use:   "tenant NAME",
 		Short: "Create a tenant, or update its labels",
 		Long: `Create a tenant, or update its labels. The labels you specify replace all existing labels; without
---label, the existing labels are kept.`,
+--label, the existing labels are kept, unless you pass --replace.`,
 		Example: `  ecpctl create tenant acme
-  ecpctl create tenant acme --label plan=gold`,
+  ecpctl create tenant acme --label plan=gold
+  ecpctl create tenant acme --replace`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringArrayVar(&flags, "label", nil, labelHelp)
+	cmd.Flags().BoolVar(&replace, "replace", false, "remove the existing labels, even without --label")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		given, err := newLabels(flags)
 		if err != nil {
 			return err
+		}
+		if replace && given == nil {
+			given = map[string]string{}
 		}
 		w, err := saveTenant(cmd.Context(), c, args[0], given)
 		return a.answer(w, err, func(t *table) { t.line("tenant %s %s", w.Name, put(w.Unchanged)) })
@@ -44,22 +50,29 @@ func (a *app) createTenant() *cobra.Command {
 
 func (a *app) createFleet() *cobra.Command {
 	var flags []string
+	var replace bool
 	limit, strategy := uint32(0), ""
 	cmd := &cobra.Command{
 		Use:   "fleet NAME",
 		Short: "Create a fleet, or update its labels and settings",
 		Long: `Create a fleet, or update its labels and settings. Settings that you omit keep their current values.
 The labels you specify replace all existing labels. "ecpctl apply" also creates the fleet if it does
-not exist.`,
+not exist.
+
+With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
+removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
+resources are not affected.`,
 		Example: `  ecpctl create fleet edge
   ecpctl create fleet edge --label team=web --revision-history-limit 200
-  ecpctl create fleet staging --strategy canary`,
+  ecpctl create fleet staging --strategy canary
+  ecpctl create fleet staging --replace --strategy canary`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringArrayVar(&flags, "label", nil, labelHelp)
 	cmd.Flags().Uint32Var(&limit, "revision-history-limit", 0,
 		"number of revisions that the nodes keep in memory; 0 uses the default")
 	cmd.Flags().StringVar(&strategy, "strategy", "", "rollout strategy: \"prove\", \"canary\", \"zones\" or \"now\" (default: \"prove\")")
+	cmd.Flags().BoolVar(&replace, "replace", false, "remove the labels and reset the settings that you omit")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		given, err := newLabels(flags)
 		if err != nil {
@@ -72,7 +85,13 @@ not exist.`,
 		if strategy != "" {
 			settings.Strategy = &wire.Strategy{Preset: strategy}
 		}
-		w, err := saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
+		var w *wire.FleetWritten
+		if replace {
+			all := &wire.FleetSettings{RevisionHistoryLimit: limit, Strategy: settings.Strategy}
+			w, err = c.PutFleet(cmd.Context(), args[0], wire.FleetPut{Labels: given, Settings: all})
+		} else {
+			w, err = saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
+		}
 		return a.answer(w, err, func(t *table) { t.line("fleet %s %s", w.Name, put(w.Unchanged)) })
 	})
 	return cmd

@@ -547,7 +547,8 @@ func TestAccess(t *testing.T) {
 	}
 	asRoot("bootstrap", "edge-1", "--fleet", "edge", "--pki", dir, "--out", out, "--grpc").exits(exitDone).
 		prints("export GRPC_XDS_BOOTSTRAP=" + out + "/bootstrap.json").complains("GRPC_XDS_BOOTSTRAP=portable.json")
-	asRoot("bootstrap", "p", "--fleet", "edge", "--pki", "/nowhere", "--out", out).exits(exitUsage).complains("ca init")
+	asRoot("bootstrap", "p", "--fleet", "edge", "--pki", "/nowhere", "--out", out).exits(exitUsage).
+		complains("Set --pki to the directory of the cluster's existing CAs").keepsQuiet("ca init")
 	asRoot("certs", "revoke", filepath.Join(dir, "proxies.crt"), "-m", "stolen").exits(exitDone).prints("is revoked")
 	asRoot("certs", "revoke", strings.Repeat("AB:", 31)+"AB").exits(exitDone)
 	asRoot("certs", "revoke", "nonsense").exits(exitUsage).complains("neither a file nor")

@@ -51,12 +51,12 @@ func (a *app) tokenCreate() *cobra.Command {
 		Long: `Create and print a token for the REST API. There are two kinds of token:
 
 If the nodes' JWT secret is available (--secret-file, JWT_SECRET_FILE or JWT_SECRET), ecpctl signs
-an HS256 JWT locally, without contacting a node. This is how you create the first admin token. A
-signed token cannot be revoked by name. If the nodes set JWT_ISSUER or JWT_AUDIENCE, set them here
-too.
+an HS256 JWT locally, without contacting a node. This is how you create the first admin token. If
+the nodes set JWT_ISSUER or JWT_AUDIENCE, set them here too. To revoke a signed token, pass the
+token itself or its ID from the audit log to the revoke command.
 
-Without the secret, the cluster issues the token. You can revoke it, or replace it by creating
-another token with the same name. You must be an admin for the token's scope.
+Without the secret, the cluster issues the token. You can revoke it by name, or replace it by
+creating another token with the same name. You must be an admin for the token's scope.
 
 The token is valid for the tenant named by --tenant or, with --fleet, for one of its fleets. An
 admin token is valid for all tenants unless --tenant, ECP_TENANT or --fleet is set.`,
