@@ -33,7 +33,22 @@ archives:
   - id: node
     ids: [envoy-control-plane]
     name_template: "envoy-control-plane_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
-    files: [LICENSE, README.md, CHANGELOG.md, docs/**/*, deploy/systemd/*, deploy/scripts/*.sh]
+    # A directory stands for everything in it. The pattern docs/**/* would match only its subdirectories.
+    files:
+      - LICENSE
+      - README.md
+      - CHANGELOG.md
+      - SECURITY.md
+      - docs
+      - deploy/README.md
+      - deploy/sizing.md
+      - deploy/examples/*.yaml
+      - deploy/examples/grpc
+      - deploy/examples/https
+      - deploy/examples/quickstart
+      - deploy/runbooks
+      - deploy/scripts/*.sh
+      - deploy/systemd
   - id: cli
     ids: [ecpctl]
     name_template: "ecpctl_{{ .Version }}_{{ .Os }}_{{ .Arch }}"

@@ -1,9 +1,11 @@
 package files_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,5 +85,27 @@ func TestPackageContents(t *testing.T) {
 	}
 	if !private {
 		t.Error("others can read config.yaml")
+	}
+}
+
+// TestArchiveHasTheGuides checks that the node's release archive contains every guide and runbook.
+func TestArchiveHasTheGuides(t *testing.T) {
+	var release struct{ Archives []struct{ Files []string } }
+	text, err := os.ReadFile("../.goreleaser.yaml")
+	if err := errors.Join(err, yaml.Unmarshal(text, &release)); err != nil {
+		t.Fatal(err)
+	}
+	var included []string
+	for _, pattern := range release.Archives[0].Files {
+		found, err := filepath.Glob(filepath.Join("..", pattern))
+		if err != nil || len(found) == 0 {
+			t.Errorf("%s matches nothing", pattern)
+		}
+		included = append(included, found...)
+	}
+	for _, want := range []string{"../docs", "../deploy/runbooks", "../deploy/systemd", "../deploy/examples/https"} {
+		if !slices.Contains(included, want) {
+			t.Errorf("the archive lacks the directory %s", want)
+		}
 	}
 }

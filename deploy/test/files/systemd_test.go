@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,7 +72,7 @@ func TestSystemdNodesFitTheBinary(t *testing.T) {
 	}
 	for _, m := range regexp.MustCompile(`([A-Z_]+)=(%[A-Za-z]/\S+)`).FindAllStringSubmatch(string(text), -1) {
 		unit[m[1]] = m[2]
-		credential, private := strings.CutPrefix(m[2], "%d/")
+		credential, private := strings.CutPrefix(m[2], "%t/credentials/%n/")
 		if private && !strings.Contains(string(text), "\nLoadCredential="+credential+":") {
 			t.Errorf("the unit does not load %s for %s", credential, m[1])
 		}
@@ -80,4 +81,24 @@ func TestSystemdNodesFitTheBinary(t *testing.T) {
 	first := with(environment(t, "systemd/node.env"), unit)
 	checkNode(t, args, first)
 	checkNode(t, args, with(first, map[string]string{"NODE_ID": "cp-3", "BOOTSTRAP_EXPECT": "0", "VOTER": "false"}))
+}
+
+// TestUnitsRunOnSystemd247 checks the specifiers, because systemd rejects a line with one that it
+// does not know, and the installed version knows more than the oldest supported one.
+func TestUnitsRunOnSystemd247(t *testing.T) {
+	for _, path := range []string{unitFile, "packages/envoy-control-plane.service", "packages/identity.conf"} {
+		for _, specifier := range regexp.MustCompile(`%.`).FindAllString(section(t, path, "[Service]"), -1) {
+			if !slices.Contains([]string{"%n", "%S", "%t"}, specifier) {
+				t.Errorf("%s uses %s, which is not known to work with systemd 247", path, specifier)
+			}
+		}
+	}
+}
+
+// TestGuideLetsEnvoysFailOver checks that the bootstrap in the guide lists every node.
+func TestGuideLetsEnvoysFailOver(t *testing.T) {
+	const want = "--xds cp-0.example.com:18000,cp-1.example.com:18000,cp-2.example.com:18000"
+	if !strings.Contains(section(t, "systemd/README.md", "## Run the cluster"), want) {
+		t.Errorf("the guide lacks %s", want)
+	}
 }
