@@ -70,6 +70,19 @@ func (b *Bridge) Add(name, address string, mac net.HardwareAddr) (*Host, error) 
 	return h, nil
 }
 
+// NewHost creates a host that has only loopback. It supports Do and Close.
+func NewHost() (*Host, error) {
+	h := &Host{}
+	if err := apartFrom(func() (err error) { h.ns, err = netns.New(); return err }); err != nil {
+		return nil, fmt.Errorf("create a host: %w", err)
+	}
+	if err := h.Do(loopbackUp); err != nil {
+		h.Close()
+		return nil, err
+	}
+	return h, nil
+}
+
 func (h *Host) connect(b *Bridge, name, address string) (err error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MasterIndex, attrs.Flags = name, b.link.Index, net.FlagUp

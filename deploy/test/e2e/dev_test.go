@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -15,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/namespace"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -30,6 +33,26 @@ var devs atomic.Int32
 // devOffset returns the offset of another cluster. Its ports are below those that local.FreePorts chooses from, and differ from those of
 // the eight clusters before and after it, and mostly from those of other processes.
 func devOffset() int { return 1000 + int(devs.Add(1))%9*200 + os.Getpid()%20*10 }
+
+// onDefaultPorts moves a test into its own network namespace, where dev and the printed commands can
+// use their default ports. If it returns false, the test has already run there and must return.
+// tools are the make targets of the servers that the test needs.
+func onDefaultPorts(t *testing.T, tools ...string) bool {
+	t.Helper()
+	return namespace.Enter(t, func() error {
+		_, err := local.FindEnvoy()
+		all := []error{err, local.FetchPostgres(t.Context())}
+		for program, pkg := range map[string]string{"curl": "curl", "openssl": "openssl", "etcd": "etcd-server"} {
+			_, err := local.FindDebian(t.Context(), program, pkg)
+			all = append(all, err)
+		}
+		for _, tool := range tools {
+			_, err := local.Make(t.Context(), tool)
+			all = append(all, err)
+		}
+		return errors.Join(all...)
+	}, "ECP_BUILT=1")
+}
 
 // startDev starts `dev` and returns when everything runs. At the end of the test it stops
 // it as Ctrl-C would.

@@ -54,7 +54,9 @@ func TestReleasedGuides(t *testing.T) {
 	for name, with := range map[string]struct{ nodes, tools string }{"old nodes": {old, bin}, "old ecpctl": {bin, old}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			newReader(t, with.nodes, with.tools).tryAll(all)
+			if onDefaultPorts(t, "pebble") {
+				newReader(t, with.nodes, with.tools).tryAll(all)
+			}
 		})
 	}
 }

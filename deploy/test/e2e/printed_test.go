@@ -21,14 +21,20 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/namespace"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // TestPrintedCommands runs every command in the documents and help texts, in a shell, against a cluster of
 // `envoy-control-plane dev`. It keeps their order, but runs commands that delete something last.
+// It runs in its own network namespace, so every port is the printed one; only placeholders are replaced.
 func TestPrintedCommands(t *testing.T) {
 	t.Parallel()
+	if !onDefaultPorts(t, "pebble", "registries", "kubernetes") {
+		return
+	}
 	r := newReader(t, bin, bin)
+	r.tryAll(inText("dev", "", strings.Split(r.dev.said.String(), "\n"))) // before the guide replaces dev's source
 	r.followRegistries()
 	var all []printed
 	for _, pattern := range []string{"../../../README.md", "../../../docs/*.md", "../../*.md", "../../*/*.md"} {
@@ -43,7 +49,6 @@ func TestPrintedCommands(t *testing.T) {
 	if len(all) == 0 {
 		t.Fatal("found no command in the documents")
 	}
-	all = append(all, inText("dev", "", strings.Split(r.dev.said.String(), "\n"))...)
 	for _, program := range []string{"ecpctl", "envoy-control-plane"} {
 		help := r.inHelp(program)
 		if len(help) == 0 {
@@ -111,7 +116,7 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`^(helm|kubectl) `), elsewhere: "it needs a Kubernetes cluster, see deploy/test/kubernetes"},
 	{is: regexp.MustCompile(`^sudo `), elsewhere: "it changes the machine, see deploy/packages"},
 	{is: regexp.MustCompile(`--server https:`), elsewhere: "dev's nodes have no --http-cert, see TestEncryptedREST"},
-	{is: regexp.MustCompile(`shop-key\.pem|deploy/examples/https|shop\.example\.com:`), elsewhere: "its ports are fixed, see TestSite"},
+	{is: regexp.MustCompile(`shop-key\.pem|deploy/examples/https|shop\.example\.com:`), elsewhere: "it needs the rest of its walkthrough, see TestSite"},
 	{is: regexp.MustCompile(`apply -f deploy/examples/mistakes.yaml`), code: 1},
 	{is: regexp.MustCompile(`read-only on`), after: "ecpctl cluster read-only off"},
 	{
@@ -161,7 +166,6 @@ var deletes = regexp.MustCompile(`ecpctl (--tenant acme )?(delete|\w+ delete|clu
 // setup creates the files that printed commands use, a secret, a token, and fourteen revisions of the fleet edge, which
 // are stable after a second.
 const setup = `
-curl -X DELETE "${ECP_SERVER%%,*}/api/v1/tenants/default/sources/inventory?keep=true" || true # older nodes have none
 curl -X PUT "${ECP_SERVER%%,*}/api/v1/tenants/default/fleets/edge" -H 'Content-Type: application/json' \
   -d '{"settings": {"strategy": {"steps": [{"proxies": 1}, {"percent": 100}], "bake": "1s"}}}'
 mkdir -p edge .config/fish/completions
@@ -276,14 +280,11 @@ type reader struct {
 	tried map[string]bool
 }
 
-// newReader starts the nodes of one folder, for a reader who has the ecpctl of another one.
+// newReader starts the nodes of one directory, for a reader who has the ecpctl of another one. Call
+// onDefaultPorts first.
 func newReader(t *testing.T, nodes, tools string) *reader {
-	if _, err := local.FindDebian(t.Context(), "curl", "curl"); err != nil {
-		t.Fatal(err)
-	}
-	offset := devOffset()
 	r := &reader{dir: t.TempDir(), tried: map[string]bool{}, nodesBin: nodes}
-	authority, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: 10000 + offset})
+	authority, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: 10000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,10 +293,10 @@ func newReader(t *testing.T, nodes, tools string) *reader {
 	dev := exec.Command(filepath.Join(nodes, "envoy-control-plane"))
 	// A proxy counts as disconnected as soon as its stream ends, and no test may ask Let's Encrypt.
 	dev.Env = append(os.Environ(), "PROXY_GRACE=0s", "ACME_DIRECTORIES="+authority.Directory)
-	r.dev = runDevAt(t, offset, dev, "--nodes", "5", "--envoys", "2")
+	r.dev = runDevAt(t, 0, dev, "--nodes", "5", "--envoys", "2")
 	r.cluster = &cluster{t: t}
 	for i := range 5 {
-		n := &local.Node{ID: fmt.Sprintf("node-%d", i), Host: "127.0.0.1", Ports: local.PortsAt(r.dev.offset + i)}
+		n := &local.Node{ID: fmt.Sprintf("node-%d", i), Host: "127.0.0.1", Ports: local.PortsAt(i)}
 		r.nodes, r.urls = append(r.nodes, n), append(r.urls, n.URL())
 	}
 	r.database = regexp.MustCompile(`postgres://\S+`).FindString(r.dev.said.String())
@@ -322,7 +323,7 @@ func newReader(t *testing.T, nodes, tools string) *reader {
 	}
 	r.env = slices.Concat(dev.Env, []string{
 		"HOME=" + r.dir, "PATH=" + r.dir + ":" + nodes + ":" + os.Getenv("PATH"), "ECP_SERVER=" + r.servers(),
-		"JWT_SECRET=" + strings.Repeat("s", 32), fmt.Sprintf("SERVER_PORT=%d", r.nodes[0].Ports.HTTP),
+		"JWT_SECRET=" + strings.Repeat("s", 32),
 	})
 	r.stoppedNode()
 	r.must(setup)
@@ -398,9 +399,6 @@ func (r *reader) inHelp(command string) []printed {
 	return all
 }
 
-// port matches the ports of dev's nodes and Envoys. Documents print them without an offset.
-var port = regexp.MustCompile(`(127\.0\.0\.1:|localhost:|--http-port )(\d+)`)
-
 // try runs a command. The test fails if the command does.
 func (r *reader) try(p printed) {
 	r.t.Helper()
@@ -409,15 +407,7 @@ func (r *reader) try(p printed) {
 			return // its help shows exactly this text
 		}
 	}
-	text := p.text
-	if p.where != "dev" { // dev prints its real ports
-		text = port.ReplaceAllStringFunc(text, func(at string) string {
-			digits := at[strings.LastIndexAny(at, ": ")+1:]
-			n, _ := strconv.Atoi(digits)
-			return strings.TrimSuffix(at, digits) + strconv.Itoa(n+r.dev.offset)
-		})
-	}
-	text = r.placeholders().Replace(text)
+	text := r.placeholders().Replace(p.text)
 	if r.tried[text] {
 		return
 	}
@@ -435,8 +425,12 @@ func (r *reader) try(p printed) {
 		code = x.code
 	}
 	r.tried[text] = true
-	if works := r.endless(&text); works != nil {
-		r.interrupt(p, text, works)
+	if startsNodes.MatchString(text) {
+		r.tryOnAnotherHost(p, text)
+		return
+	}
+	if works := r.endless(text); works != nil {
+		r.interrupt(p, text, (*exec.Cmd).Start, works)
 		return
 	}
 	cmd := r.shell(text)
@@ -453,20 +447,34 @@ func (r *reader) must(text string) {
 	}
 }
 
+var startsNodes = regexp.MustCompile(`^envoy-control-plane (dev|serve)`)
+
+// tryOnAnotherHost runs a command that starts nodes in a network namespace where their ports are free.
+func (r *reader) tryOnAnotherHost(p printed, text string) {
+	r.t.Helper()
+	host, err := namespace.NewHost()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer host.Close()
+	works := func(string) error { return host.Do(r.shell("curl http://127.0.0.1:8080/health").Run) }
+	if strings.HasPrefix(text, "envoy-control-plane dev") {
+		works = says("Ctrl-C stops")
+	}
+	r.interrupt(p, text, func(cmd *exec.Cmd) error {
+		// The host has its own data. A .dev in the reader's directory would also hide a missing --pki.
+		cmd.Dir = r.t.TempDir()
+		return errors.Join(os.Symlink(filepath.Join(r.dir, "jwt"), filepath.Join(cmd.Dir, "jwt")), host.Do(cmd.Start))
+	}, works)
+}
+
 // endless returns nil for commands that end by themselves. For a command that runs until it is interrupted, it
-// returns a function that checks whether the command works. It gives servers their own ports.
-func (r *reader) endless(text *string) (works func(said string) error) {
+// returns a function that checks whether the command works.
+func (r *reader) endless(text string) (works func(said string) error) {
 	switch {
-	case strings.HasPrefix(*text, "envoy-control-plane dev"):
-		*text += fmt.Sprintf(" --port-offset %d", r.dev.offset+5)
-		return says("Ctrl-C stops")
-	case strings.HasPrefix(*text, "envoy-control-plane serve"):
-		p := freePorts(r.t, 5)
-		*text = fmt.Sprintf("DATA_DIR=$(mktemp -d) SERVER_PORT=%d METRICS_PORT=%d GRPC_PORT=%d RAFT_PORT=%d GOSSIP_PORT=%d %s", p[0], p[1], p[2], p[3], p[4], *text)
-		return func(string) error { return get(fmt.Sprintf("http://127.0.0.1:%d/health", p[0]), &struct{}{}) }
-	case strings.Contains(*text, "envoy -c"):
+	case strings.Contains(text, "envoy -c"):
 		return func(string) error { return r.synced("edge-7", r.revision()) }
-	case strings.Contains(*text, "events") && (strings.Contains(*text, "--follow") || strings.Contains(*text, "curl -N")):
+	case strings.Contains(text, "events") && (strings.Contains(text, "--follow") || strings.Contains(text, "curl -N")):
 		followers := func() (n float64) {
 			for i := range r.nodes {
 				n += r.metric(i, "ecp_event_subscribers")
@@ -499,7 +507,7 @@ func says(want string) func(string) error {
 }
 
 // interrupt runs a command until it works, then stops it as Ctrl-C would.
-func (r *reader) interrupt(p printed, text string, works func(said string) error) {
+func (r *reader) interrupt(p printed, text string, start func(*exec.Cmd) error, works func(said string) error) {
 	r.t.Helper()
 	file, err := os.Create(filepath.Join(r.t.TempDir(), "said"))
 	if err != nil {
@@ -512,7 +520,7 @@ func (r *reader) interrupt(p printed, text string, works func(said string) error
 	}
 	cmd := r.shell(text)
 	cmd.Stdout, cmd.Stderr = file, file
-	if err := cmd.Start(); err != nil {
+	if err := start(cmd); err != nil {
 		r.t.Fatal(err)
 	}
 	ended := make(chan struct{})

@@ -45,7 +45,7 @@ func (r *reader) followRegistries() {
 	}
 	r.t.Cleanup(func() { kubernetes.Kill(); kubernetes.Etcd.Kill() })
 
-	inventory := fmt.Sprintf("http://%s/", local.Loopback(10070+r.dev.offset))
+	inventory := "http://127.0.0.1:10070/" // of dev
 	r.registries = []string{
 		"https://consul.eu.example:8501", consul.Address, "https://nomad.eu.example:4646", nomad.Address,
 		"https://10.1.0.10:6443", kubernetes.URL, "https://10.2.0.10:6443", kubernetes.URL, "https://inventory.example/targets", inventory,
