@@ -16,9 +16,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/org/envoy-control-plane/cmd/atomicfile"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
-	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // Names of the two authorities, and of their files NAME.crt and NAME.key.

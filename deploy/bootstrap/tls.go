@@ -9,7 +9,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/internal/atomicfile"
+	"github.com/org/envoy-control-plane/cmd/atomicfile"
 )
 
 // TLS names the two files from which an Envoy reads its certificate, and the authority of the nodes. Envoy
