@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -34,4 +37,40 @@ func TestUnchecked(t *testing.T) {
 			t.Errorf("%v", a)
 		}
 	})
+}
+
+// The canary's view shares the route configurations that it does not validate with the revision's
+// own view. A proxy that has them is still synced with later revisions that leave them unchanged.
+func TestSyncedAfterACheckedRevision(t *testing.T) {
+	optedOut := &routev3.RouteConfiguration{Name: "r", ValidateClusters: wrapperspb.Bool(false)}
+	for name, requested := range map[string]string{"validate_clusters is false": "r", "another route is checked": "other"} {
+		t.Run(name, func(t *testing.T) {
+			bothProtocols(t, func(t *testing.T, method string) {
+				f := newRollouts(t)
+				f.replace(route(t, "r", "a"), route(t, "other", "a"))
+				c := f.connect(method)
+				c.subscribe(fsm.TypeRoute, requested)
+				c.accept("route " + requested)
+				testkit.Until(t, "the proxy is in the state", func() bool { return f.proxy("p1") != nil })
+				f.advance()
+
+				changed := route(t, "r", "missing")
+				if requested == "r" {
+					changed = resource(t, fsm.TypeRoute, "r", optedOut)
+				}
+				changed.References = []*fsmpb.Reference{{Kind: fsmpb.Reference_CLUSTER, Name: "missing"}}
+				f.replace(changed, route(t, "other", "a"))
+				if requested == "r" {
+					c.accept("route r")
+				}
+				f.wantSync("p1", 2, "SYNCED", 2)
+				f.advance()
+				f.wantSync("p1", 2, "SYNCED", 2)
+
+				f.replace(changed, route(t, "other", "a"), listener(t, "unrequested", 80))
+				f.wantSync("p1", 3, "SYNCED", 3)
+				c.wantNothing()
+			})
+		})
+	}
 }

@@ -22,6 +22,8 @@ type Set struct {
 	mu       sync.Mutex
 	contents map[*Subscription]*Content
 	pruneAt  int
+	// inherited is true once another set shares contents with this one.
+	inherited bool
 	// covering holds subscriptions that ask for everything that the resources need of a type.
 	covering map[need]struct{}
 }
@@ -106,11 +108,29 @@ func (s *Set) virtualHostItems(sub *Subscription) []*Item {
 	return out
 }
 
+// extendTo records that a newer revision also has this set. A set that inherited from this one may
+// have no future, such as that of a canary's view. The shared contents must then learn of new
+// revisions from this set again, or their proxies would never be synced.
+func (s *Set) extendTo(revision uint64) {
+	s.lastRevision.Store(max(revision, s.lastRevision.Load()))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.inherited {
+		return
+	}
+	for _, c := range s.contents {
+		if c.Revision() < revision {
+			c.newestSet.Store(s)
+		}
+	}
+}
+
 // inherit takes over the cached contents of the previous set. Contents that are still equal stay
 // the same, so that their streams see no change.
 func (s *Set) inherit(old *Set) {
 	old.mu.Lock()
 	defer old.mu.Unlock()
+	old.inherited = true
 	for sub, was := range old.contents {
 		if sub.unused() {
 			continue

@@ -49,7 +49,7 @@ func NewView(r *fsm.Revision, old *View) *View {
 	for _, url := range slices.Compact(urls) {
 		was := before[url]
 		if was != nil && r.SameType(source, url) {
-			was.lastRevision.Store(max(v.Revision, was.lastRevision.Load()))
+			was.extendTo(v.Revision)
 			v.put(was)
 			continue
 		}
