@@ -84,6 +84,7 @@ func (t *transition) edit(tenant, id string) (*fsmpb.Proxy, bool) {
 		Rejections: slices.Clone(old.Rejections), FirstSeen: old.FirstSeen,
 		Extensions: old.Extensions, RestartedAt: old.RestartedAt, Types: old.Types, Beginnings: slices.Clone(old.Beginnings),
 		Credential: old.Credential, Left: old.Left, Dismissed: old.Dismissed,
+		LastOffered: old.LastOffered, LastTarget: old.LastTarget, RestartedWith: old.RestartedWith,
 	}, true
 }
 
@@ -200,6 +201,7 @@ func (t *transition) proxyDisconnected(tenant, id string, s *fsmpb.Stream, c *fs
 	if t.level >= LevelBounds && len(p.Streams) == 0 {
 		p.Left, p.Dismissed = cutReason(c.Reason), c.Dismissed
 	}
+	t.noteOffer(p, c)
 	t.store(p)
 	t.emitProxyEvent(p, &fsmpb.Event{Data: &fsmpb.Event_ProxyDisconnected{ProxyDisconnected: &fsmpb.ProxyDisconnected{
 		Proxy: p.Id, Stream: s, Reason: c.Reason, StreamsLeft: uint32(len(p.Streams)),

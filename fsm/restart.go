@@ -80,8 +80,22 @@ func (t *transition) endedBefore(tenant, id string) {
 	}
 }
 
-// judgeRestart counts a restart while the fleet is served what has not proved itself. One restart
-// proves nothing: a planned one looks the same. p is a copy; since is when the stream began.
+// noteOffer records which revision a proxy was being offered when its stream ended. Only its node
+// knows that, because the report can arrive after newer revisions were created. p is a copy.
+func (t *transition) noteOffer(p *fsmpb.Proxy, c *fsmpb.ProxyReport_Disconnected) {
+	switch {
+	case t.level < LevelPreconditions:
+	case c.Offered > 0:
+		p.LastOffered, p.LastTarget = c.Offered, c.Target
+	case !c.Dismissed: // the report names no revision, so assume that it is on time
+		d := t.Delivery(p.Tenant, p.Fleet)
+		p.LastOffered, p.LastTarget = d.RevisionFor(p.Id, Place(p.Tenant, p.Fleet, p.Id), p), d.Target()
+	}
+}
+
+// judgeRestart counts a restart against the proxy's revision, unless that revision is stable. A
+// single restart is tolerated, because a planned one looks the same as a crash. p is a copy; since
+// is when its new stream began.
 func (t *transition) judgeRestart(p *fsmpb.Proxy, since int64) {
 	f, ok := t.Fleet(p.Tenant, p.Fleet)
 	if !ok || f.GetProof().GetUnprovedSince() == 0 || t.readOnly != nil || since == p.FirstSeen {
@@ -91,16 +105,46 @@ func (t *transition) judgeRestart(p *fsmpb.Proxy, since int64) {
 	if revision == f.Proof.Stable {
 		return
 	}
-	again := p.RestartedAt >= f.Proof.UnprovedSince
+	again := t.restartedWith(p, f, revision)
+	if t.level >= LevelPreconditions {
+		// A rollback discards every revision since the stable one. The restart is therefore no
+		// evidence if the proxy was assigned another revision, or the fleet got a new one, while
+		// the proxy was down. That revision may even be the fix.
+		if p.LastOffered != revision || p.LastTarget != f.Revision {
+			return
+		}
+		p.RestartedWith = revision
+	}
 	p.RestartedAt = t.stamp
 	t.store(p)
 	proof := proto.CloneOf(f.Proof)
 	proof.Restarts++
 	t.putProof(f, proof)
-	switch f, _ = t.Fleet(f.Tenant, f.Name); {
-	case again:
+	f, _ = t.Fleet(f.Tenant, f.Name)
+	if again {
 		t.failRevision(f, revision, fmt.Sprintf("proxy %q has restarted twice", p.Id))
-	case proof.Restarts >= minRestarts && int(proof.Restarts)*10 >= t.connected(f.Tenant, f.Name):
-		t.failRevision(f, revision, fmt.Sprintf("%d proxies have restarted", proof.Restarts))
+	} else if n := t.restarts(f, revision); n >= minRestarts && n*10 >= t.connected(f.Tenant, f.Name) {
+		t.failRevision(f, revision, fmt.Sprintf("%d proxies have restarted", n))
 	}
+}
+
+// restartedWith reports whether a proxy has a restart that counts against a revision. Below
+// LevelPreconditions, a restart counts against all revisions that are not stable.
+func (t *transition) restartedWith(p *fsmpb.Proxy, f *fsmpb.Fleet, revision uint64) bool {
+	return p.RestartedAt >= f.Proof.UnprovedSince && (t.level < LevelPreconditions || p.RestartedWith == revision)
+}
+
+// restarts returns how many proxies have a restart that counts against a revision. A result below
+// minRestarts is only an upper bound.
+func (t *transition) restarts(f *fsmpb.Fleet, revision uint64) int {
+	if t.level < LevelPreconditions || f.Proof.Restarts < minRestarts {
+		return int(f.Proof.Restarts)
+	}
+	n := 0
+	for p := range t.ProxiesOf(f.Tenant, f.Name) {
+		if t.restartedWith(p, f, revision) {
+			n++
+		}
+	}
+	return n
 }

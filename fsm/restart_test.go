@@ -1,6 +1,8 @@
 package fsm_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -29,7 +31,11 @@ func ends(id string, stream uint64, last bool) *fsmpb.ProxyReport {
 // restart is a proxy that restarts. Its node reports the end of the last stream late.
 func (m *rolling) restart(id string, stream uint64) {
 	m.t.Helper()
-	m.report(begins(id, stream), ends(id, stream-1, true), accepts(id, stream))
+	previous := stream - 1
+	if p, _ := m.state.Proxy("default", id); len(p.GetStreams()) > 0 {
+		previous = min(previous, p.Streams[0].Number)
+	}
+	m.report(begins(id, stream), ends(id, previous, true), accepts(id, stream))
 }
 
 // tried is a fleet with a change that one proxy tries, and that proxy. Its stream has the number 2.
@@ -118,5 +124,90 @@ func TestRestartsBelowTheLevel(t *testing.T) {
 	}
 	if r := m.rollout(); r.State != fsmpb.Rollout_DEGRADED {
 		t.Errorf("%v", r)
+	}
+}
+
+// stops is the end of a proxy's last stream while it is offered a revision.
+func stops(id string, stream, offered, target uint64) *fsmpb.ProxyReport {
+	r := ends(id, stream, true)
+	r.GetDisconnected().Offered, r.GetDisconnected().Target = offered, target
+	return r
+}
+
+// Each case is the second restart of a proxy. Its first one was counted against revision 2.
+func TestRestartCountsAgainstTheOfferedRevision(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change          bool
+		offered, target uint64
+		rolledBack      bool
+	}{
+		"the same revision":            {offered: 2, target: 2, rolledBack: true},
+		"still on the stable revision": {offered: 1, target: 2},
+		"a change while it was down":   {change: true, offered: 2, target: 2},
+		"the first with a new change":  {change: true, offered: 3, target: 3},
+	} {
+		m, trial := tried(t)
+		if c.change {
+			m.change("3")
+		}
+		m.report(begins(trial, 3), stops(trial, 2, c.offered, c.target), accepts(trial, 3))
+		if r := m.rollout(); (r.State == fsmpb.Rollout_DEGRADED) != c.rolledBack {
+			t.Errorf("%s: %v", name, r)
+		}
+	}
+}
+
+// A proxy that is not a canary must not take a new revision down with the one that it had.
+func TestRestartDoesNotDiscardANewerRevision(t *testing.T) {
+	t.Parallel()
+	m, trial := tried(t)
+	m.advance()
+	m.advance()
+	other := slices.DeleteFunc(m.proxiesFor(2), func(id string) bool { return id == trial })[0]
+	m.restart(other, 2)
+	m.report(stops(other, 2, 2, 2))
+	m.change("3")
+	m.report(begins(other, 3), accepts(other, 3))
+	m.delivers(3, 1, 1)
+	m.restart(other, 4) // revision 2 keeps crashing it
+	m.delivers(4, 4, 5)
+}
+
+func TestManyRestartsAreCountedPerRevision(t *testing.T) {
+	t.Parallel()
+	m := newRolling(t, 20)
+	restart := func(proxies int, stream uint64) {
+		for n := range proxies {
+			m.restart(fmt.Sprintf("p%02d", n), stream)
+		}
+	}
+	m.change("2")
+	m.advance()
+	restart(9, 2)
+	m.change("3")
+	m.advance()
+	restart(9, 3)
+	m.delivers(3, 1, 20)
+	m.restart("p19", 2)
+	if r := m.rollout(); r.Reason != "10 proxies have restarted" {
+		t.Errorf("%v", r)
+	}
+}
+
+func TestOfferedRevisionIsIgnoredBelowItsLevel(t *testing.T) {
+	t.Parallel()
+	m := &rolling{machine: founded(t, fsm.LevelSources)}
+	m.ok(putFleet("default", "edge"))
+	m.report(begins("a", 1))
+	m.change("1")
+	m.advance()
+	m.change("2")
+	for stream := uint64(2); stream < 4; stream++ {
+		m.report(begins("a", stream), stops("a", stream-1, 1, 1), accepts("a", stream))
+	}
+	p, _ := m.state.Proxy("default", "a")
+	if r := m.rollout(); r.State != fsmpb.Rollout_DEGRADED || p.LastOffered+p.LastTarget+p.RestartedWith != 0 {
+		t.Errorf("%v\n%v", r, p)
 	}
 }

@@ -118,6 +118,7 @@ func (h *hub) leave(f *fleet, st *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f.members.remove(st)
+	st.lastTarget = f.delivery.Target()
 	f.convergences.record(st, math.MaxUint64, func(c *convergence) { c.departed++ })
 	if len(f.members.streams) == 0 && h.fleets[f.key] == f {
 		delete(h.fleets, f.key)

@@ -234,7 +234,11 @@ func (r *reporter) streamsOf(id Identity) int {
 
 func (r *reporter) disconnected(st *stream, reason string, dismissed bool) {
 	p := reportOf(st)
-	p.Report = &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{Reason: reason, Dismissed: dismissed}}
+	end := &fsmpb.ProxyReport_Disconnected{Reason: reason, Dismissed: dismissed, Target: st.lastTarget}
+	if v := st.view.Load(); v != nil {
+		end.Offered = v.Revision
+	}
+	p.Report = &fsmpb.ProxyReport_Disconnected_{Disconnected: end}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.open, st.session.Number)

@@ -302,3 +302,34 @@ func TestReconnectsDuringARollout(t *testing.T) {
 		}
 	})
 }
+
+// The end of a stream is reported late, so the cluster still considers the proxy connected when the
+// next revision is created. That revision must not be rolled back when the proxy starts again.
+func TestRevisionCreatedWhileAProxyIsDownIsNotBlamed(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		f := newRollouts(t, func(c *Config) { c.ProxyGrace = time.Minute })
+		c := f.settledProxies(method, 1)[0]
+		f.replace(cluster(t, "a", 2), listener(t, "l", 80))
+		c.want("cluster a")
+		restart := func(meanwhile func(), wantRevision uint64) {
+			t.Helper()
+			c.close()
+			testkit.Until(t, "the stream has ended", func() bool { return f.server.Streams() == 0 })
+			meanwhile()
+			c = f.connectAs(method, node("p0", "web", ""))
+			c.subscribe(fsm.TypeCluster)
+			c.accept("cluster a")
+			c.subscribe(fsm.TypeListener)
+			c.accept("listener l")
+			c.want("cluster a")     // offered, but never acknowledged
+			time.Sleep(time.Second) // simulated
+			if fleet, _ := f.current().Fleet("default", "web"); fleet.Revision != wantRevision {
+				t.Fatalf("the fleet is at revision %d, want %d", fleet.Revision, wantRevision)
+			}
+		}
+		restart(func() {}, 2)
+		restart(func() { f.replace(cluster(t, "a", 3), listener(t, "l", 80)) }, 3)
+		restart(func() {}, 3)
+		restart(func() {}, 4)
+	})
+}

@@ -53,6 +53,8 @@ type stream struct {
 	heartbeatAt int64 // when Server.heartbeats wakes the stream
 	// pastRejections are the proxy's rejections from before this stream began.
 	pastRejections []*fsmpb.Rejection
+	// lastTarget is the fleet's newest revision when the stream left the hub.
+	lastTarget uint64
 	// reason is why the server ended the stream, nil if it did not.
 	reason error
 }

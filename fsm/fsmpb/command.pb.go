@@ -4204,7 +4204,12 @@ type ProxyReport_Disconnected struct {
 	// The proxy had no other stream then. The report may come up to ProxyGrace late.
 	Last bool `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
 	// The node has ended the stream, not the proxy or the network.
-	Dismissed     bool `protobuf:"varint,3,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	Dismissed bool `protobuf:"varint,3,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	// The revision that the stream was being offered when it ended, acknowledged or not, and the
+	// fleet's newest revision at that time. Both are 0 if unknown, and are ignored below
+	// LevelPreconditions.
+	Offered       uint64 `protobuf:"varint,4,opt,name=offered,proto3" json:"offered,omitempty"`
+	Target        uint64 `protobuf:"varint,5,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4258,6 +4263,20 @@ func (x *ProxyReport_Disconnected) GetDismissed() bool {
 		return x.Dismissed
 	}
 	return false
+}
+
+func (x *ProxyReport_Disconnected) GetOffered() uint64 {
+	if x != nil {
+		return x.Offered
+	}
+	return 0
+}
+
+func (x *ProxyReport_Disconnected) GetTarget() uint64 {
+	if x != nil {
+		return x.Target
+	}
+	return 0
 }
 
 type ProxyReport_Rejected struct {
@@ -4683,7 +4702,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"node_start\x18\x02 \x01(\x03R\tnodeStart\x12\x14\n" +
 	"\x05batch\x18\x03 \x01(\x04R\x05batch\x121\n" +
 	"\areports\x18\x04 \x03(\v2\x17.ecp.fsm.v1.ProxyReportR\areports\x129\n" +
-	"\vconvergence\x18< \x03(\v2\x17.ecp.fsm.v1.ConvergenceR\vconvergence\"\xf6\t\n" +
+	"\vconvergence\x18< \x03(\v2\x17.ecp.fsm.v1.ConvergenceR\vconvergence\"\xa9\n" +
+	"\n" +
 	"\vProxyReport\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -4715,11 +4735,13 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"credential\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aX\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a\x8a\x01\n" +
 	"\fDisconnected\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1c\n" +
-	"\tdismissed\x18\x03 \x01(\bR\tdismissed\x1a\x91\x01\n" +
+	"\tdismissed\x18\x03 \x01(\bR\tdismissed\x12\x18\n" +
+	"\aoffered\x18\x04 \x01(\x04R\aoffered\x12\x16\n" +
+	"\x06target\x18\x05 \x01(\x04R\x06target\x1a\x91\x01\n" +
 	"\bRejected\x12\x19\n" +
 	"\btype_url\x18\x01 \x01(\tR\atypeUrl\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x16\n" +

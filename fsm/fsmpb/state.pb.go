@@ -3905,7 +3905,13 @@ type Proxy struct {
 	// Why its last stream ended; empty while it is connected.
 	Left string `protobuf:"bytes,17,opt,name=left,proto3" json:"left,omitempty"`
 	// A node ended that stream because of the certificate or of the node itself: the proxy did not crash then.
-	Dismissed     bool `protobuf:"varint,18,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	Dismissed bool `protobuf:"varint,18,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	// From LevelPreconditions on: the revision that the proxy was being offered when a stream last
+	// ended, and the fleet's newest revision at that time.
+	LastOffered uint64 `protobuf:"varint,19,opt,name=last_offered,json=lastOffered,proto3" json:"last_offered,omitempty"`
+	LastTarget  uint64 `protobuf:"varint,20,opt,name=last_target,json=lastTarget,proto3" json:"last_target,omitempty"`
+	// From LevelPreconditions on: the revision that the restart at restarted_at was counted against.
+	RestartedWith uint64 `protobuf:"varint,21,opt,name=restarted_with,json=restartedWith,proto3" json:"restarted_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4064,6 +4070,27 @@ func (x *Proxy) GetDismissed() bool {
 		return x.Dismissed
 	}
 	return false
+}
+
+func (x *Proxy) GetLastOffered() uint64 {
+	if x != nil {
+		return x.LastOffered
+	}
+	return 0
+}
+
+func (x *Proxy) GetLastTarget() uint64 {
+	if x != nil {
+		return x.LastTarget
+	}
+	return 0
+}
+
+func (x *Proxy) GetRestartedWith() uint64 {
+	if x != nil {
+		return x.RestartedWith
+	}
+	return 0
 }
 
 type Locality struct {
@@ -6092,7 +6119,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\tnot_after\x18\a \x01(\x03R\bnotAfter\"2\n" +
 	"\bProxyKey\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xb3\x05\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x9e\x06\n" +
 	"\x05Proxy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -6122,7 +6149,11 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"credential\x18\x10 \x01(\v2\x17.ecp.fsm.v1.CertificateR\n" +
 	"credential\x12\x12\n" +
 	"\x04left\x18\x11 \x01(\tR\x04left\x12\x1c\n" +
-	"\tdismissed\x18\x12 \x01(\bR\tdismissed\x1a9\n" +
+	"\tdismissed\x18\x12 \x01(\bR\tdismissed\x12!\n" +
+	"\flast_offered\x18\x13 \x01(\x04R\vlastOffered\x12\x1f\n" +
+	"\vlast_target\x18\x14 \x01(\x04R\n" +
+	"lastTarget\x12%\n" +
+	"\x0erestarted_with\x18\x15 \x01(\x04R\rrestartedWith\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
