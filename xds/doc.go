@@ -19,8 +19,8 @@
 //
 // These invariants hold in addition to those of package session:
 //
-//   - A node whose state may be stale never sends a proxy an older version than the proxy already
-//     has (stale.go).
+//   - A node that may lag behind a reconnecting proxy never sends it an older version than it
+//     already has (stale.go).
 //   - A client can consume only a limited amount of memory and replicated state. If it exceeds a
 //     limit, its stream ends with a gRPC status that names the limit.
 //

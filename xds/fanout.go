@@ -282,11 +282,10 @@ func (m *watermark) set(index uint64) {
 	m.moved = make(chan struct{})
 }
 
-// passed reports whether the watermark has reached an index.
-func (m *watermark) passed(index uint64) bool {
+func (m *watermark) get() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.index >= index
+	return m.index
 }
 
 // wait waits until the watermark reaches an index.

@@ -57,6 +57,9 @@ type reporter struct {
 	signal     chan struct{} // capacity 1
 	// summaries wait here for the next batch.
 	summaries []*fsmpb.Convergence
+	// lastStream is the highest number of a stream that has connected.
+	lastStream uint64
+	barriers   chan barrier // capacity 1
 }
 
 // report is an entry of the queue. It is dropped if a newer one replaced it.
@@ -71,6 +74,7 @@ func newReporter(c Config, d Deps, m *metrics) *reporter {
 		open: map[uint64]*stream{}, openStreams: map[proxyKey]int{}, deferred: map[proxyKey][]*fsmpb.ProxyReport{},
 		queued:   map[uint64][]*report{},
 		inFlight: map[uint64]struct{}{}, paces: map[proxyKey]*pace{}, unreported: map[proxyKey]map[string]*fsmpb.ProxyReport_Rejected{}, signal: make(chan struct{}, 1),
+		barriers: make(chan barrier, 1),
 	}
 }
 
@@ -89,7 +93,7 @@ func (r *reporter) run(ctx context.Context) {
 	past := &fsmpb.Command{By: commandSubject, Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{
 		Node: r.config.NodeID, ThroughStart: r.config.NodeStart - 1,
 	}}}
-	if !r.proposeUntilApplied(ctx, past) {
+	if _, ok := r.proposeUntilApplied(ctx, past); !ok {
 		return
 	}
 	ticker := time.NewTicker(paceInterval)
@@ -113,9 +117,12 @@ func (r *reporter) run(ctx context.Context) {
 			if len(batch) == 0 && len(summaries) == 0 {
 				break
 			}
-			if !r.proposeUntilApplied(ctx, r.newCommand(batch, summaries)) {
+			through := r.newestStream()
+			index, ok := r.proposeUntilApplied(ctx, r.newCommand(batch, summaries))
+			if !ok {
 				return
 			}
+			r.offerBarrier(barrier{stream: through, index: index})
 			r.applied()
 			r.metrics.reports.WithLabelValues("applied").Add(float64(len(batch) + len(summaries)))
 			if len(batch) < maxBatchReports && !sleep(ctx, r.config.ReportInterval-time.Since(began)) {
@@ -136,8 +143,9 @@ func (r *reporter) newCommand(batch []*fsmpb.ProxyReport, summaries []*fsmpb.Con
 }
 
 // proposeUntilApplied proposes a command until the cluster has applied it. Batches are numbered, so
-// that repeating one has no effect. It returns false if the context ended first.
-func (r *reporter) proposeUntilApplied(ctx context.Context, c *fsmpb.Command) bool {
+// that repeating one has no effect. It returns the command's log index, or false if the context
+// ended first.
+func (r *reporter) proposeUntilApplied(ctx context.Context, c *fsmpb.Command) (index uint64, ok bool) {
 	pause := minRetry
 	for attempt := 0; ; attempt++ {
 		result, err := r.deps.Cluster.Propose(ctx, c)
@@ -145,16 +153,16 @@ func (r *reporter) proposeUntilApplied(ctx context.Context, c *fsmpb.Command) bo
 			if refused := fsm.ResultError(result); refused != nil {
 				r.deps.Log.Error("the cluster rejected proxy status reports", "error", refused)
 			}
-			return true
+			return result.GetIndex(), true
 		}
 		if ctx.Err() != nil {
-			return false
+			return 0, false
 		}
 		if attempt == 5 {
 			r.deps.Log.Warn("cannot send proxy status reports to the cluster; retrying", "error", err)
 		}
 		if !sleep(ctx, pause) {
-			return false
+			return 0, false
 		}
 		pause = min(2*pause, maxRetry)
 	}
@@ -191,6 +199,12 @@ func (r *reporter) takeBatch() []*fsmpb.ProxyReport {
 	return batch
 }
 
+func (r *reporter) newestStream() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lastStream
+}
+
 // applied is called when a batch was applied.
 func (r *reporter) applied() {
 	r.mu.Lock()
@@ -210,6 +224,7 @@ func (r *reporter) connected(st *stream) []*fsmpb.Rejection {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open[st.session.Number] = st
+	r.lastStream = max(r.lastStream, st.session.Number)
 	key := proxyKey{st.id.Tenant, st.id.Proxy}
 	r.openStreams[key]++
 	past := r.rejections(st) // later ones come through observe

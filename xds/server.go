@@ -56,8 +56,6 @@ type Server struct {
 	// stale is the log index of a state that may be outdated: newer states may exist that this node
 	// does not know. It is 0 when the state is known to be up to date.
 	stale atomic.Uint64
-	// unreachedIndex is a log index that a stream waited for until its time was up; 0 for none.
-	unreachedIndex atomic.Uint64
 
 	refusalLogged atomic.Int64 // when a refusal was last logged, in nanoseconds since the Unix epoch
 	// refusals are the last ones, by proxy.
@@ -65,6 +63,8 @@ type Server struct {
 
 	mu   sync.Mutex
 	open map[uint64]*stream
+	// unconfirmed are the open streams whose proxies may be ahead of this node (stale.go).
+	unconfirmed map[uint64]*stream
 	// proven are the open TLS connections.
 	proven map[*provenConn]struct{}
 	// metricStreams are the open streams of Envoy's metrics service.
@@ -82,6 +82,7 @@ func New(c Config, d Deps) *Server {
 		config: c, deps: d, log: d.Log, metrics: newMetrics(d.Registry),
 		subs: content.NewSubscriptions(), dirty: newDirtySet(), seen: newWatermark(),
 		seed: maphash.MakeSeed(), drainRequests: make(chan time.Duration, 1), leaving: make(chan struct{}), open: map[uint64]*stream{}, metricStreams: map[uint64]grpc.ServerStream{}, proven: map[*provenConn]struct{}{}, statusSlots: make(chan struct{}, maxStatusAtOnce),
+		unconfirmed: map[uint64]*stream{},
 	}
 	s.refusals, _ = lru.New[proxyKey, *fsmpb.ProxyRefusal](maxRefused) // it fails only without a size
 	s.closeLeaving = sync.OnceFunc(func() { close(s.leaving) })
@@ -106,6 +107,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.fanOut(ctx) })
 	wg.Go(func() { s.reporter.run(ctx) })
+	wg.Go(func() { s.confirmStreams(ctx) })
 	wg.Go(func() { s.heartbeats.run(ctx) })
 	wg.Go(func() { s.followConvergence(ctx) })
 	wg.Go(func() { s.drainOnRequest(ctx) })
@@ -165,6 +167,9 @@ func (s *Server) Streams() int {
 func (s *Server) track(st *stream) {
 	s.mu.Lock()
 	s.open[st.session.Number] = st
+	if st.staleAt > 0 {
+		s.unconfirmed[st.session.Number] = st
+	}
 	s.mu.Unlock()
 	s.metrics.streams.WithLabelValues(st.session.Protocol.String()).Inc()
 }
@@ -172,6 +177,7 @@ func (s *Server) track(st *stream) {
 func (s *Server) untrack(st *stream) {
 	s.mu.Lock()
 	delete(s.open, st.session.Number)
+	delete(s.unconfirmed, st.session.Number)
 	s.mu.Unlock()
 	s.metrics.streams.WithLabelValues(st.session.Protocol.String()).Dec()
 }
@@ -260,6 +266,9 @@ func (s *Server) newStream(rpc grpc.ServerStream, p content.Protocol, only strin
 		Number: s.lastNumber.Add(1), Since: time.Now(), Protocol: p,
 		TTL: h.ttl && (p == content.Delta || h.wrapped), Secrets: s.config.PlainSecrets || st.proven != nil,
 	}
+	if s.deps.Cluster != nil {
+		st.staleAt = max(s.seen.get(), 1)
+	}
 	if only != "" {
 		info.Only = content.KindOf(only)
 	}
@@ -283,7 +292,6 @@ func (s *Server) newStream(rpc grpc.ServerStream, p content.Protocol, only strin
 // must not wait for the proxy, because other streams wait to be admitted.
 func (st *stream) read(in *inbox, admitNext func()) error {
 	for first := true; ; first = false {
-		st.waitForState(in.request.Initial)
 		now := time.Now()
 		err := st.handle(&in.request.Request, now)
 		in.release()

@@ -2,11 +2,20 @@ package xds
 
 import (
 	"context"
-	"math"
-	"time"
-
-	"github.com/org/envoy-control-plane/xds/content"
 )
+
+// Any node can lag behind the one that a proxy was connected to before, by any amount. Readiness
+// does not rule that out: it only means that the node has applied an index that was current at some
+// time after its start. Versions do not always show it either. A state-of-the-world version has no
+// order, a rollout step or a deletion leaves no version, and a restore brings back old ones.
+//
+// Every new stream is therefore treated as stale until it is confirmed, which happens when this node
+// has applied a batch of reports that it proposed after the stream began. Whatever the proxy received
+// earlier was committed before that batch, so the state is then at least as new, or belongs to a
+// later epoch. Each new stream is reported anyway, so this adds nothing to the Raft log.
+//
+// A proxy that claims no versions has nothing to lose and is served immediately. For the others, see
+// session/stale.go.
 
 // ServeStale tells the server that its state, at a log index, may be outdated. That is so if the node
 // has found no majority since its start: it serves the last state that its disk knows to be committed,
@@ -19,7 +28,8 @@ func (s *Server) ServeStale(index uint64) {
 	s.stale.Store(max(index, 1))
 }
 
-// EndStale ends this. It first waits until streams are served the state of a log index.
+// EndStale ends the effect of ServeStale, once streams are served the state of a log index. Each
+// stream remains protected until it is confirmed.
 func (s *Server) EndStale(ctx context.Context, index uint64) error {
 	if err := s.Seen(ctx, index); err != nil {
 		return err
@@ -34,30 +44,47 @@ func (s *Server) EndStale(ctx context.Context, index uint64) error {
 // Seen waits until streams are served the state of a log index, or a newer one.
 func (s *Server) Seen(ctx context.Context, index uint64) error { return s.seen.wait(ctx, index) }
 
-// maxStateWait is how long a stream waits for a state that its proxy has already seen. A node can
-// be behind the node that the proxy was connected to.
-const maxStateWait = 5 * time.Second
+// barrier confirms the streams up to a number, once this node has applied a log index.
+type barrier struct{ stream, index uint64 }
 
-// waitForState waits until the server has the newest version that the proxy claims, so that the
-// proxy is not sent an older one. Versions from another cluster may be higher than any index here.
-// So after one wait has timed out, no stream waits for that index or a higher one until the server
-// has reached it. A state-of-the-world stream cannot wait, because a digest does not tell which state
-// is newer: its proxy may be sent an older one for a moment.
-func (st *stream) waitForState(initial []content.Claim) {
-	s := st.server
-	newest := uint64(0)
-	for _, n := range initial {
-		if index := content.VersionIndex(n.Version); index != math.MaxUint64 {
-			newest = max(newest, index)
+// offerBarrier passes a barrier to confirmStreams, in place of an older one that is still queued.
+func (r *reporter) offerBarrier(b barrier) {
+	select {
+	case <-r.barriers:
+	default:
+	}
+	r.barriers <- b // there is room, because only the reporter's goroutine sends
+}
+
+// confirmStreams confirms new streams until the context ends.
+func (s *Server) confirmStreams(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case b := <-s.reporter.barriers:
+			if s.Seen(ctx, b.index) != nil {
+				return
+			}
+			for _, st := range s.takeUnconfirmed(b.stream) {
+				st.mu.Lock()
+				st.staleAt = 0
+				st.mu.Unlock()
+				st.pump(false)
+			}
 		}
 	}
-	vain := s.unreachedIndex.Load()
-	if newest == 0 || vain != 0 && newest >= vain && !s.seen.passed(vain) || s.stale.Load() > 0 {
-		return
+}
+
+// takeUnconfirmed removes and returns the unconfirmed streams up to a number.
+func (s *Server) takeUnconfirmed(through uint64) (streams []*stream) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for number, st := range s.unconfirmed {
+		if number <= through {
+			streams = append(streams, st)
+			delete(s.unconfirmed, number)
+		}
 	}
-	ctx, cancel := context.WithTimeout(st.rpc.Context(), maxStateWait)
-	defer cancel()
-	if s.Seen(ctx, newest) != nil && st.rpc.Context().Err() == nil {
-		s.unreachedIndex.Store(newest)
-	}
+	return streams
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -60,7 +59,7 @@ func TestStaleStateConfiguresANewProxy(t *testing.T) {
 }
 
 // Resources that a proxy has from a newer state are neither replaced nor removed, and not sent
-// without a body when the proxy subscribes to them. All others are updated.
+// without a body when the proxy subscribes to them. All others are updated, but removals wait.
 func TestStaleStateKeepsNewerResources(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		f := newFixture(t)
@@ -81,12 +80,11 @@ func TestStaleStateKeepsNewerResources(t *testing.T) {
 		c := s.connect(adsDelta)
 		c.resume(fsm.TypeCluster, have)
 		c.accept("cluster behind more")
-		c.accept("cluster -gone")
 		c.wantNothing()
 		c.subscribe(fsm.TypeCluster, "new")
 		c.wantNothing()
 		s.catchUp(newest)
-		c.accept("cluster -more")
+		c.accept("cluster -gone -more")
 		c.wantNothing()
 	})
 }
@@ -166,23 +164,18 @@ func TestProxyThatIsAhead(t *testing.T) {
 	})
 }
 
-// If this cluster never reaches a proxy's versions, only the first such stream waits.
-func TestUnreachableVersionsDelayOnce(t *testing.T) {
+// Versions from another cluster, which this one never reaches, do not delay a proxy.
+func TestUnreachableVersionsAreReplaced(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.replace(cluster(t, "a", 1))
-		have := map[string]string{"a": fsm.Version(1_000_000, []byte("another cluster's"))}
-		connect := func() time.Duration {
-			began := time.Now()
-			c := f.connect(adsDelta)
-			c.resume(fsm.TypeCluster, have)
-			c.accept("cluster a")
-			return time.Since(began)
+		began := time.Now()
+		c := f.connect(adsDelta)
+		c.resume(fsm.TypeCluster, map[string]string{"a": fsm.Version(1_000_000, []byte("another cluster's"))})
+		c.accept("cluster a")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the stream waited for %s", took)
 		}
-		if took := connect(); took < maxStateWait {
-			t.Errorf("the first stream waited for %s only", took)
-		}
-		testkit.Until(t, "a stream that does not wait", func() bool { return connect() < maxStateWait })
 	})
 }
 

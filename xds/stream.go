@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"sync"
@@ -53,6 +54,10 @@ type stream struct {
 	heartbeatAt int64 // when Server.heartbeats wakes the stream
 	// pastRejections are the proxy's rejections from before this stream began.
 	pastRejections []*fsmpb.Rejection
+	// staleAt is this node's log index when the stream began, until the stream is confirmed
+	// (stale.go), and then 0. It is guarded by mu, so that it cannot change after a pump has
+	// loaded the view.
+	staleAt uint64
 	// lastTarget is the fleet's newest revision when the stream left the hub.
 	lastTarget uint64
 	// reason is why the server ended the stream, nil if it did not.
@@ -113,7 +118,7 @@ func (st *stream) RevisionsBelow(revision uint64) []*fsm.Revision {
 }
 
 // Stale implements session.Host.
-func (st *stream) Stale() uint64 { return st.server.stale.Load() }
+func (st *stream) Stale() uint64 { return cmp.Or(st.staleAt, st.server.stale.Load()) }
 
 // handle processes a request. pump sends the responses that it needs. An error ends the stream.
 func (st *stream) handle(r *session.Request, now time.Time) error {

@@ -36,7 +36,8 @@ func (s *server) serveXDS(ctx context.Context, ln net.Listener) error {
 	}
 }
 
-// catchUp waits until the node has caught up and then serves the current state.
+// catchUp ends the stale phase once the node is ready. The node may still lag behind its proxies
+// then, so package xds protects each stream separately.
 func (s *server) catchUp(ctx context.Context) {
 	if !await(ctx, s.cluster.Ready) {
 		return

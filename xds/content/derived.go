@@ -106,11 +106,12 @@ func (c *Content) KeepingNewer(sent *Content, index uint64) *Content {
 	}
 	var kept []*Item
 	Walk(sent, c, func(had, now *Item) {
-		if had == nil || had.State != claimed || now == nil && !c.Exhaustive || now != nil && now.SameAs(had) {
+		if had == nil || had.State != claimed || now == nil && !c.Exhaustive {
 			return
 		}
+		// An equal resource from a later state is kept too: the versions in between may differ.
 		newest := index
-		if now != nil && now.State == Present {
+		if now != nil && now.State == Present && !now.SameAs(had) {
 			newest = now.index
 		}
 		if VersionIndex(had.Version) > newest {

@@ -62,6 +62,9 @@ func (f *Frame) names() []string {
 	return append(names, f.diff.removed...)
 }
 
+// Empty reports whether the frame changes nothing for the proxy.
+func (f *Frame) Empty() bool { return f.diff.empty() }
+
 // Misses reports whether the frame answers for names of a type on demand that match nothing.
 func (f *Frame) Misses() bool { return len(f.diff.missed) > 0 }
 

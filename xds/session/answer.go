@@ -111,7 +111,7 @@ func (s *Session) Distrust(r *fsmpb.Rejection) bool {
 // restarted, and does use it.
 func (s *Session) acceptsUnusedSecret(t *typeState, f *content.Frame) bool {
 	r := t.earlierRejection
-	if r == nil || !t.kind.IsSecret() || !slices.ContainsFunc(s.types, func(t *typeState) bool { return t.resumed }) {
+	if r == nil || !t.kind.IsSecret() || !s.resumed {
 		return false
 	}
 	if s.Protocol == content.StateOfTheWorld {

@@ -11,6 +11,7 @@
 //	answer.go     ACKs and NACKs
 //	gates.go      the order of responses: make before break
 //	response.go   computing the next response of a type
+//	stale.go      protecting a reconnecting proxy from a node that lags
 //	heartbeat.go  TTL renewal
 //	sync.go       the proxy's sync status, and why it is pending
 //

@@ -99,7 +99,8 @@ func (g *gates) nextResponse() *content.Frame {
 		}
 		routesPending = routesPending || g.awaitsAck(t) || g.gated(t)
 	}
-	if !g.Aggregated() || clustersPending || listenersPending || routesPending || g.anyParked() || g.reconnecting(clusters) {
+	if !g.Aggregated() || clustersPending || listenersPending || routesPending || g.anyParked() ||
+		g.reconnecting(clusters) || g.stale() > 0 {
 		return nil
 	}
 	if f := g.offer(listeners, false, true); f != nil {
@@ -221,9 +222,12 @@ func (g *gates) offer(t *typeState, keepRemoved, gateOpen bool) *content.Frame {
 		return nil
 	}
 	f := g.nextFrame(t, g.view, keepRemoved)
-	switch {
-	case f == nil:
+	if f == nil {
 		return nil
+	}
+	switch deadline := g.catchUpDeadline(); {
+	case !deadline.IsZero() && !f.Empty():
+		g.wakeBy(deadline)
 	case gateOpen:
 		return g.startResponse(t, f, g.now)
 	case g.Protocol == content.Delta && f.Misses():

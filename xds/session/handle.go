@@ -50,6 +50,7 @@ func (s *Session) handleFirst(k *content.Kind, r *Request) error {
 			t.requireResponse()
 		}
 	}
+	s.resumed = s.resumed || t.resumed
 	if t.resumed && s.host.Starting() {
 		// The first request of the stream looked like that of a new proxy, because this one has no
 		// clusters. Now it claims to have resources of another type.

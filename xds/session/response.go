@@ -85,8 +85,8 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 		t.release()
 		return nil
 	}
-	if index := s.host.Stale(); index > 0 {
-		to = to.KeepingNewer(t.sent, index)
+	if kept := s.keepingNewer(t, to); kept != to {
+		to = kept
 	} else {
 		t.dropForcedClaims()
 	}
@@ -137,11 +137,4 @@ func (s *Session) checkClaim(t *typeState, v *content.View, to *content.Content)
 func (s *Session) acceptUnsent(t *typeState, to *content.Content) {
 	t.skip(to)
 	s.recordAccepted(t, to)
-}
-
-// claimMayBeNewer reports whether a state-of-the-world proxy claims another version than a stale
-// state has. A digest does not say which one is newer, so the proxy keeps everything of the type.
-// Sending only older clusters would not help: they would wait for endpoints that cannot be sent.
-func (s *Session) claimMayBeNewer(t *typeState, to *content.Content) bool {
-	return s.host.Stale() > 0 && t.claimedVersion != "" && t.claimedVersion != to.Digest()
 }

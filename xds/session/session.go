@@ -45,7 +45,8 @@ type Host interface {
 	NamesOf(revision uint64, url string) []string
 	// RevisionsBelow returns revisions before the given one whose contents the proxy may have, newest first.
 	RevisionsBelow(revision uint64) []*fsm.Revision
-	// Stale returns the log index of the state if newer ones may exist that this node does not know, else 0.
+	// Stale returns a log index that this node has applied if the proxy may have seen a later state
+	// than the node's, and otherwise 0.
 	Stale() uint64
 }
 
@@ -85,7 +86,9 @@ type Session struct {
 	forcedEndpoints *content.Subscription
 	// again: something was learnt that may make another response due.
 	again bool
-	facts []Fact
+	// resumed is true if any type is resumed.
+	resumed bool
+	facts   []Fact
 }
 
 // New returns the session of a new stream.

@@ -135,7 +135,7 @@ func (m Moment) Started() bool {
 
 // awaitsTurn reports whether live data has changed, and the fan-out has yet to come to this stream.
 func (m Moment) awaitsTurn() bool {
-	return m.host.Stale() == 0 && slices.ContainsFunc(m.types, func(t *typeState) bool {
+	return (m.stale() == 0 || !m.catchUpDeadline().IsZero()) && slices.ContainsFunc(m.types, func(t *typeState) bool {
 		looked := t.sent
 		if t.isParked() {
 			looked = t.parkedAgainst
@@ -159,7 +159,7 @@ func (m Moment) WaitingFor() string {
 			waits = append(waits, t.kind.Name()+": acknowledgement (overdue; later updates are no longer held back)")
 		case t.awaitsAnswer():
 			waits = append(waits, t.kind.Name()+": acknowledgement")
-		case m.host.Stale() > 0 && t.acked == nil && (t.claimedVersion != "" || t.resumed):
+		case m.stale() > 0 && t.acked == nil && t.resumed, t.state() == stateGated && !m.catchUpDeadline().IsZero():
 			waits = append(waits, t.kind.Name()+": a control plane quorum (the proxy's version may be newer)")
 		case t.isParked():
 			waits = append(waits, t.kind.Name()+": a new version (the proxy rejected the current one)")
