@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/assignment"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -11,7 +12,8 @@ import (
 )
 
 func (s *Server) endpointsJSON(e *fsmpb.Endpoints) (wire.Endpoints, error) {
-	message, err := s.deps.Resources.JSON(fsm.TypeEndpoints, e.GetBody())
+	body, _ := fsm.ServedEndpoints(e)
+	message, err := s.deps.Resources.JSON(fsm.TypeEndpoints, body)
 	if err != nil {
 		return wire.Endpoints{}, fmt.Errorf("encode the endpoints of %q as JSON: %w", e.GetService(), err)
 	}
@@ -59,8 +61,44 @@ func getEndpoints(s *Server, c *call, st *fsm.State) (any, error) {
 			c.param("tenant"), c.param("service"))
 	}
 	out, err := s.endpointsJSON(row)
-	out.Parts = partsJSON(row)
+	out.Parts = servedParts(row)
 	return out, err
+}
+
+// servedParts returns the parts of a service's endpoints. Clients find the source of an endpoint by
+// its position among the parts that are not aside. If merging has interleaved the sources, each run
+// of endpoints from one source is therefore a part of its own.
+func servedParts(e *fsmpb.Endpoints) []wire.EndpointsPart {
+	if !fsm.IsMerged(fsm.ServedVersion(e)) {
+		return partsJSON(e)
+	}
+	var out []wire.EndpointsPart
+	served := map[[2]string]int{} // by source and address
+	body, sources := fsm.ServedEndpoints(e)
+	for i, address := range assignment.Addresses(body) {
+		if i == 0 || sources[i] != sources[i-1] {
+			out = append(out, wire.EndpointsPart{Source: sources[i]})
+		}
+		run := &out[len(out)-1]
+		run.Addresses, run.Endpoints = append(run.Addresses, address), run.Endpoints+1
+		served[[2]string{sources[i], address}]++
+	}
+	for _, rest := range partsJSON(e) {
+		stored := len(rest.Addresses)
+		rest.Addresses = slices.DeleteFunc(rest.Addresses, func(address string) bool {
+			key := [2]string{rest.Source, address}
+			served[key]--
+			return served[key] >= 0
+		})
+		if rest.Endpoints -= stored - len(rest.Addresses); rest.Endpoints == 0 && stored > 0 {
+			continue
+		}
+		if !rest.Aside && len(rest.Addresses) > 0 {
+			rest.Aside, rest.Duplicate = true, true
+		}
+		out = append(out, rest)
+	}
+	return out
 }
 
 // ownsService refuses an operator of some fleets, unless only these use the service. A service that nobody uses yet

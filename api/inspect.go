@@ -185,7 +185,7 @@ func (x *contents) expected() ([]wire.TypeConfig, error) {
 				switch ref.GetKind() {
 				case fsmpb.Reference_ENDPOINTS:
 					e, _ := x.state.Endpoints(x.row.GetTenant(), ref.GetName())
-					note(fsm.TypeEndpoints, ref.GetName(), e.GetVersion())
+					note(fsm.TypeEndpoints, ref.GetName(), fsm.ServedVersion(e))
 				case fsmpb.Reference_SECRET:
 					s, _ := x.state.Secret(x.row.GetTenant(), ref.GetName())
 					note(fsm.TypeSecret, ref.GetName(), s.GetVersion())

@@ -11,9 +11,10 @@ import (
 
 func pastEndpointsJSON(p *fsmpb.Past) wire.PastEndpoints {
 	e := p.GetEndpoints()
+	body, _ := fsm.ServedEndpoints(e)
 	return wire.PastEndpoints{
 		N: p.GetNumber(), At: instantJSON(e.GetAt()), Until: instantJSON(p.GetUntil()), By: e.GetBy(),
-		Version: e.GetVersion(), Endpoints: fsm.CountEndpoints(e.GetBody()),
+		Version: e.GetVersion(), Endpoints: fsm.CountEndpoints(body),
 	}
 }
 

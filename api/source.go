@@ -188,7 +188,8 @@ func difference(st *fsm.State, c *fsmpb.PutSource, service string, now []string,
 	row, _ := st.Endpoints(c.Tenant, service)
 	had := assignment.Addresses(fsm.Found(row, c.Name))
 	if own := fsm.WrittenByHand(row); own != nil && len(row.GetParts()) == 0 {
-		had = assignment.Addresses(own.GetBody())
+		body, _ := fsm.ServedEndpoints(own)
+		had = assignment.Addresses(body)
 	}
 	out := wire.SourceFound{Name: service, Adds: []string{}, Removes: []string{}, Detail: failure}
 	if failure == "" && len(now) == 0 {

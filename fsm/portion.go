@@ -87,16 +87,21 @@ func with(all []portion, p portion) []portion {
 	return slices.Insert(out, at, p)
 }
 
+// servedPortions returns the portions that are not overridden by manual endpoints.
+func servedPortions(all []portion) []portion {
+	if all[0].Place == fsmpb.EndpointsPart_INSTEAD {
+		return all[:1]
+	}
+	return all
+}
+
 // compose makes the row of a service.
 func (t *transition) compose(tenant, service string, all []portion) *fsmpb.Endpoints {
 	if len(all) == 0 {
 		return nil
 	}
 	own, row := all[0], &fsmpb.Endpoints{Tenant: tenant, Service: service, Index: t.index, At: t.stamp, By: t.by}
-	served := all
-	if own.Place == fsmpb.EndpointsPart_INSTEAD {
-		served = all[:1]
-	}
+	served := servedPortions(all)
 	if len(all) == 1 && own.byHand() && own.Place == fsmpb.EndpointsPart_PLACE_UNSPECIFIED {
 		row.Body, row.Hash, row.Version = own.body, own.Hash, Version(t.index, own.Hash)
 		return row

@@ -130,7 +130,7 @@ func (t *transition) unfollow(source *fsmpb.Source, services []string, keep, for
 			return Refusal(CodeInUse, "%s needs the endpoints of service %q, which only the source %q has found", by, service, source.Name)
 		}
 		if keep {
-			rest = t.adopt(rest, body)
+			rest = t.adopt(rest, t.markDiscovered(service, body))
 		}
 		if err := t.storePortions(source.Tenant, service, rest); err != nil {
 			return err

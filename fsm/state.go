@@ -134,7 +134,14 @@ func (s *State) Content(tenant, fleet string, k *fsmpb.ResourceKey, version stri
 	hash := VersionHash(version)
 	if k.GetTypeUrl() == TypeEndpoints {
 		e, ok := s.Endpoints(tenant, k.GetName())
-		return e.GetBody(), ok && VersionHash(e.Version) == hash
+		if !ok || VersionHash(e.Version) != hash {
+			return nil, false
+		}
+		if IsMerged(version) {
+			body, _ := ServedEndpoints(e)
+			return body, true
+		}
+		return e.Body, true
 	}
 	for r := range s.Revisions(tenant, fleet, 0) {
 		res, ok := r.Resource(k.GetTypeUrl(), k.GetName())

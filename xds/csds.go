@@ -98,7 +98,7 @@ func (s *Server) clientStatus(ctx context.Context, r *statusv3.ClientStatusReque
 		return nil, err
 	}
 	out, size := &statusv3.ClientStatusResponse{}, 0
-	show := clientConfigs{state: st, contents: !r.GetExcludeResourceContents()}
+	show := clientConfigs{state: st, contents: !r.GetExcludeResourceContents(), bodies: map[resourceVersion][]byte{}}
 	for _, row := range rows {
 		c := show.clientConfig(row, streams[row.Id])
 		if size += proto.Size(c); size > maxStatusBytes {
@@ -177,6 +177,23 @@ func (s *Server) gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, m
 type clientConfigs struct {
 	state    *fsm.State
 	contents bool
+	// bodies caches the contents, so that endpoints are not merged again for each proxy.
+	bodies map[resourceVersion][]byte
+}
+
+// resourceVersion identifies the content of a resource.
+type resourceVersion struct{ tenant, fleet, url, name, version string }
+
+// body returns the content of a resource version, if it is still in memory.
+func (x clientConfigs) body(row *fsmpb.Proxy, url, name, version string) ([]byte, bool) {
+	key := resourceVersion{row.Tenant, row.Fleet, url, name, version}
+	body, ok := x.bodies[key]
+	if !ok {
+		if body, ok = x.state.Content(row.Tenant, row.Fleet, &fsmpb.ResourceKey{TypeUrl: url, Name: name}, version); ok {
+			x.bodies[key] = body
+		}
+	}
+	return body, ok
 }
 
 // clientConfig describes a proxy. If a resource is on several streams, it shows the one with the
@@ -261,8 +278,7 @@ func (x clientConfigs) resourceConfig(row *fsmpb.Proxy, t *fsmpb.TypeConfig, r *
 		g.ConfigStatus = statusv3.ConfigStatus_NOT_SENT
 	}
 	if x.contents && version != "" {
-		key := &fsmpb.ResourceKey{TypeUrl: t.TypeUrl, Name: r.Name}
-		if body, ok := x.state.Content(row.Tenant, row.Fleet, key, version); ok {
+		if body, ok := x.body(row, t.TypeUrl, r.Name, version); ok {
 			g.XdsConfig = &anypb.Any{TypeUrl: t.TypeUrl, Value: body}
 		}
 	}

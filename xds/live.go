@@ -157,12 +157,16 @@ func (h *hub) secrets(tenant string) iter.Seq[string] {
 	}
 }
 
-// endpointItem returns the item of a service. All groups that subscribe to the name get the same one.
-func (h *hub) endpointItem(g *group, name string, _ *content.Item) *content.Item {
+// endpointItem returns the item of a service. All groups that subscribe to the name get the same
+// one. was is the group's previous item, or nil.
+func (h *hub) endpointItem(g *group, name string, was *content.Item) *content.Item {
 	e, _ := h.state.Endpoints(g.key.tenant, name)
 	n := h.byName[liveKey{g.key.url, g.key.tenant, name}]
 	if n != nil && n.item != nil && n.source == e {
 		return n.item
+	}
+	if n == nil && e != nil && was != nil && was.Version == fsm.ServedVersion(e) {
+		return was // only a wildcard selects the name; do not merge this version again
 	}
 	i := content.AbsentItem(name)
 	if e != nil {

@@ -2430,7 +2430,7 @@ components:
         by: {type: string}
         resource: {$ref: '#/components/schemas/Message'}
         used_by: {type: array, maxItems: 100, description: 'With `used_by`: the first 100 clusters that use these endpoints', items: {$ref: '#/components/schemas/Use'}}
-        parts: {type: array, description: The endpoints by source; only when getting a single service, items: {$ref: '#/components/schemas/EndpointsPart'}}
+        parts: {type: array, description: 'The endpoints by source; only when getting a single service. The parts that are not aside list the endpoints in the order of `resource`, so a source can have several parts', items: {$ref: '#/components/schemas/EndpointsPart'}}
     Use:
       type: object
       additionalProperties: false
@@ -2468,7 +2468,8 @@ components:
         source: {type: string, description: Empty for manually written endpoints}
         endpoints: {type: integer, minimum: 0}
         addresses: {type: array, description: Addresses with ports, items: {type: string}}
-        aside: {type: boolean, description: Overridden by manually written endpoints}
+        aside: {type: boolean, description: 'Not served: overridden by manually written endpoints, or a duplicate'}
+        duplicate: {type: boolean, description: 'These addresses are served from another part, at the same or a better priority'}
     SourceServer: &sourceServer
       type: object
       additionalProperties: false

@@ -157,7 +157,8 @@ type Endpoints struct {
 	Resource json.RawMessage `json:"resource"`
 	// UsedBy has the clusters that get these endpoints, if the request asks for them.
 	UsedBy []Use `json:"used_by,omitempty"`
-	// Parts tells what is from which source, if there are sources.
+	// Parts gives the source of each endpoint. The parts that are not aside list the endpoints in
+	// the order of Resource, so a source can have several parts.
 	Parts []EndpointsPart `json:"parts,omitempty"`
 }
 

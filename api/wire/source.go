@@ -174,6 +174,9 @@ type EndpointsPart struct {
 	Endpoints int    `json:"endpoints"`
 	// Addresses have their ports.
 	Addresses []string `json:"addresses"`
-	// Aside: what is written by hand stands instead of it.
+	// Aside means that the part is not served: manual endpoints override it, or it is a duplicate.
 	Aside bool `json:"aside,omitempty"`
+	// Duplicate means that the addresses are served from another part, at the same or a better
+	// priority.
+	Duplicate bool `json:"duplicate,omitempty"`
 }

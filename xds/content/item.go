@@ -105,11 +105,15 @@ func itemOf(r *fsmpb.Resource) *Item {
 	return i
 }
 
-// EndpointsItem returns an item for the endpoints of a service.
+// EndpointsItem returns an item for the endpoints of a service. It merges them if necessary, so
+// callers should keep the item for as long as its version is current.
 func EndpointsItem(e *fsmpb.Endpoints) *Item {
-	return &Item{
-		Name: e.Service, Version: e.Version, hash: versionHash(e.Version), index: e.Index, body: e.Body,
+	version := fsm.ServedVersion(e)
+	i := &Item{Name: e.Service, Version: version, hash: versionHash(version), index: e.Index, body: e.Body}
+	if fsm.IsMerged(version) {
+		i.body, _ = fsm.ServedEndpoints(e)
 	}
+	return i
 }
 
 // SecretItem returns an item for a secret. Only frames hold secrets in the clear.
@@ -128,6 +132,9 @@ func WithheldItem(name string) *Item { return &Item{Name: name, State: Doubtful}
 func versionHash(version string) uint64 {
 	hash := fsm.VersionHash(version)
 	if n, err := strconv.ParseUint(hash, 16, 64); err == nil && len(hash) == 16 {
+		if fsm.IsMerged(version) {
+			return ^n // differs from the concatenated endpoints, which have the same hash
+		}
 		return n
 	}
 	return xxhash.Sum64String("foreign " + version)

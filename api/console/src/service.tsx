@@ -23,7 +23,8 @@ export function ServicePage({ tenant, name }: { tenant: string; name: string }) 
   const { data: now, error, reload } = useData<Endpoints>(base, { kinds });
   const { data, error: lost, reload: reloadPast } = useData<List<PastEndpoints>>(base + "/history", { kinds });
   const past = data?.items ?? [];
-  const found = now?.parts?.filter((p) => p.source) ?? [];
+  const found = [...new Set(now?.parts?.map((p) => p.source))].filter(Boolean).sort(); // a source can have several parts
+  const overridden = now?.parts?.some((p) => p.aside && !p.duplicate);
   const deleted = error?.status === 404 && past.length > 0;
   const back = parameters.value.get("back"), from = parameters.value.get("from"), to = parameters.value.get("to");
   const replaced = found.length ? undefined : now; // an earlier content never takes the place of what sources find
@@ -40,14 +41,14 @@ export function ServicePage({ tenant, name }: { tenant: string; name: string }) 
             <>
               <dt>Sources</dt>
               <dd>
-                {found.map((p) => <div key={p.source}><SourceLink tenant={tenant} name={p.source} /></div>)}
-                {found[0]!.aside && <>Manual endpoints override the discovered ones until you run <code>ecpctl endpoints delete {word(name)}</code></>}
+                {found.map((source) => <div key={source}><SourceLink tenant={tenant} name={source} /></div>)}
+                {overridden && <>Manual endpoints override the discovered ones until you run <code>ecpctl endpoints delete {word(name)}</code></>}
               </dd>
             </>
           )}
         </dl>
       )}
-      {back && <GoBack base={base} to={Number(back)} sources={found.map((p) => p.source)} done={() => { reload(); reloadPast(); }}>{compare(present, back, replaced)}</GoBack>}
+      {back && <GoBack base={base} to={Number(back)} sources={found} done={() => { reload(); reloadPast(); }}>{compare(present, back, replaced)}</GoBack>}
       {now && <Content tenant={tenant} resource={now.resource} parts={found.length ? now.parts : undefined} />}
       {from && to && (
         <section class="card" aria-label="Diff">

@@ -23,7 +23,7 @@ export interface Use { fleet: string; type: string; name: string }
 
 export interface Endpoints { service: string; at: string; by: string; resource: unknown; used_by?: Use[]; parts?: Part[] }
 /** What a service has from one source, "" for what is written by hand. Where that stands instead of it, it is aside. */
-export interface Part { source: string; addresses: string[]; aside?: boolean }
+export interface Part { source: string; addresses: string[]; aside?: boolean; duplicate?: boolean }
 /** An earlier content; the resource comes only when one is asked for. */
 export interface PastEndpoints { n: number; at: string; until: string; by: string; endpoints: number; resource?: unknown }
 
