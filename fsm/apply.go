@@ -46,12 +46,17 @@ type transition struct {
 	origin *fsmpb.Origin // nil below LevelIdentity
 	events []*fsmpb.Event
 	backup func(sha256 []byte) *State // may be nil
+
+	batched bool // the current command is a Batch
 }
 
 // command applies one command. For a retry with a known idempotency key, it returns the stored
 // result of the first attempt instead.
 func (t *transition) command(c *fsmpb.Command) *fsmpb.Result {
 	tenant := tenantOf(c)
+	if c.GetBatch() != nil && t.level < LevelPreconditions {
+		tenant = "" // older binaries store the result of an unknown command without a tenant
+	}
 	keyed := c.GetIdempotency().GetKey() != ""
 	if keyed {
 		if r := t.answers.recall(tenant, c); r != nil {
@@ -143,6 +148,8 @@ func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
 		return t.changeFleet(op.ChangeFleet)
 	case *fsmpb.Command_RollbackFleet:
 		return t.rollbackFleet(op.RollbackFleet)
+	case *fsmpb.Command_Batch:
+		return t.applyBatch(op.Batch)
 	case *fsmpb.Command_PutEndpoints:
 		return t.putEndpoints(op.PutEndpoints)
 	case *fsmpb.Command_DeleteEndpoints:
@@ -243,6 +250,8 @@ func tenantOf(c *fsmpb.Command) string {
 		return op.ChangeFleet.GetTenant()
 	case *fsmpb.Command_RollbackFleet:
 		return op.RollbackFleet.GetTenant()
+	case *fsmpb.Command_Batch:
+		return op.Batch.GetTenant()
 	case *fsmpb.Command_PutEndpoints:
 		return op.PutEndpoints.GetTenant()
 	case *fsmpb.Command_DeleteEndpoints:
@@ -290,8 +299,9 @@ func (t *transition) emit(ev *fsmpb.Event) {
 func unchanged() *fsmpb.Result { return &fsmpb.Result{Unchanged: true} }
 
 // writable returns an error if configuration writes must be rejected because the outbox is full.
+// A batch's own events do not count, or one that is larger than the outbox could never be applied.
 func (t *transition) writable() *Error {
-	if !t.outbox.full() {
+	if !t.outbox.full() || t.batched && !t.before.outbox.full() {
 		return nil
 	}
 	return Refusal(CodeOutboxFull,

@@ -15,6 +15,9 @@ func (t *transition) putEndpoints(c *fsmpb.PutEndpoints) (*fsmpb.Result, *Error)
 		return nil, Refusal(CodeInvalid, "endpoints need a service and a hash")
 	}
 	row, exists := t.Endpoints(c.Tenant, c.Service)
+	if err := t.requireVersion("service", c.Service, c.ExpectVersion, row.GetVersion()); err != nil {
+		return nil, err
+	}
 	old, all := WrittenByHand(row), portionsOf(row)
 	if from := FollowedBy(row); from != nil && c.Place == fsmpb.EndpointsPart_PLACE_UNSPECIFIED {
 		return nil, Refusal(CodeHasSource, "service %q gets its endpoints from the source %q: `ecpctl endpoints put` and `rollback` put others beside them (--add), or in their place (--instead)", c.Service, from[0])

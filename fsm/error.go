@@ -14,6 +14,7 @@ type Code string
 // Codes that Apply decides.
 const (
 	CodeInvalid             Code = "invalid_argument"
+	CodeForbidden           Code = "forbidden"
 	CodeTenantNotFound      Code = "tenant_not_found"
 	CodeTenantNotEmpty      Code = "tenant_not_empty"
 	CodeTenantProtected     Code = "tenant_protected"

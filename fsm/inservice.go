@@ -27,3 +27,26 @@ func (s *State) InService(tenant, fleet, typeURL string) iter.Seq2[uint64, *fsmp
 		}
 	}
 }
+
+// FleetsUsing returns, for each of the named services or secrets, the sorted names of the fleets
+// that refer to it in a revision that is being served. It scans the tenant's resources once.
+func (s *State) FleetsUsing(tenant string, kind fsmpb.Reference_Kind, names []string) map[string][]string {
+	if len(names) == 0 {
+		return nil
+	}
+	users := make(map[string][]string, len(names))
+	for _, name := range names {
+		users[name] = nil
+	}
+	for f := range s.Fleets(tenant, "") {
+		for _, res := range s.InService(tenant, f.Name, "") {
+			for _, ref := range res.References {
+				found, wanted := users[ref.Name]
+				if wanted && ref.Kind == kind && (len(found) == 0 || found[len(found)-1] != f.Name) {
+					users[ref.Name] = append(found, f.Name)
+				}
+			}
+		}
+	}
+	return users
+}

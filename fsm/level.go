@@ -64,6 +64,8 @@ func RequiredLevel(c *fsmpb.Command) uint32 {
 		return LevelIdentity
 	case *fsmpb.Command_StepRollouts, *fsmpb.Command_ControlRollout:
 		return LevelRollout
+	case *fsmpb.Command_Batch:
+		return LevelPreconditions
 	case *fsmpb.Command_PutPart:
 		return LevelBounds
 	case *fsmpb.Command_PutAccount, *fsmpb.Command_PutIssuer, *fsmpb.Command_DeleteIssuer,

@@ -20,7 +20,7 @@ const (
 // Divisible reports whether a command may come in parts: those of tenants that can be large.
 func Divisible(c *fsmpb.Command) bool {
 	switch c.GetOp().(type) {
-	case *fsmpb.Command_ChangeFleet, *fsmpb.Command_PutEndpoints:
+	case *fsmpb.Command_ChangeFleet, *fsmpb.Command_PutEndpoints, *fsmpb.Command_Batch:
 		return true
 	}
 	return false
@@ -50,7 +50,8 @@ func (t *transition) putPart(c *fsmpb.PutPart) (*fsmpb.Result, *Error) {
 		return &fsmpb.Result{}, nil
 	}
 	command := &fsmpb.Command{}
-	if err := proto.Unmarshal(slices.Concat(u.Data...), command); err != nil || !Divisible(command) {
+	err := proto.Unmarshal(slices.Concat(u.Data...), command)
+	if err != nil || !Divisible(command) || command.GetBatch() != nil && t.level < LevelPreconditions {
 		return nil, Refusal(CodeInvalid, "the parts are no command that may come in parts")
 	}
 	return t.command(command), nil

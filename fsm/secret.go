@@ -29,6 +29,9 @@ func (t *transition) putSecret(c *fsmpb.PutSecret) (*fsmpb.Result, *Error) {
 	if taken {
 		return nil, Refusal(CodeSecretTaken, "the name %q belongs to a secret that other fleets may use", c.Name)
 	}
+	if err := t.requireVersion("secret", c.Name, c.ExpectVersion, old.GetVersion()); err != nil {
+		return nil, err
+	}
 	if err := t.writable(); err != nil && !t.renews() {
 		return nil, err
 	}

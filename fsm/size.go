@@ -217,6 +217,9 @@ func (s *State) answerUsage(r *fsmpb.Remembered) Usage {
 		return Usage{Answers: rowBytes + uint64(proto.Size(r)), answers: 1}
 	}
 	items := 3 + len(r.GetResult().GetChanged()) + len(r.GetResult().GetErrors()) + len(r.GetResult().GetWarnings()) // three trees have it
+	for _, part := range r.GetResult().GetParts() {
+		items += 2 + len(part.Changed) + len(part.Warnings) // a result is larger than other messages
+	}
 	return Usage{Answers: rowSize(r, messageItems*items, len(r.Tenant)+len(r.Subject)+len(r.Key)), answers: 1}
 }
 

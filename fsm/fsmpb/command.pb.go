@@ -132,7 +132,7 @@ func (x RolloutVerdict_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RolloutVerdict_Action.Descriptor instead.
 func (RolloutVerdict_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47, 0}
 }
 
 type ControlRollout_Action int32
@@ -197,7 +197,7 @@ func (x ControlRollout_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ControlRollout_Action.Descriptor instead.
 func (ControlRollout_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48, 0}
 }
 
 // Entry is the payload of one Raft log entry: commands of concurrent
@@ -272,6 +272,7 @@ type Command struct {
 	//	*Command_DeleteFleet
 	//	*Command_ChangeFleet
 	//	*Command_RollbackFleet
+	//	*Command_Batch
 	//	*Command_PutEndpoints
 	//	*Command_DeleteEndpoints
 	//	*Command_ReportProxies
@@ -426,6 +427,15 @@ func (x *Command) GetRollbackFleet() *RollbackFleet {
 	if x != nil {
 		if x, ok := x.Op.(*Command_RollbackFleet); ok {
 			return x.RollbackFleet
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetBatch() *Batch {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Batch); ok {
+			return x.Batch
 		}
 	}
 	return nil
@@ -760,6 +770,10 @@ type Command_RollbackFleet struct {
 	RollbackFleet *RollbackFleet `protobuf:"bytes,16,opt,name=rollback_fleet,json=rollbackFleet,proto3,oneof"`
 }
 
+type Command_Batch struct {
+	Batch *Batch `protobuf:"bytes,55,opt,name=batch,proto3,oneof"`
+}
+
 type Command_PutEndpoints struct {
 	PutEndpoints *PutEndpoints `protobuf:"bytes,17,opt,name=put_endpoints,json=putEndpoints,proto3,oneof"`
 }
@@ -905,6 +919,8 @@ func (*Command_DeleteFleet) isCommand_Op() {}
 func (*Command_ChangeFleet) isCommand_Op() {}
 
 func (*Command_RollbackFleet) isCommand_Op() {}
+
+func (*Command_Batch) isCommand_Op() {}
 
 func (*Command_PutEndpoints) isCommand_Op() {}
 
@@ -2301,6 +2317,79 @@ func (x *ChangeFleet) GetStrategy() *Strategy {
 	return nil
 }
 
+// Batch applies several commands of one tenant in order: either all of them or none.
+type Batch struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// A fleet to create first, unless it exists. Result.created reports whether it was created.
+	EnsureFleet string `protobuf:"bytes,2,opt,name=ensure_fleet,json=ensureFleet,proto3" json:"ensure_fleet,omitempty"`
+	// ChangeFleet, PutEndpoints, PutSecret or DeleteSecret. Only the field op is used.
+	Commands []*Command `protobuf:"bytes,3,rep,name=commands,proto3" json:"commands,omitempty"`
+	// The fleets that the caller operates; empty: the whole tenant. Endpoints may change only if
+	// these fleets, and no others, use them.
+	Within        []string `protobuf:"bytes,4,rep,name=within,proto3" json:"within,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Batch) Reset() {
+	*x = Batch{}
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Batch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Batch) ProtoMessage() {}
+
+func (x *Batch) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Batch.ProtoReflect.Descriptor instead.
+func (*Batch) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Batch) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Batch) GetEnsureFleet() string {
+	if x != nil {
+		return x.EnsureFleet
+	}
+	return ""
+}
+
+func (x *Batch) GetCommands() []*Command {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
+func (x *Batch) GetWithin() []string {
+	if x != nil {
+		return x.Within
+	}
+	return nil
+}
+
 type ResourceKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TypeUrl       string                 `protobuf:"bytes,1,opt,name=type_url,json=typeUrl,proto3" json:"type_url,omitempty"`
@@ -2311,7 +2400,7 @@ type ResourceKey struct {
 
 func (x *ResourceKey) Reset() {
 	*x = ResourceKey{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2412,7 @@ func (x *ResourceKey) String() string {
 func (*ResourceKey) ProtoMessage() {}
 
 func (x *ResourceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2425,7 @@ func (x *ResourceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResourceKey.ProtoReflect.Descriptor instead.
 func (*ResourceKey) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResourceKey) GetTypeUrl() string {
@@ -2368,7 +2457,7 @@ type RollbackFleet struct {
 
 func (x *RollbackFleet) Reset() {
 	*x = RollbackFleet{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2469,7 @@ func (x *RollbackFleet) String() string {
 func (*RollbackFleet) ProtoMessage() {}
 
 func (x *RollbackFleet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2482,7 @@ func (x *RollbackFleet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackFleet.ProtoReflect.Descriptor instead.
 func (*RollbackFleet) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RollbackFleet) GetTenant() string {
@@ -2453,14 +2542,16 @@ type PutEndpoints struct {
 	Hash    []byte                 `protobuf:"bytes,4,opt,name=hash,proto3" json:"hash,omitempty"`
 	// What sources have found stays beside these endpoints, or is set aside for them. Unspecified: a service that a source follows
 	// is refused.
-	Place         EndpointsPart_Place `protobuf:"varint,5,opt,name=place,proto3,enum=ecp.fsm.v1.EndpointsPart_Place" json:"place,omitempty"`
+	Place EndpointsPart_Place `protobuf:"varint,5,opt,name=place,proto3,enum=ecp.fsm.v1.EndpointsPart_Place" json:"place,omitempty"`
+	// If set, the command is rejected unless the endpoints have this version. From LevelPreconditions on.
+	ExpectVersion string `protobuf:"bytes,25,opt,name=expect_version,json=expectVersion,proto3" json:"expect_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutEndpoints) Reset() {
 	*x = PutEndpoints{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2563,7 @@ func (x *PutEndpoints) String() string {
 func (*PutEndpoints) ProtoMessage() {}
 
 func (x *PutEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2576,7 @@ func (x *PutEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoints.ProtoReflect.Descriptor instead.
 func (*PutEndpoints) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PutEndpoints) GetTenant() string {
@@ -2523,6 +2614,13 @@ func (x *PutEndpoints) GetPlace() EndpointsPart_Place {
 	return EndpointsPart_PLACE_UNSPECIFIED
 }
 
+func (x *PutEndpoints) GetExpectVersion() string {
+	if x != nil {
+		return x.ExpectVersion
+	}
+	return ""
+}
+
 type DeleteEndpoints struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2535,7 +2633,7 @@ type DeleteEndpoints struct {
 
 func (x *DeleteEndpoints) Reset() {
 	*x = DeleteEndpoints{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2645,7 @@ func (x *DeleteEndpoints) String() string {
 func (*DeleteEndpoints) ProtoMessage() {}
 
 func (x *DeleteEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2658,7 @@ func (x *DeleteEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoints.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoints) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteEndpoints) GetTenant() string {
@@ -2592,8 +2690,10 @@ type PutSecret struct {
 	Sealed []byte `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	KeyId  string `protobuf:"bytes,4,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	// Keyed digest of the content.
-	Hash []byte      `protobuf:"bytes,5,opt,name=hash,proto3" json:"hash,omitempty"`
-	Info *SecretInfo `protobuf:"bytes,6,opt,name=info,proto3" json:"info,omitempty"`
+	Hash []byte `protobuf:"bytes,5,opt,name=hash,proto3" json:"hash,omitempty"`
+	// If set, the command is rejected unless the secret has this version. From LevelPreconditions on.
+	ExpectVersion string      `protobuf:"bytes,25,opt,name=expect_version,json=expectVersion,proto3" json:"expect_version,omitempty"`
+	Info          *SecretInfo `protobuf:"bytes,6,opt,name=info,proto3" json:"info,omitempty"`
 	// The fleets that may use it; empty: all of the tenant.
 	Fleets []string `protobuf:"bytes,7,rep,name=fleets,proto3" json:"fleets,omitempty"`
 	// The fleets that the caller operates; empty: the whole tenant. A secret that other
@@ -2607,7 +2707,7 @@ type PutSecret struct {
 
 func (x *PutSecret) Reset() {
 	*x = PutSecret{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2619,7 +2719,7 @@ func (x *PutSecret) String() string {
 func (*PutSecret) ProtoMessage() {}
 
 func (x *PutSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2632,7 +2732,7 @@ func (x *PutSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSecret.ProtoReflect.Descriptor instead.
 func (*PutSecret) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PutSecret) GetTenant() string {
@@ -2668,6 +2768,13 @@ func (x *PutSecret) GetHash() []byte {
 		return x.Hash
 	}
 	return nil
+}
+
+func (x *PutSecret) GetExpectVersion() string {
+	if x != nil {
+		return x.ExpectVersion
+	}
+	return ""
 }
 
 func (x *PutSecret) GetInfo() *SecretInfo {
@@ -2712,7 +2819,7 @@ type DeleteSecret struct {
 
 func (x *DeleteSecret) Reset() {
 	*x = DeleteSecret{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +2831,7 @@ func (x *DeleteSecret) String() string {
 func (*DeleteSecret) ProtoMessage() {}
 
 func (x *DeleteSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +2844,7 @@ func (x *DeleteSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecret.ProtoReflect.Descriptor instead.
 func (*DeleteSecret) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteSecret) GetTenant() string {
@@ -2785,7 +2892,7 @@ type ReportProxies struct {
 
 func (x *ReportProxies) Reset() {
 	*x = ReportProxies{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2904,7 @@ func (x *ReportProxies) String() string {
 func (*ReportProxies) ProtoMessage() {}
 
 func (x *ReportProxies) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2917,7 @@ func (x *ReportProxies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportProxies.ProtoReflect.Descriptor instead.
 func (*ReportProxies) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportProxies) GetNode() string {
@@ -2869,7 +2976,7 @@ type ProxyReport struct {
 
 func (x *ProxyReport) Reset() {
 	*x = ProxyReport{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2881,7 +2988,7 @@ func (x *ProxyReport) String() string {
 func (*ProxyReport) ProtoMessage() {}
 
 func (x *ProxyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2894,7 +3001,7 @@ func (x *ProxyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport.ProtoReflect.Descriptor instead.
 func (*ProxyReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ProxyReport) GetTenant() string {
@@ -3032,7 +3139,7 @@ type DropNode struct {
 
 func (x *DropNode) Reset() {
 	*x = DropNode{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3151,7 @@ func (x *DropNode) String() string {
 func (*DropNode) ProtoMessage() {}
 
 func (x *DropNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3164,7 @@ func (x *DropNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNode.ProtoReflect.Descriptor instead.
 func (*DropNode) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DropNode) GetNode() string {
@@ -3088,7 +3195,7 @@ type RestoreState struct {
 
 func (x *RestoreState) Reset() {
 	*x = RestoreState{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3207,7 @@ func (x *RestoreState) String() string {
 func (*RestoreState) ProtoMessage() {}
 
 func (x *RestoreState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3220,7 @@ func (x *RestoreState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreState.ProtoReflect.Descriptor instead.
 func (*RestoreState) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RestoreState) GetSha256() []byte {
@@ -3143,7 +3250,7 @@ type ForgetProxies struct {
 
 func (x *ForgetProxies) Reset() {
 	*x = ForgetProxies{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3262,7 @@ func (x *ForgetProxies) String() string {
 func (*ForgetProxies) ProtoMessage() {}
 
 func (x *ForgetProxies) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3275,7 @@ func (x *ForgetProxies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetProxies.ProtoReflect.Descriptor instead.
 func (*ForgetProxies) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ForgetProxies) GetChangedBefore() int64 {
@@ -3195,7 +3302,7 @@ type DeleteProxy struct {
 
 func (x *DeleteProxy) Reset() {
 	*x = DeleteProxy{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3314,7 @@ func (x *DeleteProxy) String() string {
 func (*DeleteProxy) ProtoMessage() {}
 
 func (x *DeleteProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3327,7 @@ func (x *DeleteProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteProxy.ProtoReflect.Descriptor instead.
 func (*DeleteProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteProxy) GetTenant() string {
@@ -3246,7 +3353,7 @@ type ConfigureArchive struct {
 
 func (x *ConfigureArchive) Reset() {
 	*x = ConfigureArchive{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3365,7 @@ func (x *ConfigureArchive) String() string {
 func (*ConfigureArchive) ProtoMessage() {}
 
 func (x *ConfigureArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3378,7 @@ func (x *ConfigureArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureArchive.ProtoReflect.Descriptor instead.
 func (*ConfigureArchive) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConfigureArchive) GetSettings() *ArchiveSettings {
@@ -3293,7 +3400,7 @@ type AckArchived struct {
 
 func (x *AckArchived) Reset() {
 	*x = AckArchived{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3305,7 +3412,7 @@ func (x *AckArchived) String() string {
 func (*AckArchived) ProtoMessage() {}
 
 func (x *AckArchived) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3318,7 +3425,7 @@ func (x *AckArchived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckArchived.ProtoReflect.Descriptor instead.
 func (*AckArchived) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AckArchived) GetEpoch() string {
@@ -3347,7 +3454,7 @@ type SetReadOnly struct {
 
 func (x *SetReadOnly) Reset() {
 	*x = SetReadOnly{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3466,7 @@ func (x *SetReadOnly) String() string {
 func (*SetReadOnly) ProtoMessage() {}
 
 func (x *SetReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3479,7 @@ func (x *SetReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnly.ProtoReflect.Descriptor instead.
 func (*SetReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetReadOnly) GetReadOnly() bool {
@@ -3400,7 +3507,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3519,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3532,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3448,7 +3555,7 @@ type RecordMembership struct {
 
 func (x *RecordMembership) Reset() {
 	*x = RecordMembership{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3567,7 @@ func (x *RecordMembership) String() string {
 func (*RecordMembership) ProtoMessage() {}
 
 func (x *RecordMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3580,7 @@ func (x *RecordMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordMembership.ProtoReflect.Descriptor instead.
 func (*RecordMembership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordMembership) GetMembership() *Membership {
@@ -3501,7 +3608,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3620,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3633,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetBudget) GetBytes() uint64 {
@@ -3549,7 +3656,7 @@ type PutBinding struct {
 
 func (x *PutBinding) Reset() {
 	*x = PutBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3668,7 @@ func (x *PutBinding) String() string {
 func (*PutBinding) ProtoMessage() {}
 
 func (x *PutBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3681,7 @@ func (x *PutBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBinding.ProtoReflect.Descriptor instead.
 func (*PutBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PutBinding) GetName() string {
@@ -3614,7 +3721,7 @@ type DeleteBinding struct {
 
 func (x *DeleteBinding) Reset() {
 	*x = DeleteBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3626,7 +3733,7 @@ func (x *DeleteBinding) String() string {
 func (*DeleteBinding) ProtoMessage() {}
 
 func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3639,7 +3746,7 @@ func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBinding.ProtoReflect.Descriptor instead.
 func (*DeleteBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteBinding) GetName() string {
@@ -3662,7 +3769,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3674,7 +3781,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3687,7 +3794,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PutToken) GetName() string {
@@ -3727,7 +3834,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3739,7 +3846,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3752,7 +3859,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -3775,7 +3882,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3894,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3907,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RevokeCertificate) GetFingerprint() string {
@@ -3841,7 +3948,7 @@ type StepRollouts struct {
 
 func (x *StepRollouts) Reset() {
 	*x = StepRollouts{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3853,7 +3960,7 @@ func (x *StepRollouts) String() string {
 func (*StepRollouts) ProtoMessage() {}
 
 func (x *StepRollouts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3866,7 +3973,7 @@ func (x *StepRollouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRollouts.ProtoReflect.Descriptor instead.
 func (*StepRollouts) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StepRollouts) GetVerdicts() []*RolloutVerdict {
@@ -3901,7 +4008,7 @@ type RolloutVerdict struct {
 
 func (x *RolloutVerdict) Reset() {
 	*x = RolloutVerdict{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4020,7 @@ func (x *RolloutVerdict) String() string {
 func (*RolloutVerdict) ProtoMessage() {}
 
 func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4033,7 @@ func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutVerdict.ProtoReflect.Descriptor instead.
 func (*RolloutVerdict) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RolloutVerdict) GetTenant() string {
@@ -4032,7 +4139,7 @@ type ControlRollout struct {
 
 func (x *ControlRollout) Reset() {
 	*x = ControlRollout{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4151,7 @@ func (x *ControlRollout) String() string {
 func (*ControlRollout) ProtoMessage() {}
 
 func (x *ControlRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4164,7 @@ func (x *ControlRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlRollout.ProtoReflect.Descriptor instead.
 func (*ControlRollout) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ControlRollout) GetTenant() string {
@@ -4100,7 +4207,7 @@ type ProxyReport_Connected struct {
 
 func (x *ProxyReport_Connected) Reset() {
 	*x = ProxyReport_Connected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4219,7 @@ func (x *ProxyReport_Connected) String() string {
 func (*ProxyReport_Connected) ProtoMessage() {}
 
 func (x *ProxyReport_Connected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4232,7 @@ func (x *ProxyReport_Connected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport_Connected.ProtoReflect.Descriptor instead.
 func (*ProxyReport_Connected) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *ProxyReport_Connected) GetFleet() string {
@@ -4216,7 +4323,7 @@ type ProxyReport_Disconnected struct {
 
 func (x *ProxyReport_Disconnected) Reset() {
 	*x = ProxyReport_Disconnected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4228,7 +4335,7 @@ func (x *ProxyReport_Disconnected) String() string {
 func (*ProxyReport_Disconnected) ProtoMessage() {}
 
 func (x *ProxyReport_Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4241,7 +4348,7 @@ func (x *ProxyReport_Disconnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport_Disconnected.ProtoReflect.Descriptor instead.
 func (*ProxyReport_Disconnected) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29, 1}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 1}
 }
 
 func (x *ProxyReport_Disconnected) GetReason() string {
@@ -4292,7 +4399,7 @@ type ProxyReport_Rejected struct {
 
 func (x *ProxyReport_Rejected) Reset() {
 	*x = ProxyReport_Rejected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4304,7 +4411,7 @@ func (x *ProxyReport_Rejected) String() string {
 func (*ProxyReport_Rejected) ProtoMessage() {}
 
 func (x *ProxyReport_Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4317,7 +4424,7 @@ func (x *ProxyReport_Rejected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport_Rejected.ProtoReflect.Descriptor instead.
 func (*ProxyReport_Rejected) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29, 2}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 2}
 }
 
 func (x *ProxyReport_Rejected) GetTypeUrl() string {
@@ -4366,7 +4473,7 @@ type ProxyReport_Recovered struct {
 
 func (x *ProxyReport_Recovered) Reset() {
 	*x = ProxyReport_Recovered{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4485,7 @@ func (x *ProxyReport_Recovered) String() string {
 func (*ProxyReport_Recovered) ProtoMessage() {}
 
 func (x *ProxyReport_Recovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +4498,7 @@ func (x *ProxyReport_Recovered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport_Recovered.ProtoReflect.Descriptor instead.
 func (*ProxyReport_Recovered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29, 3}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 3}
 }
 
 func (x *ProxyReport_Recovered) GetTypeUrl() string {
@@ -4417,7 +4524,7 @@ type ProxyReport_Restarted struct {
 
 func (x *ProxyReport_Restarted) Reset() {
 	*x = ProxyReport_Restarted{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4536,7 @@ func (x *ProxyReport_Restarted) String() string {
 func (*ProxyReport_Restarted) ProtoMessage() {}
 
 func (x *ProxyReport_Restarted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4549,7 @@ func (x *ProxyReport_Restarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport_Restarted.ProtoReflect.Descriptor instead.
 func (*ProxyReport_Restarted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29, 4}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 4}
 }
 
 // The proxy asks for these types. It is reported of those that do not ask for both clusters and listeners.
@@ -4455,7 +4562,7 @@ type ProxyReport_Asks struct {
 
 func (x *ProxyReport_Asks) Reset() {
 	*x = ProxyReport_Asks{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4574,7 @@ func (x *ProxyReport_Asks) String() string {
 func (*ProxyReport_Asks) ProtoMessage() {}
 
 func (x *ProxyReport_Asks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4587,7 @@ func (x *ProxyReport_Asks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyReport_Asks.ProtoReflect.Descriptor instead.
 func (*ProxyReport_Asks) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29, 5}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 5}
 }
 
 func (x *ProxyReport_Asks) GetTypes() []string {
@@ -4498,7 +4605,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"ecp.fsm.v1\x1a\x15fsm/fsmpb/state.proto\"N\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x03R\x05stamp\x12/\n" +
-	"\bcommands\x18\x02 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\"\x94\x15\n" +
+	"\bcommands\x18\x02 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\"\xbf\x15\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02by\x18\x01 \x01(\tR\x02by\x12<\n" +
 	"\vidempotency\x18\x02 \x01(\v2\x1a.ecp.fsm.v1.IdempotencyKeyR\vidempotency\x12*\n" +
@@ -4511,7 +4618,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\tput_fleet\x18\r \x01(\v2\x14.ecp.fsm.v1.PutFleetH\x00R\bputFleet\x12<\n" +
 	"\fdelete_fleet\x18\x0e \x01(\v2\x17.ecp.fsm.v1.DeleteFleetH\x00R\vdeleteFleet\x12<\n" +
 	"\fchange_fleet\x18\x0f \x01(\v2\x17.ecp.fsm.v1.ChangeFleetH\x00R\vchangeFleet\x12B\n" +
-	"\x0erollback_fleet\x18\x10 \x01(\v2\x19.ecp.fsm.v1.RollbackFleetH\x00R\rrollbackFleet\x12?\n" +
+	"\x0erollback_fleet\x18\x10 \x01(\v2\x19.ecp.fsm.v1.RollbackFleetH\x00R\rrollbackFleet\x12)\n" +
+	"\x05batch\x187 \x01(\v2\x11.ecp.fsm.v1.BatchH\x00R\x05batch\x12?\n" +
 	"\rput_endpoints\x18\x11 \x01(\v2\x18.ecp.fsm.v1.PutEndpointsH\x00R\fputEndpoints\x12H\n" +
 	"\x10delete_endpoints\x18\x12 \x01(\v2\x1b.ecp.fsm.v1.DeleteEndpointsH\x00R\x0fdeleteEndpoints\x12B\n" +
 	"\x0ereport_proxies\x18\x13 \x01(\v2\x19.ecp.fsm.v1.ReportProxiesH\x00R\rreportProxies\x123\n" +
@@ -4657,7 +4765,12 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04Mode\x12\t\n" +
 	"\x05MERGE\x10\x00\x12\v\n" +
 	"\aREPLACE\x10\x01B\x12\n" +
-	"\x10_expect_revision\"<\n" +
+	"\x10_expect_revision\"\x8b\x01\n" +
+	"\x05Batch\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12!\n" +
+	"\fensure_fleet\x18\x02 \x01(\tR\vensureFleet\x12/\n" +
+	"\bcommands\x18\x03 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\x12\x16\n" +
+	"\x06within\x18\x04 \x03(\tR\x06within\"<\n" +
 	"\vResourceKey\x12\x19\n" +
 	"\btype_url\x18\x01 \x01(\tR\atypeUrl\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\xf1\x01\n" +
@@ -4669,23 +4782,25 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x14\n" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x120\n" +
 	"\bstrategy\x18\a \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategyB\x12\n" +
-	"\x10_expect_revision\"\x9f\x01\n" +
+	"\x10_expect_revision\"\xc6\x01\n" +
 	"\fPutEndpoints\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
 	"\x04body\x18\x03 \x01(\fR\x04body\x12\x12\n" +
 	"\x04hash\x18\x04 \x01(\fR\x04hash\x125\n" +
-	"\x05place\x18\x05 \x01(\x0e2\x1f.ecp.fsm.v1.EndpointsPart.PlaceR\x05place\"Y\n" +
+	"\x05place\x18\x05 \x01(\x0e2\x1f.ecp.fsm.v1.EndpointsPart.PlaceR\x05place\x12%\n" +
+	"\x0eexpect_version\x18\x19 \x01(\tR\rexpectVersion\"Y\n" +
 	"\x0fDeleteEndpoints\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\xf7\x01\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x9e\x02\n" +
 	"\tPutSecret\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sealed\x18\x03 \x01(\fR\x06sealed\x12\x15\n" +
 	"\x06key_id\x18\x04 \x01(\tR\x05keyId\x12\x12\n" +
-	"\x04hash\x18\x05 \x01(\fR\x04hash\x12*\n" +
+	"\x04hash\x18\x05 \x01(\fR\x04hash\x12%\n" +
+	"\x0eexpect_version\x18\x19 \x01(\tR\rexpectVersion\x12*\n" +
 	"\x04info\x18\x06 \x01(\v2\x16.ecp.fsm.v1.SecretInfoR\x04info\x12\x16\n" +
 	"\x06fleets\x18\a \x03(\tR\x06fleets\x12\x16\n" +
 	"\x06within\x18\b \x03(\tR\x06within\x12\x1f\n" +
@@ -4859,7 +4974,7 @@ func file_fsm_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(ChangeFleet_Mode)(0),            // 0: ecp.fsm.v1.ChangeFleet.Mode
 	(RolloutVerdict_Action)(0),       // 1: ecp.fsm.v1.RolloutVerdict.Action
@@ -4886,147 +5001,150 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*KeepFleet)(nil),                // 22: ecp.fsm.v1.KeepFleet
 	(*DeleteFleet)(nil),              // 23: ecp.fsm.v1.DeleteFleet
 	(*ChangeFleet)(nil),              // 24: ecp.fsm.v1.ChangeFleet
-	(*ResourceKey)(nil),              // 25: ecp.fsm.v1.ResourceKey
-	(*RollbackFleet)(nil),            // 26: ecp.fsm.v1.RollbackFleet
-	(*PutEndpoints)(nil),             // 27: ecp.fsm.v1.PutEndpoints
-	(*DeleteEndpoints)(nil),          // 28: ecp.fsm.v1.DeleteEndpoints
-	(*PutSecret)(nil),                // 29: ecp.fsm.v1.PutSecret
-	(*DeleteSecret)(nil),             // 30: ecp.fsm.v1.DeleteSecret
-	(*ReportProxies)(nil),            // 31: ecp.fsm.v1.ReportProxies
-	(*ProxyReport)(nil),              // 32: ecp.fsm.v1.ProxyReport
-	(*DropNode)(nil),                 // 33: ecp.fsm.v1.DropNode
-	(*RestoreState)(nil),             // 34: ecp.fsm.v1.RestoreState
-	(*ForgetProxies)(nil),            // 35: ecp.fsm.v1.ForgetProxies
-	(*DeleteProxy)(nil),              // 36: ecp.fsm.v1.DeleteProxy
-	(*ConfigureArchive)(nil),         // 37: ecp.fsm.v1.ConfigureArchive
-	(*AckArchived)(nil),              // 38: ecp.fsm.v1.AckArchived
-	(*SetReadOnly)(nil),              // 39: ecp.fsm.v1.SetReadOnly
-	(*RaiseLevel)(nil),               // 40: ecp.fsm.v1.RaiseLevel
-	(*RecordMembership)(nil),         // 41: ecp.fsm.v1.RecordMembership
-	(*SetBudget)(nil),                // 42: ecp.fsm.v1.SetBudget
-	(*PutBinding)(nil),               // 43: ecp.fsm.v1.PutBinding
-	(*DeleteBinding)(nil),            // 44: ecp.fsm.v1.DeleteBinding
-	(*PutToken)(nil),                 // 45: ecp.fsm.v1.PutToken
-	(*RevokeToken)(nil),              // 46: ecp.fsm.v1.RevokeToken
-	(*RevokeCertificate)(nil),        // 47: ecp.fsm.v1.RevokeCertificate
-	(*StepRollouts)(nil),             // 48: ecp.fsm.v1.StepRollouts
-	(*RolloutVerdict)(nil),           // 49: ecp.fsm.v1.RolloutVerdict
-	(*ControlRollout)(nil),           // 50: ecp.fsm.v1.ControlRollout
-	nil,                              // 51: ecp.fsm.v1.PutTenant.LabelsEntry
-	nil,                              // 52: ecp.fsm.v1.PutFleet.LabelsEntry
-	(*ProxyReport_Connected)(nil),    // 53: ecp.fsm.v1.ProxyReport.Connected
-	(*ProxyReport_Disconnected)(nil), // 54: ecp.fsm.v1.ProxyReport.Disconnected
-	(*ProxyReport_Rejected)(nil),     // 55: ecp.fsm.v1.ProxyReport.Rejected
-	(*ProxyReport_Recovered)(nil),    // 56: ecp.fsm.v1.ProxyReport.Recovered
-	(*ProxyReport_Restarted)(nil),    // 57: ecp.fsm.v1.ProxyReport.Restarted
-	(*ProxyReport_Asks)(nil),         // 58: ecp.fsm.v1.ProxyReport.Asks
-	nil,                              // 59: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	(*Origin)(nil),                   // 60: ecp.fsm.v1.Origin
-	(*SourceSpec)(nil),               // 61: ecp.fsm.v1.SourceSpec
-	(*SourceStatus)(nil),             // 62: ecp.fsm.v1.SourceStatus
-	(*IssuerSpec)(nil),               // 63: ecp.fsm.v1.IssuerSpec
-	(*CertificateSpec)(nil),          // 64: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),      // 65: ecp.fsm.v1.CertificateProgress
-	(*Identity)(nil),                 // 66: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),            // 67: ecp.fsm.v1.FleetSettings
-	(*Resource)(nil),                 // 68: ecp.fsm.v1.Resource
-	(*Strategy)(nil),                 // 69: ecp.fsm.v1.Strategy
-	(EndpointsPart_Place)(0),         // 70: ecp.fsm.v1.EndpointsPart.Place
-	(*SecretInfo)(nil),               // 71: ecp.fsm.v1.SecretInfo
-	(*Convergence)(nil),              // 72: ecp.fsm.v1.Convergence
-	(*ArchiveSettings)(nil),          // 73: ecp.fsm.v1.ArchiveSettings
-	(*Membership)(nil),               // 74: ecp.fsm.v1.Membership
-	(*Grant)(nil),                    // 75: ecp.fsm.v1.Grant
-	(*Gate)(nil),                     // 76: ecp.fsm.v1.Gate
-	(*Locality)(nil),                 // 77: ecp.fsm.v1.Locality
-	(*Certificate)(nil),              // 78: ecp.fsm.v1.Certificate
+	(*Batch)(nil),                    // 25: ecp.fsm.v1.Batch
+	(*ResourceKey)(nil),              // 26: ecp.fsm.v1.ResourceKey
+	(*RollbackFleet)(nil),            // 27: ecp.fsm.v1.RollbackFleet
+	(*PutEndpoints)(nil),             // 28: ecp.fsm.v1.PutEndpoints
+	(*DeleteEndpoints)(nil),          // 29: ecp.fsm.v1.DeleteEndpoints
+	(*PutSecret)(nil),                // 30: ecp.fsm.v1.PutSecret
+	(*DeleteSecret)(nil),             // 31: ecp.fsm.v1.DeleteSecret
+	(*ReportProxies)(nil),            // 32: ecp.fsm.v1.ReportProxies
+	(*ProxyReport)(nil),              // 33: ecp.fsm.v1.ProxyReport
+	(*DropNode)(nil),                 // 34: ecp.fsm.v1.DropNode
+	(*RestoreState)(nil),             // 35: ecp.fsm.v1.RestoreState
+	(*ForgetProxies)(nil),            // 36: ecp.fsm.v1.ForgetProxies
+	(*DeleteProxy)(nil),              // 37: ecp.fsm.v1.DeleteProxy
+	(*ConfigureArchive)(nil),         // 38: ecp.fsm.v1.ConfigureArchive
+	(*AckArchived)(nil),              // 39: ecp.fsm.v1.AckArchived
+	(*SetReadOnly)(nil),              // 40: ecp.fsm.v1.SetReadOnly
+	(*RaiseLevel)(nil),               // 41: ecp.fsm.v1.RaiseLevel
+	(*RecordMembership)(nil),         // 42: ecp.fsm.v1.RecordMembership
+	(*SetBudget)(nil),                // 43: ecp.fsm.v1.SetBudget
+	(*PutBinding)(nil),               // 44: ecp.fsm.v1.PutBinding
+	(*DeleteBinding)(nil),            // 45: ecp.fsm.v1.DeleteBinding
+	(*PutToken)(nil),                 // 46: ecp.fsm.v1.PutToken
+	(*RevokeToken)(nil),              // 47: ecp.fsm.v1.RevokeToken
+	(*RevokeCertificate)(nil),        // 48: ecp.fsm.v1.RevokeCertificate
+	(*StepRollouts)(nil),             // 49: ecp.fsm.v1.StepRollouts
+	(*RolloutVerdict)(nil),           // 50: ecp.fsm.v1.RolloutVerdict
+	(*ControlRollout)(nil),           // 51: ecp.fsm.v1.ControlRollout
+	nil,                              // 52: ecp.fsm.v1.PutTenant.LabelsEntry
+	nil,                              // 53: ecp.fsm.v1.PutFleet.LabelsEntry
+	(*ProxyReport_Connected)(nil),    // 54: ecp.fsm.v1.ProxyReport.Connected
+	(*ProxyReport_Disconnected)(nil), // 55: ecp.fsm.v1.ProxyReport.Disconnected
+	(*ProxyReport_Rejected)(nil),     // 56: ecp.fsm.v1.ProxyReport.Rejected
+	(*ProxyReport_Recovered)(nil),    // 57: ecp.fsm.v1.ProxyReport.Recovered
+	(*ProxyReport_Restarted)(nil),    // 58: ecp.fsm.v1.ProxyReport.Restarted
+	(*ProxyReport_Asks)(nil),         // 59: ecp.fsm.v1.ProxyReport.Asks
+	nil,                              // 60: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	(*Origin)(nil),                   // 61: ecp.fsm.v1.Origin
+	(*SourceSpec)(nil),               // 62: ecp.fsm.v1.SourceSpec
+	(*SourceStatus)(nil),             // 63: ecp.fsm.v1.SourceStatus
+	(*IssuerSpec)(nil),               // 64: ecp.fsm.v1.IssuerSpec
+	(*CertificateSpec)(nil),          // 65: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),      // 66: ecp.fsm.v1.CertificateProgress
+	(*Identity)(nil),                 // 67: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),            // 68: ecp.fsm.v1.FleetSettings
+	(*Resource)(nil),                 // 69: ecp.fsm.v1.Resource
+	(*Strategy)(nil),                 // 70: ecp.fsm.v1.Strategy
+	(EndpointsPart_Place)(0),         // 71: ecp.fsm.v1.EndpointsPart.Place
+	(*SecretInfo)(nil),               // 72: ecp.fsm.v1.SecretInfo
+	(*Convergence)(nil),              // 73: ecp.fsm.v1.Convergence
+	(*ArchiveSettings)(nil),          // 74: ecp.fsm.v1.ArchiveSettings
+	(*Membership)(nil),               // 75: ecp.fsm.v1.Membership
+	(*Grant)(nil),                    // 76: ecp.fsm.v1.Grant
+	(*Gate)(nil),                     // 77: ecp.fsm.v1.Gate
+	(*Locality)(nil),                 // 78: ecp.fsm.v1.Locality
+	(*Certificate)(nil),              // 79: ecp.fsm.v1.Certificate
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	4,  // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
 	17, // 1: ecp.fsm.v1.Command.idempotency:type_name -> ecp.fsm.v1.IdempotencyKey
-	60, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
+	61, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
 	18, // 3: ecp.fsm.v1.Command.init_cluster:type_name -> ecp.fsm.v1.InitCluster
 	19, // 4: ecp.fsm.v1.Command.put_tenant:type_name -> ecp.fsm.v1.PutTenant
 	20, // 5: ecp.fsm.v1.Command.delete_tenant:type_name -> ecp.fsm.v1.DeleteTenant
 	21, // 6: ecp.fsm.v1.Command.put_fleet:type_name -> ecp.fsm.v1.PutFleet
 	23, // 7: ecp.fsm.v1.Command.delete_fleet:type_name -> ecp.fsm.v1.DeleteFleet
 	24, // 8: ecp.fsm.v1.Command.change_fleet:type_name -> ecp.fsm.v1.ChangeFleet
-	26, // 9: ecp.fsm.v1.Command.rollback_fleet:type_name -> ecp.fsm.v1.RollbackFleet
-	27, // 10: ecp.fsm.v1.Command.put_endpoints:type_name -> ecp.fsm.v1.PutEndpoints
-	28, // 11: ecp.fsm.v1.Command.delete_endpoints:type_name -> ecp.fsm.v1.DeleteEndpoints
-	31, // 12: ecp.fsm.v1.Command.report_proxies:type_name -> ecp.fsm.v1.ReportProxies
-	33, // 13: ecp.fsm.v1.Command.drop_node:type_name -> ecp.fsm.v1.DropNode
-	36, // 14: ecp.fsm.v1.Command.delete_proxy:type_name -> ecp.fsm.v1.DeleteProxy
-	37, // 15: ecp.fsm.v1.Command.configure_archive:type_name -> ecp.fsm.v1.ConfigureArchive
-	38, // 16: ecp.fsm.v1.Command.ack_archived:type_name -> ecp.fsm.v1.AckArchived
-	29, // 17: ecp.fsm.v1.Command.put_secret:type_name -> ecp.fsm.v1.PutSecret
-	30, // 18: ecp.fsm.v1.Command.delete_secret:type_name -> ecp.fsm.v1.DeleteSecret
-	35, // 19: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
-	34, // 20: ecp.fsm.v1.Command.restore_state:type_name -> ecp.fsm.v1.RestoreState
-	39, // 21: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
-	40, // 22: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
-	41, // 23: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
-	42, // 24: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
-	43, // 25: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
-	44, // 26: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
-	45, // 27: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
-	46, // 28: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
-	47, // 29: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
-	48, // 30: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
-	50, // 31: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
-	16, // 32: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
-	10, // 33: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
-	11, // 34: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
-	12, // 35: ecp.fsm.v1.Command.delete_issuer:type_name -> ecp.fsm.v1.DeleteIssuer
-	13, // 36: ecp.fsm.v1.Command.put_certificate:type_name -> ecp.fsm.v1.PutCertificate
-	14, // 37: ecp.fsm.v1.Command.delete_certificate:type_name -> ecp.fsm.v1.DeleteCertificate
-	15, // 38: ecp.fsm.v1.Command.record_certificate:type_name -> ecp.fsm.v1.RecordCertificate
-	5,  // 39: ecp.fsm.v1.Command.put_source:type_name -> ecp.fsm.v1.PutSource
-	6,  // 40: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
-	7,  // 41: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
-	8,  // 42: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
-	61, // 43: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
-	9,  // 44: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	62, // 45: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
-	63, // 46: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	64, // 47: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	65, // 48: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	66, // 49: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
-	51, // 50: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
-	52, // 51: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
-	67, // 52: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	22, // 53: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
-	0,  // 54: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
-	68, // 55: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
-	25, // 56: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
-	69, // 57: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	69, // 58: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	70, // 59: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	71, // 60: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
-	32, // 61: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
-	72, // 62: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
-	53, // 63: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
-	54, // 64: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
-	55, // 65: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
-	56, // 66: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
-	57, // 67: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
-	58, // 68: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
-	73, // 69: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	74, // 70: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
-	75, // 71: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
-	75, // 72: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
-	49, // 73: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
-	1,  // 74: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
-	76, // 75: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
-	2,  // 76: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	77, // 77: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	59, // 78: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	78, // 79: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	27, // 9: ecp.fsm.v1.Command.rollback_fleet:type_name -> ecp.fsm.v1.RollbackFleet
+	25, // 10: ecp.fsm.v1.Command.batch:type_name -> ecp.fsm.v1.Batch
+	28, // 11: ecp.fsm.v1.Command.put_endpoints:type_name -> ecp.fsm.v1.PutEndpoints
+	29, // 12: ecp.fsm.v1.Command.delete_endpoints:type_name -> ecp.fsm.v1.DeleteEndpoints
+	32, // 13: ecp.fsm.v1.Command.report_proxies:type_name -> ecp.fsm.v1.ReportProxies
+	34, // 14: ecp.fsm.v1.Command.drop_node:type_name -> ecp.fsm.v1.DropNode
+	37, // 15: ecp.fsm.v1.Command.delete_proxy:type_name -> ecp.fsm.v1.DeleteProxy
+	38, // 16: ecp.fsm.v1.Command.configure_archive:type_name -> ecp.fsm.v1.ConfigureArchive
+	39, // 17: ecp.fsm.v1.Command.ack_archived:type_name -> ecp.fsm.v1.AckArchived
+	30, // 18: ecp.fsm.v1.Command.put_secret:type_name -> ecp.fsm.v1.PutSecret
+	31, // 19: ecp.fsm.v1.Command.delete_secret:type_name -> ecp.fsm.v1.DeleteSecret
+	36, // 20: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
+	35, // 21: ecp.fsm.v1.Command.restore_state:type_name -> ecp.fsm.v1.RestoreState
+	40, // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
+	41, // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
+	42, // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
+	43, // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
+	44, // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
+	45, // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
+	46, // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
+	47, // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
+	48, // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
+	49, // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
+	51, // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
+	16, // 33: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
+	10, // 34: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
+	11, // 35: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
+	12, // 36: ecp.fsm.v1.Command.delete_issuer:type_name -> ecp.fsm.v1.DeleteIssuer
+	13, // 37: ecp.fsm.v1.Command.put_certificate:type_name -> ecp.fsm.v1.PutCertificate
+	14, // 38: ecp.fsm.v1.Command.delete_certificate:type_name -> ecp.fsm.v1.DeleteCertificate
+	15, // 39: ecp.fsm.v1.Command.record_certificate:type_name -> ecp.fsm.v1.RecordCertificate
+	5,  // 40: ecp.fsm.v1.Command.put_source:type_name -> ecp.fsm.v1.PutSource
+	6,  // 41: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
+	7,  // 42: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
+	8,  // 43: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
+	62, // 44: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
+	9,  // 45: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	63, // 46: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
+	64, // 47: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	65, // 48: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	66, // 49: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	67, // 50: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
+	52, // 51: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
+	53, // 52: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
+	68, // 53: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	22, // 54: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
+	0,  // 55: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
+	69, // 56: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
+	26, // 57: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
+	70, // 58: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,  // 59: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
+	70, // 60: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	71, // 61: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	72, // 62: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
+	33, // 63: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
+	73, // 64: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
+	54, // 65: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
+	55, // 66: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
+	56, // 67: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
+	57, // 68: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
+	58, // 69: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
+	59, // 70: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
+	74, // 71: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	75, // 72: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
+	76, // 73: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
+	76, // 74: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
+	50, // 75: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
+	1,  // 76: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
+	77, // 77: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
+	2,  // 78: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	78, // 79: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	60, // 80: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	79, // 81: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	82, // [82:82] is the sub-list for method output_type
+	82, // [82:82] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }
@@ -5043,6 +5161,7 @@ func file_fsm_fsmpb_command_proto_init() {
 		(*Command_DeleteFleet)(nil),
 		(*Command_ChangeFleet)(nil),
 		(*Command_RollbackFleet)(nil),
+		(*Command_Batch)(nil),
 		(*Command_PutEndpoints)(nil),
 		(*Command_DeleteEndpoints)(nil),
 		(*Command_ReportProxies)(nil),
@@ -5078,8 +5197,8 @@ func file_fsm_fsmpb_command_proto_init() {
 		(*Command_ReportSource)(nil),
 	}
 	file_fsm_fsmpb_command_proto_msgTypes[21].OneofWrappers = []any{}
-	file_fsm_fsmpb_command_proto_msgTypes[23].OneofWrappers = []any{}
-	file_fsm_fsmpb_command_proto_msgTypes[29].OneofWrappers = []any{
+	file_fsm_fsmpb_command_proto_msgTypes[24].OneofWrappers = []any{}
+	file_fsm_fsmpb_command_proto_msgTypes[30].OneofWrappers = []any{
 		(*ProxyReport_Connected_)(nil),
 		(*ProxyReport_Disconnected_)(nil),
 		(*ProxyReport_Rejected_)(nil),
@@ -5093,7 +5212,7 @@ func file_fsm_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_command_proto_rawDesc), len(file_fsm_fsmpb_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -5341,12 +5341,14 @@ type Result struct {
 	Errors   []*FieldError          `protobuf:"bytes,4,rep,name=errors,proto3" json:"errors,omitempty"`
 	Warnings []*FieldError          `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// There was nothing to change.
-	Unchanged     bool      `protobuf:"varint,6,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	Created       bool      `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
-	Replayed      bool      `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	Revision      uint64    `protobuf:"varint,9,opt,name=revision,proto3" json:"revision,omitempty"`
-	Changed       []*Change `protobuf:"bytes,10,rep,name=changed,proto3" json:"changed,omitempty"`
-	Seq           uint64    `protobuf:"varint,11,opt,name=seq,proto3" json:"seq,omitempty"`
+	Unchanged bool      `protobuf:"varint,6,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Created   bool      `protobuf:"varint,7,opt,name=created,proto3" json:"created,omitempty"`
+	Replayed  bool      `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	Revision  uint64    `protobuf:"varint,9,opt,name=revision,proto3" json:"revision,omitempty"`
+	Changed   []*Change `protobuf:"bytes,10,rep,name=changed,proto3" json:"changed,omitempty"`
+	Seq       uint64    `protobuf:"varint,11,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The results of the commands in a Batch, in order, without index and seq.
+	Parts         []*Result `protobuf:"bytes,25,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5456,6 +5458,13 @@ func (x *Result) GetSeq() uint64 {
 		return x.Seq
 	}
 	return 0
+}
+
+func (x *Result) GetParts() []*Result {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
 }
 
 type FieldError struct {
@@ -6274,7 +6283,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12!\n" +
 	"\frequest_hash\x18\x04 \x01(\fR\vrequestHash\x12\x0e\n" +
 	"\x02at\x18\x05 \x01(\x03R\x02at\x12*\n" +
-	"\x06result\x18\x06 \x01(\v2\x12.ecp.fsm.v1.ResultR\x06result\"\xde\x02\n" +
+	"\x06result\x18\x06 \x01(\v2\x12.ecp.fsm.v1.ResultR\x06result\"\x88\x03\n" +
 	"\x06Result\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x16\n" +
@@ -6287,7 +6296,8 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\brevision\x18\t \x01(\x04R\brevision\x12,\n" +
 	"\achanged\x18\n" +
 	" \x03(\v2\x12.ecp.fsm.v1.ChangeR\achanged\x12\x10\n" +
-	"\x03seq\x18\v \x01(\x04R\x03seq\"8\n" +
+	"\x03seq\x18\v \x01(\x04R\x03seq\x12(\n" +
+	"\x05parts\x18\x19 \x03(\v2\x12.ecp.fsm.v1.ResultR\x05parts\"8\n" +
 	"\n" +
 	"FieldError\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
@@ -6451,13 +6461,14 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	62, // 48: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
 	62, // 49: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
 	22, // 50: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	64, // 51: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	65, // 52: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	61, // 51: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	64, // 52: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	65, // 53: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
