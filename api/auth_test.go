@@ -101,7 +101,7 @@ func TestPermissions(t *testing.T) {
 		"listTokens": "admin", "putToken": "admin", "revokeToken": "admin", "listRevocations": "admin", "listRevokedTokens": "admin", "revokeSignedToken": "admin", "revokeCertificate": "admin",
 		"auditTenant": "admin", "auditCluster": "admin",
 		"putEndpoints": "operator", "deleteEndpoints": "operator", "deleteProxy": "operator", "retryProxy": "operator",
-		"putSecret": "operator", "deleteSecret": "operator",
+		"putSecret": "operator", "deleteSecret": "operator", "applyResources": "operator",
 		"listIssuers": "operator", "getIssuer": "operator", "putIssuer": "operator", "deleteIssuer": "operator", "rotateIssuers": "operator",
 		"putCertificate": "operator", "deleteCertificate": "operator", "renewCertificate": "operator",
 		"putSource": "operator", "deleteSource": "operator", "releaseSource": "operator",

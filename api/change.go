@@ -138,10 +138,14 @@ func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, n *lint.Cha
 	if err != nil {
 		return nil, err
 	}
-	after := s.deps.Cluster.State()
+	return &answer{status: statusOf(r), body: s.changed(c, s.deps.Cluster.State(), n, r)}, nil
+}
+
+// changed returns the response to a command that creates a revision. after is the state with it.
+func (s *Server) changed(c *call, after *fsm.State, n *lint.Change, r *fsmpb.Result) *wire.Changed {
 	body := changedJSON(r, s.changeWarnings(c.ctx, after, n, r))
 	body.Notices = s.changeNotices(c.ctx, after, n, r)
-	return &answer{status: statusOf(r), body: body}, nil
+	return &body
 }
 
 // dryRun answers with what a change would do. With create, a missing fleet counts as an
@@ -157,6 +161,15 @@ func (s *Server) dryRun(c *call, command *fsmpb.Command, content, create bool, n
 	if err != nil {
 		return nil, err
 	}
+	body, err := s.wouldChange(c, before, after, fleet, n, r, content)
+	return &answer{body: body}, err
+}
+
+// wouldChange returns the response to a dry run of a command that creates a revision.
+func (s *Server) wouldChange(
+	c *call, before, after *fsm.State, fleet string, n *lint.Change, r *fsmpb.Result, content bool,
+) (*wire.Changed, error) {
+	tenant := c.param("tenant")
 	body := changedJSON(r, c.locate(s.changeWarnings(c.ctx, after, n, r)))
 	body.Notices = c.locate(s.changeNotices(c.ctx, after, n, r))
 	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, r)
@@ -172,7 +185,7 @@ func (s *Server) dryRun(c *call, command *fsmpb.Command, content, create bool, n
 			return nil, err
 		}
 	}
-	return &answer{body: body}, nil
+	return &body, nil
 }
 
 // affected tells what a change does to a fleet's proxies. st is the state after it.

@@ -24,19 +24,38 @@ type changeSet struct {
 	first map[resourceID]string
 }
 
-// decodeChangeSet reads a change set with all its resources. It returns every mistake as
-// an error, or else what the answer needs for its warnings. It ends with the context.
+// changeSetBody is the request body for a change set.
+type changeSetBody struct {
+	wire.ChangeSet
+	// Delete hides the field of ChangeSet. Like Upsert, it is decoded item by item, because there
+	// may be hundreds of thousands.
+	Delete []json.RawMessage `json:"delete"`
+}
+
+// decodeChangeSet decodes a change set with all its resources. It returns either all validation
+// errors or the input for the linter. It stops when the context is done.
 func decodeChangeSet(ctx context.Context, raw []byte, resources Resources, to *fsmpb.ChangeFleet) (*lint.Change, error) {
 	if raw == nil {
 		return nil, refuseAll([]wire.FieldError{{Detail: "a change set is required", Code: wire.CodeInvalid}})
 	}
-	var in struct {
-		wire.ChangeSet
-		// Delete hides that of ChangeSet. Like Upsert it is decoded one by one, since there may be hundreds of thousands.
-		Delete []json.RawMessage `json:"delete"`
+	var in changeSetBody
+	d := decodeBody(raw, &in)
+	notes := d.changeSet(ctx, &in, resources, to)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
 	}
+	if len(d.Errors) > 0 {
+		if foreign := envoyfile.Foreign(raw); foreign != "" {
+			d.Errors = []wire.FieldError{{Detail: foreign, Code: wire.CodeInvalid}}
+		}
+	}
+	return notes, d.Err()
+}
+
+// changeSet fills a command from a change set, and returns the input for the linter.
+func (d decoder) changeSet(ctx context.Context, in *changeSetBody, resources Resources, to *fsmpb.ChangeFleet) *lint.Change {
 	c := &changeSet{
-		decoder: decodeBody(raw, &in), to: to, first: map[resourceID]string{},
+		decoder: d, to: to, first: map[resourceID]string{},
 		notes: &lint.Change{Tenant: to.Tenant, Fleet: to.Fleet},
 	}
 	to.Message = c.Text("message", in.Message, maxMessageBytes)
@@ -61,15 +80,7 @@ func decodeChangeSet(ctx context.Context, raw []byte, resources Resources, to *f
 		c.remove(decode.ItemPath("delete", i), in.Delete[i])
 	}
 	c.notes.Upsert = to.Upsert
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	if len(c.Errors) > 0 {
-		if foreign := envoyfile.Foreign(raw); foreign != "" {
-			c.Errors = []wire.FieldError{{Detail: foreign, Code: wire.CodeInvalid}}
-		}
-	}
-	return c.notes, c.Err()
+	return c.notes
 }
 
 // upsert adds a resource, which is nil if notes are its mistakes.

@@ -167,16 +167,21 @@ func (s *Server) writeEndpoints(c *call, raw []byte, command *fsmpb.PutEndpoints
 	if err != nil {
 		return nil, err
 	}
+	return &answer{status: statusOf(w.result), body: c.endpointsWritten(w, command, warnings)}, nil
+}
+
+// endpointsWritten returns the response to a write of endpoints.
+func (c *call) endpointsWritten(w *liveWrite, command *fsmpb.PutEndpoints, warnings []wire.FieldError) wire.EndpointsWritten {
 	out := wire.EndpointsWritten{
 		Service: command.Service, Tenant: command.Tenant, Index: w.result.GetIndex(), DryRun: w.dry,
 		Unchanged: w.result.GetUnchanged(), Warnings: append(warnings, fieldErrors(w.result.GetWarnings())...),
 	}
 	if !fsm.HasEndpoints(command.Body) {
 		var emptied []wire.FieldError
-		emptied, out.RollbackTo = emptiedBy(w.state(), command.Tenant, command.Service)
+		emptied, out.RollbackTo = c.emptiedBy(w.state(), command.Tenant, command.Service)
 		out.Warnings = append(out.Warnings, emptied...)
 	}
-	return &answer{status: statusOf(w.result), body: out}, nil
+	return out
 }
 
 func (s *Server) decodeEndpoints(ctx context.Context, raw []byte, to *fsmpb.PutEndpoints) (warnings []wire.FieldError, err error) {
@@ -206,17 +211,20 @@ func (s *Server) deleteEndpoints(c *call) (*answer, error) {
 		return nil, err
 	}
 	out := wire.Deleted{Index: r.GetIndex()}
-	warnings, back := emptiedBy(s.since(c, r), command.Tenant, command.Service)
+	warnings, back := c.emptiedBy(s.since(c, r), command.Tenant, command.Service)
 	if warnings != nil {
 		out.Warnings, out.RollbackTo = &warnings, back
 	}
 	return &answer{body: out}, nil
 }
 
-// emptiedBy warns of each cluster in service that gets its endpoints from a service which has none any more.
-// back is the number of the newest earlier content that has some; 0: there is none, or nothing to warn of.
-func emptiedBy(st *fsm.State, tenant, service string) (warnings []wire.FieldError, back uint64) {
+// emptiedBy warns about the clusters in the caller's fleets that a service leaves without endpoints.
+// back is the number of the latest previous version that has some, or 0 if there is none or no warning.
+func (c *call) emptiedBy(st *fsm.State, tenant, service string) (warnings []wire.FieldError, back uint64) {
 	for f := range st.Fleets(tenant, "") {
+		if !c.has(f.GetName()) {
+			continue
+		}
 		for _, name := range assignment.Clusters(st, tenant, f.GetName(), map[string]bool{service: true}) {
 			if len(warnings) < maxNamed {
 				warnings = append(warnings, wire.FieldError{Detail: fmt.Sprintf("cluster %s of fleet %s has no endpoints left", name, f.GetName())})

@@ -121,25 +121,28 @@ func numbered(past []*fsmpb.Past, n uint64, same func(*fsmpb.Past) bool, absent 
 	return nil, refuse(absent, "%q has no previous version %d, or that version is no longer kept", name, n)
 }
 
-// rollbackTo reads to which content a rollback goes, and returns a state to find it in.
-func (s *Server) rollbackTo(c *call) (raw []byte, to uint64, st *fsm.State, err error) {
+// rollbackTo reads the body of a rollback, and returns a state in which to find its target.
+func (s *Server) rollbackTo(c *call) (raw []byte, in wire.RollbackLive, st *fsm.State, err error) {
 	if raw, err = c.body(); err != nil {
-		return nil, 0, nil, err
+		return nil, in, nil, err
 	}
-	var in wire.RollbackLive
 	if err := decodeBody(raw, &in).Err(); err != nil {
-		return nil, 0, nil, err
+		return nil, in, nil, err
 	}
 	if st, err = s.confirmed(c.ctx); err != nil {
-		return nil, 0, nil, err
+		return nil, in, nil, err
 	}
 	if _, err := tenantOf(c, st); err != nil {
-		return nil, 0, nil, err
+		return nil, in, nil, err
 	}
-	if st.FeatureLevel() < fsm.LevelBounds {
-		return nil, 0, nil, notFinalized(fsm.LevelBounds, st)
+	need := uint32(fsm.LevelBounds)
+	if in.ExpectVersion != "" { // Apply ignores it at lower levels
+		need = fsm.LevelPreconditions
 	}
-	return raw, in.To, st, nil
+	if st.FeatureLevel() < need {
+		return nil, in, nil, notFinalized(need, st)
+	}
+	return raw, in, st, nil
 }
 
 // rollbackEndpoints writes an earlier content anew.
@@ -151,30 +154,31 @@ func (s *Server) rollbackEndpoints(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	raw, to, st, err := s.rollbackTo(c)
+	raw, in, st, err := s.rollbackTo(c)
 	if err != nil {
 		return nil, err
 	}
 	tenant, service := c.param("tenant"), c.param("service")
-	p, err := numbered(slices.Collect(st.PastEndpoints(tenant, service)), to, sameEndpoints(st, tenant, service), wire.CodeEndpointsNotFound, service)
+	p, err := numbered(slices.Collect(st.PastEndpoints(tenant, service)), in.To, sameEndpoints(st, tenant, service), wire.CodeEndpointsNotFound, service)
 	if err != nil {
 		return nil, err
 	}
 	return s.writeEndpoints(c, raw, &fsmpb.PutEndpoints{
 		Tenant: tenant, Service: service, Body: p.GetEndpoints().GetBody(), Hash: p.GetEndpoints().GetHash(), Place: place,
+		ExpectVersion: in.ExpectVersion,
 	}, nil)
 }
 
 // rollbackSecret encrypts an earlier content anew, with the key of today, and lets the same fleets use it as then.
 func (s *Server) rollbackSecret(c *call) (*answer, error) {
-	raw, to, st, err := s.rollbackTo(c)
+	raw, in, st, err := s.rollbackTo(c)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := getSecret(s, c, st); err != nil {
 		return nil, err
 	}
-	p, err := numbered(c.pastSecrets(st), to, s.sameSecret(st, c.param("tenant"), c.param("secret")), wire.CodeSecretNotFound, c.param("secret"))
+	p, err := numbered(c.pastSecrets(st), in.To, s.sameSecret(st, c.param("tenant"), c.param("secret")), wire.CodeSecretNotFound, c.param("secret"))
 	if err != nil {
 		return nil, err
 	}
@@ -188,6 +192,7 @@ func (s *Server) rollbackSecret(c *call) (*answer, error) {
 	}
 	command := s.sealed(x.GetTenant(), x.GetName(), plain)
 	command.Info, command.Fleets, command.Within = x.GetInfo(), x.GetFleets(), c.fleets()
+	command.ExpectVersion = in.ExpectVersion
 	return s.writeSecret(c, raw, command, nil)
 }
 

@@ -132,6 +132,8 @@ func tenantRoutes() []Route {
 		{patch, fleetPath, "patchFleet", operator, ScopeFleet, KindPlain, nil, (*Server).patchFleet},
 		{del, fleetPath, "deleteFleet", operator, ScopeFleet, KindPlain, []string{"force"}, (*Server).deleteFleet},
 		{post, fleetPath + "/changes", "changeFleet", operator, ScopeFleet, KindPlain, with(changing, "create"), (*Server).changeFleet},
+		{post, tenantPath + "/apply", "applyResources", operator, ScopeWithin, KindPlain, with(changing, "fleet", "create"), (*Server).applyBundle},
+		{post, tenantPath + "/diff", "diffResources", viewer, ScopeWithin, KindPlain, []string{"fleet", "create", "force", "content"}, (*Server).diffBundle},
 		{post, fleetPath + "/rollback", "rollbackFleet", operator, ScopeFleet, KindPlain, changing, (*Server).rollbackFleet},
 		{
 			get, fleetPath + "/resources", "listResources", viewer, ScopeFleet, KindPlain,

@@ -20,10 +20,14 @@ import (
 func sealing(f func(s *Server, c *call) (*answer, error)) handler {
 	return func(s *Server, c *call) (*answer, error) {
 		if s.deps.Secrets == nil {
-			return nil, refuse(wire.CodeSecretsDisabled, "secrets are disabled because this node has no encryption key; see --secrets-key-file")
+			return nil, errSecretsDisabled()
 		}
 		return f(s, c)
 	}
+}
+
+func errSecretsDisabled() error {
+	return refuse(wire.CodeSecretsDisabled, "secrets are disabled because this node has no encryption key; see --secrets-key-file")
 }
 
 func secretJSON(x *fsmpb.Secret) wire.Secret {
@@ -165,6 +169,11 @@ func (s *Server) writeSecret(c *call, raw []byte, command *fsmpb.PutSecret, warn
 	if err != nil {
 		return nil, err
 	}
+	return &answer{status: statusOf(w.result), body: c.secretWritten(w, command, warnings)}, nil
+}
+
+// secretWritten returns the response to a write of a secret.
+func (c *call) secretWritten(w *liveWrite, command *fsmpb.PutSecret, warnings []wire.FieldError) wire.SecretWritten {
 	out := wire.SecretWritten{
 		Name: command.Name, Tenant: command.Tenant, Index: w.result.GetIndex(), DryRun: w.dry,
 		Unchanged: w.result.GetUnchanged(), Warnings: append(warnings, fieldErrors(w.result.GetWarnings())...),
@@ -174,7 +183,7 @@ func (s *Server) writeSecret(c *call, raw []byte, command *fsmpb.PutSecret, warn
 		barred, out.RollbackTo = c.barredBy(w.state(), command)
 		out.Warnings = append(out.Warnings, barred...)
 	}
-	return &answer{status: statusOf(w.result), body: out}, nil
+	return out
 }
 
 // sealed returns the command that stores a secret, with its content encrypted. It clears the plain content.

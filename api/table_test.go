@@ -71,6 +71,7 @@ func shapes() map[string]any {
 		"TenantPut": wire.TenantPut{}, "TenantWritten": wire.TenantWritten{}, "Fleet": wire.Fleet{},
 		"FleetList": wire.List[wire.Fleet]{}, "FleetSettings": wire.FleetSettings{}, "FleetPut": wire.FleetPut{},
 		"FleetWritten": wire.FleetWritten{}, "Deleted": wire.Deleted{}, "ChangeSet": wire.ChangeSet{},
+		"Bundle": wire.Bundle{}, "Applied": wire.Applied{},
 		"ResourceKey": wire.ResourceKey{}, "Rollback": wire.Rollback{}, "Changed": wire.Changed{},
 		"OwnStrategy": wire.Strategy{}, "StrategyStep": wire.StrategyStep{}, "Rollout": wire.Rollout{}, "RolloutList": wire.List[wire.Rollout]{},
 		"RolloutStep": wire.RolloutStep{}, "Gate": wire.Gate{}, "Promotion": wire.Promotion{},

@@ -111,10 +111,17 @@ func statusOf(r *fsmpb.Result) int {
 // the first that is refused. It also works while the cluster is read-only.
 func (s *Server) tryOut(c *call, commands ...*fsmpb.Command) (before, after *fsm.State, r *fsmpb.Result, err error) {
 	for _, command := range commands {
-		command.By = c.principal.Shown()
 		if err := s.needLevel(c, command); err != nil {
 			return nil, nil, nil, err
 		}
+	}
+	return s.simulate(c, commands...)
+}
+
+// simulate is like tryOut, but does not check the cluster's feature level.
+func (s *Server) simulate(c *call, commands ...*fsmpb.Command) (before, after *fsm.State, r *fsmpb.Result, err error) {
+	for _, command := range commands {
+		command.By = c.principal.Shown()
 	}
 	before, err = s.confirmed(c.ctx)
 	if err != nil {

@@ -21,7 +21,7 @@ type ChangeOptions struct {
 	Force bool
 	// Content includes the old and new resources in the result of a dry run.
 	Content bool
-	// Create makes a dry run treat a missing fleet as empty.
+	// Create makes a dry run treat a missing fleet as empty, and makes [Client.Apply] create it.
 	Create bool
 }
 

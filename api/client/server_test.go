@@ -167,6 +167,14 @@ func TestEveryOperation(t *testing.T) {
 	if !trial.DryRun || len(trial.Changed) != 1 || trial.Changed[0].Before == nil {
 		t.Errorf("the trial came to %+v", trial)
 	}
+	same := wire.Bundle{ChangeSet: wire.ChangeSet{Upsert: []json.RawMessage{cluster("c", "")}}}
+	compared, err := c.DiffBundle(ctx, "edge", same, client.ChangeOptions{DryRun: true, Content: true})
+	must(t, err)
+	applied, err := c.Apply(ctx, "edge", same, client.ChangeOptions{Create: true})
+	must(t, err)
+	if !compared.DryRun || applied.DryRun || applied.FleetCreated || applied.Change.Revision != first.Revision {
+		t.Errorf("diff is %+v, apply %+v", compared, applied)
+	}
 	expect := first.Revision
 	second, err := c.Change(ctx, "edge", wire.ChangeSet{
 		ExpectRevision: &expect, Upsert: []json.RawMessage{cluster("c", `,"x":1`)},

@@ -328,6 +328,53 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/Changed'}}}
         '201': *changed
         default: *problem
+  /api/v1/tenants/{tenant}/apply:
+    parameters: [*tenant]
+    post:
+      operationId: applyResources
+      tags: [configuration]
+      summary: Apply a change set, endpoints and secrets together
+      description: |
+        Writes everything as one command: if any part is rejected, nothing is written. The change set requires the operator role
+        for the fleet, and each secret requires the permission to replace it. Endpoints require a permission only if they change:
+        the operator role for the tenant, or for all fleets that use them.
+
+        Changed endpoints and secrets that fleets other than `fleet` use get a notice. Until an upgrade is finalized, only a dry
+        run works, and a write returns 409 `not_finalized`.
+      parameters:
+        - *key
+        - *dry_run
+        - *force
+        - *content
+        - &bundleFleet {name: fleet, in: query, description: Required unless the body has only endpoints and secrets, schema: {$ref: '#/components/schemas/OwnName'}}
+        - {name: create, in: query, description: Create the fleet if it is missing, schema: {type: boolean}}
+      requestBody: &bundle
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/Bundle'}}
+          application/yaml: {schema: {$ref: '#/components/schemas/Bundle'}}
+      responses: &appliedAnswers
+        '200':
+          description: The result for each part
+          headers: *written
+          content: {application/json: {schema: {$ref: '#/components/schemas/Applied'}}}
+        default: *problem
+  /api/v1/tenants/{tenant}/diff:
+    parameters: [*tenant]
+    post:
+      operationId: diffResources
+      tags: [configuration]
+      summary: Compare a change set, endpoints and secrets with the stored ones
+      description: |
+        Like a dry run of `apply`, but requires only the viewer role. Secrets that the caller may not replace are skipped, because
+        comparing one would confirm a guess of its content.
+      parameters:
+        - *force
+        - *content
+        - *bundleFleet
+        - {name: create, in: query, description: Treat a missing fleet as empty, schema: {type: boolean}}
+      requestBody: *bundle
+      responses: *appliedAnswers
   /api/v1/tenants/{tenant}/fleets/{fleet}/rollback:
     parameters: [*tenant, *fleet]
     post:
@@ -2221,6 +2268,33 @@ components:
       properties:
         endpoints: {type: array, items: {type: string}}
         secrets: {type: array, items: {type: string}}
+    Bundle:
+      type: object
+      description: The fields of a `ChangeSet`, plus endpoints and secrets
+      additionalProperties: false
+      properties:
+        message: {type: string, maxLength: 4096}
+        expect_revision: {type: integer, minimum: 0}
+        mode: {type: string, enum: [merge, replace], default: merge, description: '`replace` never removes endpoints or secrets'}
+        upsert: {type: array, items: {$ref: '#/components/schemas/Message'}}
+        delete: {type: array, items: {$ref: '#/components/schemas/ResourceKey'}}
+        strategy: {$ref: '#/components/schemas/Strategy'}
+        with: {$ref: '#/components/schemas/LiveNames'}
+        endpoints: {type: array, description: 'ClusterLoadAssignments, each with its `cluster_name`', items: {type: object, additionalProperties: true}}
+        secrets: {type: array, description: 'Envoy Secrets, each with its `name`; existing ones keep their fleets', items: {type: object, additionalProperties: true}}
+    Applied:
+      type: object
+      additionalProperties: false
+      required: [index]
+      properties:
+        index: {$ref: '#/components/schemas/Index'}
+        dry_run: {type: boolean}
+        fleet_created: {type: boolean}
+        change: {$ref: '#/components/schemas/Changed'}
+        endpoints: {type: array, description: In request order, items: {$ref: '#/components/schemas/EndpointsWritten'}}
+        secrets: {type: array, description: 'In request order, without the skipped ones', items: {$ref: '#/components/schemas/SecretWritten'}}
+        secrets_skipped: {type: array, description: The secrets that a diff did not compare, items: {type: string}}
+        live_changes: {type: array, description: 'The endpoints and secrets that a dry run would change; secrets never have content', items: {$ref: '#/components/schemas/Change'}}
     ResourceKey:
       type: object
       additionalProperties: false
@@ -2459,6 +2533,7 @@ components:
         notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
         rollback_to: {type: integer, minimum: 1, description: The latest previous version that has endpoints; set only if clusters are left without any}
+        version: {type: string, description: 'The new version; only in the response to `apply`, if it has changed'}
 
     EndpointsPart:
       type: object
@@ -2781,6 +2856,7 @@ components:
       additionalProperties: false
       properties:
         to: {type: integer, minimum: 0, description: The version number to restore; defaults to the latest version that differs from the current one}
+        expect_version: {type: string, description: The rollback fails with `revision_conflict` unless this is the current `version`}
 
     Role: {type: string, enum: [viewer, operator, admin]}
     Grant:
@@ -2997,6 +3073,7 @@ components:
         notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
         rollback_to: {type: integer, minimum: 1, description: The latest previous version available to the fleets that need the secret; set only if one of them has lost access}
+        version: {type: string, description: 'The new version; only in the response to `apply`, if it has changed'}
 
     Proxy:
       type: object

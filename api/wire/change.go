@@ -184,4 +184,6 @@ type EndpointsWritten struct {
 	// RollbackTo is the number of the newest earlier content that has endpoints. It is there only when the write
 	// leaves clusters without any.
 	RollbackTo uint64 `json:"rollback_to,omitempty"`
+	// Version is the new version. It is set only in [Applied], and only if the endpoints have changed.
+	Version string `json:"version,omitempty"`
 }

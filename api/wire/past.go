@@ -39,4 +39,6 @@ type PastSecret struct {
 // RollbackLive says to which earlier content endpoints or a secret go back; 0 is the one before the present.
 type RollbackLive struct {
 	To uint64 `json:"to,omitempty"`
+	// ExpectVersion, if set, makes the rollback fail with revision_conflict unless it is the current version.
+	ExpectVersion string `json:"expect_version,omitempty"`
 }

@@ -53,6 +53,8 @@ type SecretWritten struct {
 	// RollbackTo is the number of the newest earlier content that all fleets may use that need the secret. It is
 	// there only when one of them may not use the present one.
 	RollbackTo uint64 `json:"rollback_to,omitempty"`
+	// Version is the new version. It is set only in [Applied], and only if the secret has changed.
+	Version string `json:"version,omitempty"`
 }
 
 // Kinds of an Expiry.
