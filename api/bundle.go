@@ -90,7 +90,7 @@ func (s *Server) diffBundle(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	writer := c.requiring(operator)
+	writer := c.asWriter()
 	_, b, err := s.readBundle(c, writer, func(name string) bool {
 		x, exists := st.Secret(c.param("tenant"), name)
 		return writer.has("") || len(writer.fleets()) > 0 && (!exists || writer.mayGive(x))
@@ -111,10 +111,10 @@ func (s *Server) diffBundle(c *call) (*answer, error) {
 	return s.previewBundle(c, b, nil)
 }
 
-// requiring returns a copy of the call whose permission checks use another role than the route's.
-func (c *call) requiring(role fsmpb.Grant_Role) *call {
+// asWriter returns a copy of the call whose permission checks ask for the operator role.
+func (c *call) asWriter() *call {
 	other, route := *c, *c.route
-	route.Role, other.route = role, &route
+	route.Role, other.route = operator, &route
 	return &other
 }
 
@@ -169,8 +169,8 @@ func (s *Server) readBundle(c, writer *call, include func(secret string) bool) (
 	return raw, b, cmp.Or(c.ctx.Err(), err, d.Err())
 }
 
-// checkBundleFleet checks the fleet in the query. A bundle without a change needs no role for it: it
-// then only tells which fleets count as other ones in the notices.
+// checkBundleFleet checks the fleet in the query. A bundle without a change needs no role for that
+// fleet, which is then only excluded from the notices about shared endpoints and secrets.
 func (c *call) checkBundleFleet(b *bundle) error {
 	switch detail := checkOwnName(b.fleet); {
 	case b.fleet != "" && detail != "":
