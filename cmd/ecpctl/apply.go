@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -23,6 +22,7 @@ type applied struct {
 	Secrets      []wire.SecretWritten    `json:"secrets,omitempty"`
 	Change       *wire.Changed           `json:"change,omitempty"`
 	Status       *wire.FleetStatus       `json:"status,omitempty"`
+	Leftovers    []leftover              `json:"leftovers,omitempty"`
 }
 
 func (a *app) applyCommand() *cobra.Command {
@@ -35,18 +35,24 @@ func (a *app) applyCommand() *cobra.Command {
 "ecpctl get". YAML is parsed the same way as in Envoy.
 
 The resources become one revision of the fleet, unless nothing has changed. The fleet is created if
-it does not exist. ClusterLoadAssignments and Secrets are not part of a revision and reach the
-proxies immediately. They are written first, after a dry run of the revision.
+it does not exist. ClusterLoadAssignments and Secrets are not part of a revision: they are shared
+within the tenant and reach the proxies immediately. If any part is rejected, nothing is written.
 
 Likely errors, such as a reference to an unknown name or a resource that no proxy requests, produce
-warnings. With --strict, any warning makes the command exit with code 1 and write nothing.
+warnings. With --strict, any warning makes the command exit with code 1 and write nothing. Other
+advice, such as a change to endpoints that another fleet uses, produces notices. --fail-on-notice
+treats those in the same way.
 
 The revision is rolled out to a few proxies first, and to the rest if it succeeds there; see
 "ecpctl rollout". With --wait, the command waits until all connected proxies have the revision. If a
-proxy rejects it (NACK), the command fails immediately with Envoy's error message.`,
+proxy rejects it (NACK), the command fails immediately with Envoy's error message.
+
+A rollback of the revision leaves the new endpoints and secrets live, and the command lists them.
+With --atomic, it also reverts them, except those that are new or that someone has changed since.
+Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run
-  ecpctl apply -f edge/ --fleet edge --strict --wait
+  ecpctl apply -f edge/ --fleet edge --strict --atomic
   ecpctl apply -f listener.yaml -f clusters.yaml --fleet edge --expect-revision 12
   ecpctl get resources --fleet edge -o json | ecpctl apply -f - --fleet staging
   ecpctl apply -f endpoints.yaml`,
@@ -57,6 +63,7 @@ proxy rejects it (NACK), the command fails immediately with Envoy's error messag
 	flags.BoolVarP(&f.recursive, "recursive", "R", false, "read directories recursively")
 	flags.BoolVar(&f.prune, "prune", false, "delete the fleet's resources that are not in the files")
 	flags.BoolVar(&f.strict, "strict", false, "treat warnings as errors and write nothing")
+	flags.BoolVar(&f.atomic, "atomic", false, "like --wait, but also revert endpoints and secrets if the revision is rolled back")
 	a.runApply(cmd, f)
 	return cmd
 }
@@ -64,10 +71,12 @@ proxy rejects it (NACK), the command fails immediately with Envoy's error messag
 // runApply lets the command apply what its files have.
 func (a *app) runApply(cmd *cobra.Command, f *applyFlags) {
 	expect := addChangeFlags(cmd, f)
+	cmd.Flags().BoolVar(&f.failOnNotice, "fail-on-notice", false, "treat notices as errors and write nothing")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if cmd.Flags().Changed("expect-revision") {
 			f.expect = expect
 		}
+		f.wait.on = f.wait.on || f.atomic
 		return a.apply(cmd.Context(), c, f)
 	})
 }
@@ -108,17 +117,10 @@ func (a *app) apply(ctx context.Context, c *client.Client, f *applyFlags) error 
 	if err != nil {
 		return err
 	}
-	if f.strict {
-		if err := a.allowNoWarning(ctx, c, f, p); err != nil && f.dryRun {
-			return errors.Join(a.dryRun(ctx, c, f, p), err)
-		} else if err != nil {
-			return err
-		}
-	}
 	return a.write(ctx, c, f, p)
 }
 
-// write applies a plan, or makes a dry run of it.
+// write applies a plan or, with --dry-run, prints what it would change.
 func (a *app) write(ctx context.Context, c *client.Client, f *applyFlags, p *plan) error {
 	if f.dryRun {
 		return a.dryRun(ctx, c, f, p)
@@ -133,95 +135,60 @@ func (a *app) write(ctx context.Context, c *client.Client, f *applyFlags, p *pla
 	return err
 }
 
-// applyPlan writes everything and records in done what was written.
+// applyPlan writes a plan and waits for its rollout if requested. It records the results in done.
 func (a *app) applyPlan(ctx context.Context, c *client.Client, f *applyFlags, p *plan, done *applied) error {
-	if err := a.refuseFollowed(ctx, c, p.endpoints); err != nil {
+	tried, err := a.preflight(ctx, c, f, p)
+	if err != nil {
+		return unwritten(err)
+	}
+	switch err = a.writeBundle(ctx, c, f, p, done); {
+	case !needsSequence(err):
+		err = unwritten(err)
+	case f.atomic && f.stages(p) && p.hasLive():
+		err = errNotAtomic(err)
+	default:
+		err = a.writeSequence(ctx, c, f, p, tried, done)
+	}
+	if err != nil {
 		return err
 	}
-	if f.stages(p) {
-		if err := a.prepare(ctx, c, f, p, done); err != nil {
-			return err
-		}
-	}
-	if err := a.putSecrets(ctx, c, p.secrets, nil, done); err != nil {
-		return err
-	}
-	// Who operates only this fleet may write endpoints once a cluster of it uses them.
-	err := a.putEndpoints(ctx, c, p.endpoints, "", done)
-	later := f.stages(p) && client.CodeOf(err) == wire.CodeForbidden
-	if err != nil && !later {
-		return err
-	}
-	if !f.stages(p) {
+	if done.Change == nil {
 		if f.wait.on {
 			a.note("endpoints and secrets are not part of a revision, so there is nothing to wait for")
 		}
 		return nil
 	}
-	changed, err := f.change(ctx, c, p, client.ChangeOptions{Force: f.force})
-	if err != nil {
-		return err
-	}
-	done.Change = changed
-	a.sayChanged(f.fleet, changed)
-	if later {
-		if err := a.putEndpoints(ctx, c, p.endpoints[len(done.Endpoints):], "", done); err != nil {
-			return err
-		}
-	}
-	a.warn(p.splits(done))
+	a.warn(p.splits(done.Endpoints, done.Change))
 	if !f.wait.on {
 		return nil
 	}
-	done.Status, err = a.await(ctx, c, f.fleet, changed.Revision, f.wait)
+	done.Status, err = a.await(ctx, c, f.fleet, done.Change.Revision, f.wait)
+	if err != nil && (p.hasLive() || rolledBackTo(err) > 0) {
+		a.cleanUp(ctx, c, f, done, err)
+	}
 	return err
 }
 
-// prepare creates the fleet if it is missing. If anything is written before the
-// change set, it first does a dry run of that: if the change set would be refused,
-// nothing is written.
-func (a *app) prepare(ctx context.Context, c *client.Client, f *applyFlags, p *plan, done *applied) error {
-	missing, err := fleetMissing(ctx, c, f.fleet)
+// writeBundle writes a whole plan as one command, and records the results in done.
+func (a *app) writeBundle(ctx context.Context, c *client.Client, f *applyFlags, p *plan, done *applied) error {
+	w, err := p.send(ctx, c.Apply, f.fleet, f.changeSetIfAny(p), client.ChangeOptions{Force: f.force, Create: true})
 	if err != nil {
 		return err
 	}
-	try := func(create bool) error {
-		_, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.force, Create: create})
-		return err
+	done.FleetCreated, done.Secrets, done.Endpoints, done.Change = w.FleetCreated, w.Secrets, w.Endpoints, w.Change
+	if w.FleetCreated {
+		a.say("fleet %s created", f.fleet)
 	}
-	live := len(p.endpoints)+len(p.secrets) > 0
-	if !missing {
-		if live {
-			return try(false)
-		}
-		return nil
+	for i := range w.Secrets {
+		a.saySecret(&w.Secrets[i])
 	}
-	err = try(true)
-	older := f.needsFleet(err)
-	if err != nil && !older {
-		return err
+	for i := range w.Endpoints {
+		a.sayEndpoints(&w.Endpoints[i])
 	}
-	if _, err := c.PutFleet(ctx, f.fleet, wire.FleetPut{}); err != nil {
-		return err
-	}
-	done.FleetCreated = true
-	a.say("fleet %s created", f.fleet)
-	if older && live {
-		return try(false)
+	if w.Change != nil {
+		a.sayChanged(f.fleet, w.Change)
 	}
 	return nil
-}
-
-// needsFleet reports whether a dry run has failed only because the nodes are older: they try a change only on a fleet
-// that exists. Such nodes know no strategies either.
-func (f *applyFlags) needsFleet(err error) bool { return f.strategy == "" && unknown(err, partCreate) }
-
-func fleetMissing(ctx context.Context, c *client.Client, fleet string) (bool, error) {
-	_, err := c.GetFleet(ctx, fleet)
-	if client.CodeOf(err) == wire.CodeFleetNotFound {
-		return true, nil
-	}
-	return false, err
 }
 
 // putEndpoints writes endpoints. part says what to do with those that sources have found.
@@ -239,15 +206,15 @@ func (a *app) putEndpoints(ctx context.Context, c *client.Client, all []live, pa
 	return nil
 }
 
-// splits warns when endpoints have changed together with a cluster that uses them: the endpoints reach all
-// proxies at once, the cluster by a rollout.
-func (p *plan) splits(done *applied) (out []wire.FieldError) {
+// splits warns when endpoints change together with a cluster that uses them: the endpoints reach all
+// proxies immediately, but the cluster is rolled out gradually.
+func (p *plan) splits(endpoints []wire.EndpointsWritten, change *wire.Changed) (out []wire.FieldError) {
 	moved := map[string]bool{}
-	for _, e := range done.Endpoints {
+	for _, e := range endpoints {
 		moved[e.Service] = !e.Unchanged
 	}
 	services := p.services()
-	for _, ch := range done.Change.Changed {
+	for _, ch := range change.Changed {
 		if service := cmp.Or(services[ch.Name], ch.Name); ch.Type == "cluster" && ch.Op == wire.OpUpdated && moved[service] {
 			out = append(out, wire.FieldError{Detail: fmt.Sprintf(
 				"all proxies get the new endpoints of %s immediately, but the change to cluster %s is rolled out gradually", service, ch.Name,
@@ -313,6 +280,12 @@ type applyFlags struct {
 	strategy  string
 	wait      waiting
 	expect    *uint64
+
+	failOnNotice bool
+	atomic       bool
+	diff         bool   // the dry run is for "ecpctl diff", which viewers may run
+	exitCode     bool   // of "ecpctl diff"
+	rollbackTo   uint64 // the revision that a rollback restores
 }
 
 // addChangeFlags adds the flags of all commands that make a revision.
@@ -343,6 +316,8 @@ func (f *applyFlags) check() error {
 	switch {
 	case len(f.files) == 0:
 		return misuse("-f is required: specify a file, a directory, or - for standard input")
+	case f.dryRun && f.atomic:
+		return misuse("specify either --dry-run or --atomic, not both")
 	case f.dryRun && f.wait.on:
 		return misuse("specify either --dry-run or --wait, not both")
 	}
@@ -388,58 +363,6 @@ func (f *applyFlags) strategyOf() *wire.Strategy {
 	return &wire.Strategy{Preset: f.strategy}
 }
 
-// dryRunResult is what apply --dry-run and diff -f print with -o json.
-type dryRunResult struct {
-	Tenant string `json:"tenant"`
-	Fleet  string `json:"fleet,omitempty"`
-	// FleetMissing means that the fleet would be created.
-	FleetMissing bool          `json:"fleet_missing,omitempty"`
-	Endpoints    []string      `json:"endpoints,omitempty"` // services
-	Secrets      []string      `json:"secrets,omitempty"`
-	Change       *wire.Changed `json:"change,omitempty"`
-}
-
-// dryRun prints what apply would change.
-func (a *app) dryRun(ctx context.Context, c *client.Client, f *applyFlags, p *plan) error {
-	t := &dryRunResult{Tenant: c.Tenant(), Fleet: f.fleet}
-	for _, s := range p.secrets {
-		t.Secrets = append(t.Secrets, s.name)
-		a.say("secret %s would be put", clean(s.name))
-	}
-	for _, e := range p.endpoints {
-		t.Endpoints = append(t.Endpoints, e.name)
-		a.say("endpoints %s would be put", clean(e.name))
-	}
-	if f.stages(p) {
-		missing, err := fleetMissing(ctx, c, f.fleet)
-		if err != nil {
-			return err
-		}
-		changed, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.force, Content: true, Create: missing})
-		if err != nil && !f.needsFleet(err) {
-			return err
-		}
-		t.FleetMissing = missing
-		if missing {
-			a.say("fleet %s would be created", f.fleet)
-		}
-		if err != nil {
-			a.note("warning: the resources were not validated: the control plane is older than ecpctl and can only validate resources for an existing fleet")
-		} else {
-			t.Change = changed
-			said := *changed
-			if f.strict { // they are printed already
-				said.Warnings = nil
-			}
-			a.sayDryRun(f.fleet, &said)
-		}
-	}
-	if a.wantsTable() {
-		return nil
-	}
-	return a.show(t, nil)
-}
-
 // sayRadius prints what a change does to the proxies.
 func (a *app) sayRadius(r *wire.Affected) {
 	if r == nil || r.Connected == 0 || len(r.Steps) == 0 {
@@ -455,8 +378,15 @@ func (a *app) sayRadius(r *wire.Affected) {
 	}
 }
 
-// sayDryRun prints the differences that a dry run has found.
+// sayDryRun prints the result of a dry run of a revision, with its warnings and notices.
 func (a *app) sayDryRun(fleet string, c *wire.Changed) {
+	a.sayRevisionDiff(fleet, c)
+	a.warn(c.Warnings)
+	a.advise(c.Notices)
+}
+
+// sayRevisionDiff prints the differences that a dry run of a revision has found.
+func (a *app) sayRevisionDiff(fleet string, c *wire.Changed) {
 	if len(c.Changed) == 0 {
 		a.say("fleet %s: no difference, revision %d would stay", fleet, c.Revision)
 	} else {
@@ -468,6 +398,4 @@ func (a *app) sayDryRun(fleet string, c *wire.Changed) {
 		a.sayRadius(c.Affected)
 		a.sayDiff(c.Changed)
 	}
-	a.warn(c.Warnings)
-	a.advise(c.Notices)
 }

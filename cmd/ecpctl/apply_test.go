@@ -71,6 +71,7 @@ func TestApplySendsEverythingWhereItBelongs(t *testing.T) {
 	r := ecpctl(t, s.url, extra, "apply", "-f", dir, "-f", "-", "--fleet", "edge", "-m", "why", "--expect-revision", "0").exits(exitDone)
 	r.prints("fleet edge created\n", "endpoints a/b put\n", "fleet edge: revision 13, 1 change\n", "  added  cluster  web\n")
 	want := strings.Join([]string{
+		"POST /tenants/default/apply", "POST /tenants/default/apply", // the preview and the write; older nodes know neither
 		"GET /tenants/default/sources", // a source may follow the service
 		"GET /tenants/default/fleets/edge",
 		"POST /tenants/default/fleets/edge/changes", // the dry run

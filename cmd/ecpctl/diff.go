@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,13 +16,17 @@ import (
 )
 
 func (a *app) diffCommand() *cobra.Command {
-	f := &applyFlags{expand: expand}
+	// force shows the differences even if apply would reject them.
+	f := &applyFlags{expand: expand, diff: true, dryRun: true, force: true}
 	cmd := &cobra.Command{
 		Use:   "diff --fleet FLEET [-f FILE|DIR|- | FROM [TO]]",
 		Short: "Compare files with a fleet, or compare two revisions",
 		Long: `With -f, show the changes that "ecpctl apply" would make with the same files. Without -f, compare
 revision FROM with revision TO. TO defaults to the current revision, and FROM to the previous one.
-Revision 0 is the empty fleet.`,
+Revision 0 is the empty fleet.
+
+The viewer role is sufficient. For a secret, the command shows only whether it differs, and skips it
+unless you may write it. With --exit-code, it exits with code 5 if there is a difference.`,
 		Example: `  ecpctl diff --fleet edge -f edge/
   ecpctl diff --fleet edge -f edge/ --prune
   ecpctl diff --fleet edge
@@ -33,14 +38,16 @@ Revision 0 is the empty fleet.`,
 	flags.StringArrayVarP(&f.files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	flags.BoolVarP(&f.recursive, "recursive", "R", false, "read directories recursively")
 	flags.BoolVar(&f.prune, "prune", false, "show resources that are not in the files as removed")
+	flags.BoolVar(&f.exitCode, "exit-code", false, "exit with code 5 if there is a difference")
+	flags.BoolVar(&f.strict, "strict", false, "with -f, treat warnings as errors")
+	flags.BoolVar(&f.failOnNotice, "fail-on-notice", false, "with -f, treat notices as errors")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if len(f.files) == 0 {
-			return a.diffRevisions(cmd.Context(), c, f.fleet, args)
+			return a.diffRevisions(cmd.Context(), c, f, args)
 		}
 		if len(args) > 0 {
 			return misuse("specify either files or revisions, not both")
 		}
-		f.force = true // show the differences even if apply would refuse them
 		p, err := a.read(f)
 		if err != nil {
 			return err
@@ -50,7 +57,16 @@ Revision 0 is the empty fleet.`,
 	return cmd
 }
 
-func (a *app) diffRevisions(ctx context.Context, c *client.Client, fleet string, args []string) error {
+// exitIf returns the error for --exit-code, which has no message.
+func (f *applyFlags) exitIf(differs bool) error {
+	if f.exitCode && differs {
+		return &exitError{code: exitDiffers}
+	}
+	return nil
+}
+
+func (a *app) diffRevisions(ctx context.Context, c *client.Client, f *applyFlags, args []string) error {
+	fleet := f.fleet
 	if err := needFleet(fleet); err != nil {
 		return err
 	}
@@ -84,11 +100,11 @@ func (a *app) diffRevisions(ctx context.Context, c *client.Client, fleet string,
 		return err
 	}
 	if !a.wantsTable() {
-		return a.show(d, nil)
+		return cmp.Or(a.show(d, nil), f.exitIf(len(d.Changed) > 0))
 	}
 	a.say("fleet %s: %s from revision %d to %d", fleet, plural(len(d.Changed), "change"), d.From, d.To)
 	a.sayDiff(d.Changed)
-	return nil
+	return f.exitIf(len(d.Changed) > 0)
 }
 
 const (
@@ -106,7 +122,11 @@ func (a *app) sayDiff(changes []wire.Change) {
 		if ch.Omitted {
 			a.say(`  left out, the answer would be too large; "ecpctl get resources --revision" shows the resources of a revision`)
 		}
-		for _, line := range unified(yamlLines(ch.Before), yamlLines(ch.After)) {
+		lines := unified(yamlLines(ch.Before), yamlLines(ch.After))
+		if len(lines) == 0 && len(ch.After) > 0 && ch.Type != kindEndpoints {
+			a.say("  the message is the same; its ttl or aliases differ")
+		}
+		for _, line := range lines {
 			a.sayLine("  "+line, colourOf(line))
 		}
 	}

@@ -22,12 +22,15 @@ const (
 	exitUsage    = 2
 	exitWait     = 3 // --wait ran out, or the rollout has paused
 	exitRejected = 4 // a proxy rejects the configuration
+	exitDiffers  = 5 // diff --exit-code has found a difference
 )
 
 // exitError is an error with an exit code. Without err nothing more is printed.
 type exitError struct {
 	code int
 	err  error
+	// rolledBackTo is the revision before the awaited one, if that has failed and was rolled back.
+	rolledBackTo uint64
 }
 
 func (e *exitError) Error() string {
@@ -38,6 +41,19 @@ func (e *exitError) Error() string {
 }
 
 func (e *exitError) Unwrap() error { return e.err }
+
+// unwrittenError is the rejection of a write that has several parts, none of which was written.
+type unwrittenError struct{ error }
+
+func (e unwrittenError) Unwrap() error { return e.error }
+
+// unwritten marks err as an unwrittenError if a node has definitely rejected the request.
+func unwritten(err error) error {
+	if client.CodeOf(err) == "" || errors.Is(err, client.ErrOutcomeUnknown) {
+		return err
+	}
+	return unwrittenError{err}
+}
 
 // misuse makes an error about the command line.
 func misuse(format string, args ...any) error {
@@ -76,6 +92,9 @@ func (a *app) report(cmd *cobra.Command, err error) int {
 		if e.Status >= 500 && e.RequestID != "" {
 			a.note("  request id: %s", clean(e.RequestID))
 		}
+	}
+	if _, ok := errors.AsType[unwrittenError](err); ok {
+		a.note("Nothing was written.")
 	}
 	if code == exitUsage {
 		if !cmd.HasSubCommands() {

@@ -55,6 +55,8 @@ type app struct {
 
 	// started is true once the command line is known to be valid.
 	started bool
+	// advised holds the notices that have been printed.
+	advised map[string]bool
 }
 
 func (a *app) rootCommand() *cobra.Command {
@@ -65,7 +67,7 @@ func (a *app) rootCommand() *cobra.Command {
 proxies have accepted the configuration.
 
 Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out or the
-rollout paused, 4 configuration rejected by a proxy.`,
+rollout paused, 4 configuration rejected by a proxy, 5 diff --exit-code found a difference.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge --wait
   ecpctl proxies --fleet edge
   ecpctl --server http://cp-0:8080,http://cp-1:8080,http://cp-2:8080 cluster`,

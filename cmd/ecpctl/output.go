@@ -155,10 +155,17 @@ func (a *app) warn(warnings []wire.FieldError) {
 	}
 }
 
-// advise prints notices on standard error.
+// advise prints notices on standard error. Each is printed once, although both a preview and the
+// write return it.
 func (a *app) advise(notices []wire.FieldError) {
 	for _, n := range notices {
-		a.note("notice: %s", clean(withPath(n)))
+		if text := withPath(n); !a.advised[text] {
+			if a.advised == nil {
+				a.advised = map[string]bool{}
+			}
+			a.advised[text] = true
+			a.note("notice: %s", clean(text))
+		}
 	}
 }
 

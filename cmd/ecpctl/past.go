@@ -16,11 +16,15 @@ func (a *app) wayBack(kind, name string, to uint64) {
 	if to == 0 {
 		return
 	}
-	tenant := ""
-	if a.tenant != cmp.Or(os.Getenv("ECP_TENANT"), client.DefaultTenant) {
-		tenant = " --tenant " + wire.ShellWord(a.tenant)
+	a.note("to roll back: ecpctl %s rollback %s --to %d%s", kind, clean(wire.ShellWord(name)), to, a.tenantFlag())
+}
+
+// tenantFlag returns the --tenant flag for a printed command, or "" if the command needs none.
+func (a *app) tenantFlag() string {
+	if a.tenant == cmp.Or(os.Getenv("ECP_TENANT"), client.DefaultTenant) {
+		return ""
 	}
-	a.note("to roll back: ecpctl %s rollback %s --to %d%s", kind, clean(wire.ShellWord(name)), to, tenant)
+	return " --tenant " + wire.ShellWord(a.tenant)
 }
 
 // addTo adds the flag that names an earlier content.

@@ -11,7 +11,6 @@ import (
 
 func (a *app) rollbackCommand() *cobra.Command {
 	f := &applyFlags{}
-	var to uint64
 	cmd := &cobra.Command{
 		Use:   "rollback --fleet FLEET --to REVISION",
 		Short: "Roll back a fleet to an earlier revision",
@@ -23,18 +22,18 @@ longer in the nodes' memory are loaded from the archive.`,
 		Args: noArguments,
 	}
 	expect := addChangeFlags(cmd, f)
-	cmd.Flags().Uint64Var(&to, "to", 0, "`REVISION` to roll back to")
+	cmd.Flags().Uint64Var(&f.rollbackTo, "to", 0, "`REVISION` to roll back to")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if err := needFleet(f.fleet); err != nil {
 			return err
 		}
-		if to == 0 {
+		if f.rollbackTo == 0 {
 			return misuse("--to is required: specify the revision to roll back to")
 		}
 		if f.dryRun && f.wait.on {
 			return misuse("specify either --dry-run or --wait, not both")
 		}
-		in := wire.Rollback{To: to, Message: f.message, Strategy: f.strategyOf()}
+		in := wire.Rollback{To: f.rollbackTo, Message: f.message, Strategy: f.strategyOf()}
 		if cmd.Flags().Changed("expect-revision") {
 			in.ExpectRevision = expect
 		}
@@ -62,6 +61,9 @@ func (a *app) revise(
 	}
 	if f.wait.on && !f.dryRun {
 		done.Status, err = a.await(ctx, c, f.fleet, changed.Revision, f.wait)
+	}
+	if f.rollbackTo > 0 && ctx.Err() == nil {
+		done.Leftovers = a.leftoversAfter(ctx, c, f.fleet, f.rollbackTo)
 	}
 	if !a.wantsTable() {
 		if failed := a.show(done, nil); failed != nil {

@@ -24,7 +24,7 @@ succeeds there. If a proxy rejects the revision, the fleet rolls back automatica
 		a.rolloutStatus(), a.rolloutList(), a.rolloutPromote(), a.rolloutUndo(),
 		a.rolloutControl("pause", "Pause a rollout, so that no more proxies get the revision", "has paused", (*client.Client).PauseRollout),
 		a.rolloutControl("resume", "Resume a paused rollout", "goes on", (*client.Client).ResumeRollout),
-		a.rolloutControl("abort", "Abort a rollout and roll back to the previous configuration", "is aborted", (*client.Client).AbortRollout),
+		a.rolloutAbort(),
 		a.rolloutControl("retry", "Retry a rollout that a proxy has rejected, or resume a paused one", "begins again", (*client.Client).RetryRollout),
 	)
 }
@@ -62,6 +62,9 @@ func (a *app) rolloutStatus() *cobra.Command {
 			}
 			said = line
 		})
+		if restored := rolledBackTo(err); restored > 0 {
+			a.leftoversAfter(cmd.Context(), c, fleet, restored)
+		}
 		return err
 	})
 	return cmd
@@ -139,6 +142,23 @@ func (a *app) rolloutControl(
 		})
 	})
 	return cmd
+}
+
+func (a *app) rolloutAbort() *cobra.Command {
+	return a.rolloutControl("abort", "Abort a rollout and roll back to the previous configuration", "is aborted",
+		func(c *client.Client, ctx context.Context, fleet string) (*wire.Changed, error) {
+			changed, err := c.AbortRollout(ctx, fleet)
+			if err != nil {
+				return nil, err
+			}
+			r, err := c.GetRevision(ctx, fleet, changed.Revision)
+			if err != nil {
+				a.sayLeftovers(nil, err)
+			} else if r.RollbackOf > 0 {
+				a.leftoversAfter(ctx, c, fleet, r.RollbackOf)
+			}
+			return changed, nil
+		})
 }
 
 func (a *app) rolloutPromote() *cobra.Command {

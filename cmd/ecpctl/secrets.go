@@ -177,16 +177,20 @@ func (a *app) putSecrets(ctx context.Context, c *client.Client, all []live, flee
 		}
 		written.Warnings = relocateAll(written.Warnings, origin)
 		done.Secrets = append(done.Secrets, *written)
-		if written.Unchanged {
-			a.say("secret %s: no difference", clean(s.name))
-		} else {
-			a.say("secret %s put", clean(s.name))
-		}
-		a.warn(written.Warnings)
-		a.advise(written.Notices)
-		a.wayBack("secrets", s.name, written.RollbackTo)
+		a.saySecret(written)
 	}
 	return nil
+}
+
+func (a *app) saySecret(w *wire.SecretWritten) {
+	if w.Unchanged {
+		a.say("secret %s: no difference", clean(w.Name))
+	} else {
+		a.say("secret %s put", clean(w.Name))
+	}
+	a.warn(w.Warnings)
+	a.advise(w.Notices)
+	a.wayBack("secrets", w.Name, w.RollbackTo)
 }
 
 func (a *app) secretsDelete() *cobra.Command {

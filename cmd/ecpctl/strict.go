@@ -8,68 +8,54 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// allowNoWarning makes a dry run of everything that apply would write, and prints all warnings. It returns an
-// error if there is one.
-func (a *app) allowNoWarning(ctx context.Context, c *client.Client, f *applyFlags, p *plan) error {
-	tried, err := a.tryAll(ctx, c, f, p)
-	if err != nil {
-		return err
+// preflight previews a plan and prints its notices, so that they appear before anything is written.
+// It fails if --strict or --fail-on-notice forbids the write.
+func (a *app) preflight(ctx context.Context, c *client.Client, f *applyFlags, p *plan) (*wire.Applied, error) {
+	if !f.strict && !f.failOnNotice && !p.hasLive() {
+		return &wire.Applied{}, nil
 	}
-	warnings := tried.warnings(p)
-	a.warn(warnings)
-	if len(warnings) == 0 {
-		return nil
-	}
-	return fmt.Errorf("nothing was written: there %s, and --strict treats warnings as errors", areWarnings(len(warnings)))
-}
-
-func areWarnings(n int) string {
-	if n == 1 {
-		return "is 1 warning"
-	}
-	return fmt.Sprintf("are %d warnings", n)
-}
-
-// tryAll returns what apply would write, and writes nothing.
-func (a *app) tryAll(ctx context.Context, c *client.Client, f *applyFlags, p *plan) (*applied, error) {
-	tried := &applied{}
-	for _, s := range p.secrets {
-		written, err := c.TrySecret(ctx, s.name, s.raw)
-		if err != nil {
-			return nil, relocate(err, s.within)
-		}
-		written.Warnings = relocateAll(written.Warnings, s.within)
-		tried.Secrets = append(tried.Secrets, *written)
-	}
-	for _, e := range p.endpoints {
-		written, err := c.TryEndpoints(ctx, e.name, e.raw)
-		if err != nil {
-			return nil, relocate(err, e.within)
-		}
-		written.Warnings = relocateAll(written.Warnings, e.within)
-		tried.Endpoints = append(tried.Endpoints, *written)
-	}
-	if !f.stages(p) {
-		return tried, nil
-	}
-	missing, err := fleetMissing(ctx, c, f.fleet)
+	tried, err := a.preview(ctx, c, f, p)
 	if err != nil {
 		return nil, err
 	}
-	tried.Change, err = f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.force, Create: missing})
-	return tried, err
+	warnings, notices := p.advice(tried)
+	a.advise(notices)
+	if err := a.enforce(f, warnings); err != nil {
+		a.warn(warnings)
+		return nil, err
+	}
+	return tried, nil
 }
 
-// warnings returns all warnings about what was written, or would be.
-func (d *applied) warnings(p *plan) (all []wire.FieldError) {
-	for _, s := range d.Secrets {
-		all = append(all, s.Warnings...)
+// enforce applies --strict to the given warnings, and --fail-on-notice to the notices printed so far.
+func (a *app) enforce(f *applyFlags, warnings []wire.FieldError) error {
+	switch {
+	case f.strict && len(warnings) > 0:
+		return fmt.Errorf("nothing was written: %s, and --strict treats warnings as errors", thereAre(len(warnings), "warning"))
+	case f.failOnNotice && len(a.advised) > 0:
+		return fmt.Errorf("nothing was written: %s, and --fail-on-notice treats notices as errors", thereAre(len(a.advised), "notice"))
 	}
-	for _, e := range d.Endpoints {
-		all = append(all, e.Warnings...)
+	return nil
+}
+
+func thereAre(n int, noun string) string {
+	if n == 1 {
+		return "there is " + plural(n, noun)
 	}
-	if d.Change != nil {
-		all = append(append(all, d.Change.Warnings...), p.splits(d)...)
+	return "there are " + plural(n, noun)
+}
+
+// advice returns all warnings and notices in a preview of the plan.
+func (p *plan) advice(tried *wire.Applied) (warnings, notices []wire.FieldError) {
+	for _, s := range tried.Secrets {
+		warnings, notices = append(warnings, s.Warnings...), append(notices, s.Notices...)
 	}
-	return all
+	for _, e := range tried.Endpoints {
+		warnings, notices = append(warnings, e.Warnings...), append(notices, e.Notices...)
+	}
+	if c := tried.Change; c != nil {
+		warnings, notices = append(warnings, c.Warnings...), append(notices, c.Notices...)
+		warnings = append(warnings, p.splits(tried.Endpoints, c)...)
+	}
+	return warnings, notices
 }

@@ -20,7 +20,10 @@ func (a *app) rolloutUndo() *cobra.Command {
 		Long: `Create a revision with the contents of the previous stable revision, and send it to all proxies at
 once. Use this when a change causes problems that the rollout checks missed, even hours later. The
 command lists the revisions that it reverts. It never undoes a rollback, so running it twice does
-not bring the bad change back.`,
+not bring the bad change back.
+
+Endpoints and secrets are not part of a revision and are not rolled back. The command lists those
+that were applied with the reverted revisions and are still live, with the commands that revert them.`,
 		Example: `  ecpctl rollout undo --fleet edge --dry-run
   ecpctl rollout undo --fleet edge -m "checkout is slow" --wait`,
 		Args: noArguments,
@@ -36,6 +39,7 @@ not bring the bad change back.`,
 		}
 		present, to, err := stableBefore(cmd.Context(), c, f.fleet)
 		if already, ok := errors.AsType[*takenBackError](err); ok {
+			f.rollbackTo = already.RollbackOf
 			return a.revise(cmd.Context(), c, f, func(client.ChangeOptions) (*wire.Changed, error) {
 				return &wire.Changed{Revision: present, Warnings: []wire.FieldError{{Detail: already.Error()}}}, nil
 			})
@@ -46,6 +50,7 @@ not bring the bad change back.`,
 		if err := a.sayUndone(cmd.Context(), c, f.fleet, present, to); err != nil {
 			return err
 		}
+		f.rollbackTo = to
 		in := wire.Rollback{To: to, Message: f.message, ExpectRevision: &present, Strategy: f.strategyOf()}
 		return a.revise(cmd.Context(), c, f, func(o client.ChangeOptions) (*wire.Changed, error) {
 			return c.Rollback(cmd.Context(), f.fleet, in, o)

@@ -114,7 +114,7 @@ func (a *app) follow(
 			if spared := int(all.Proxies) - int(step.Proxies); spared > 0 {
 				err = fmt.Errorf("%w\n%s never received it", err, plural(spared, "proxy"))
 			}
-			return 0, &exitError{code: exitRejected, err: err}
+			return 0, &exitError{code: exitRejected, err: err, rolledBackTo: r.From}
 		case r.State == wire.RolloutPaused && step.Rejected > 0:
 			return 0, &exitError{code: exitRejected, err: fmt.Errorf("the rollout of revision %d is paused: %s", r.To, r.Reason)}
 		case r.State == wire.RolloutPaused:

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// bundleSender is [client.Client.Apply] or [client.Client.DiffBundle].
+type bundleSender func(context.Context, string, wire.Bundle, client.ChangeOptions) (*wire.Applied, error)
+
+// hasLive reports whether the plan has endpoints or secrets.
+func (p *plan) hasLive() bool { return len(p.endpoints)+len(p.secrets) > 0 }
+
+// changeSetIfAny returns the plan's change set, which is empty if it has only endpoints and secrets.
+func (f *applyFlags) changeSetIfAny(p *plan) wire.ChangeSet {
+	if !f.stages(p) {
+		return wire.ChangeSet{}
+	}
+	return f.changeSet(p)
+}
+
+// send sends a change set and the plan's endpoints and secrets in one request. Errors, warnings and
+// notices refer to the files.
+func (p *plan) send(
+	ctx context.Context, send bundleSender, fleet string, set wire.ChangeSet, o client.ChangeOptions,
+) (*wire.Applied, error) {
+	b := wire.Bundle{ChangeSet: set}
+	secrets := map[string]live{}
+	for _, e := range p.endpoints {
+		b.Endpoints = append(b.Endpoints, e.raw)
+	}
+	for _, s := range p.secrets {
+		b.Secrets, secrets[s.name] = append(b.Secrets, s.raw), s
+	}
+	out, err := send(ctx, fleet, b, o)
+	if err != nil {
+		return nil, relocate(err, p.bundleOrigin)
+	}
+	for i := range min(len(out.Endpoints), len(p.endpoints)) {
+		w, origin := &out.Endpoints[i], p.endpoints[i].within
+		w.Warnings, w.Notices = relocateAll(w.Warnings, origin), relocateAll(w.Notices, origin)
+	}
+	for i := range out.Secrets {
+		w, origin := &out.Secrets[i], secrets[out.Secrets[i].Name].within
+		w.Warnings, w.Notices = relocateAll(w.Warnings, origin), relocateAll(w.Notices, origin)
+	}
+	if w := out.Change; w != nil {
+		w.Warnings, w.Notices = relocateAll(w.Warnings, p.origin), relocateAll(w.Notices, p.origin)
+	}
+	return out, nil
+}
+
+// bundleOrigin is like origin, but also translates paths such as "secrets[2].name".
+func (p *plan) bundleOrigin(path string) string {
+	list, rest, _ := strings.Cut(path, "[")
+	number, below, _ := strings.Cut(rest, "]")
+	items := map[string][]live{"endpoints": p.endpoints, "secrets": p.secrets}[list]
+	if i, err := strconv.Atoi(number); err == nil && i >= 0 && i < len(items) {
+		return items[i].within(strings.TrimPrefix(below, "."))
+	}
+	return p.origin(path)
+}

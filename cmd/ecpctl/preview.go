@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// preview returns what applying a plan would do, and writes nothing. With older nodes the result is
+// empty, unless the flags require one.
+func (a *app) preview(ctx context.Context, c *client.Client, f *applyFlags, p *plan) (*wire.Applied, error) {
+	o := client.ChangeOptions{DryRun: true, Force: f.force, Content: f.dryRun, Create: true}
+	send := c.Apply
+	if f.diff {
+		send = c.DiffBundle
+	}
+	tried, err := p.send(ctx, send, f.fleet, f.changeSetIfAny(p), o)
+	if client.CodeOf(err) == wire.CodeBodyTooLarge {
+		tried, err = f.previewInParts(ctx, c, p, o)
+	}
+	switch {
+	case client.CodeOf(err) != wire.CodeUnknownPath:
+		return tried, err
+	case f.dryRun || f.strict || f.failOnNotice:
+		return a.previewOlder(ctx, c, f, p)
+	default:
+		return &wire.Applied{}, nil
+	}
+}
+
+// previewInParts previews a plan that is too large for one request. It uses diffs, because whether
+// the caller may write endpoints can depend on another part.
+func (f *applyFlags) previewInParts(ctx context.Context, c *client.Client, p *plan, o client.ChangeOptions) (*wire.Applied, error) {
+	all := &wire.Applied{}
+	if f.stages(p) {
+		set := f.changeSet(p)
+		set.With = p.liveNames()
+		var err error
+		if all, err = (&plan{staged: p.staged}).send(ctx, c.DiffBundle, f.fleet, set, o); err != nil {
+			return nil, err
+		}
+	}
+	var parts []plan
+	for i := range p.secrets {
+		parts = append(parts, plan{secrets: p.secrets[i : i+1]})
+	}
+	for i := range p.endpoints {
+		parts = append(parts, plan{endpoints: p.endpoints[i : i+1]})
+	}
+	for _, part := range parts {
+		one, err := part.send(ctx, c.DiffBundle, f.fleet, wire.ChangeSet{}, o)
+		if err != nil {
+			return nil, err
+		}
+		all.Secrets, all.Endpoints = append(all.Secrets, one.Secrets...), append(all.Endpoints, one.Endpoints...)
+		all.SecretsSkipped = append(all.SecretsSkipped, one.SecretsSkipped...)
+		all.LiveChanges = append(all.LiveChanges, one.LiveChanges...)
+	}
+	return all, nil
+}
+
+// previewOlder previews a plan on nodes that do not accept bundles, with one dry run for each part.
+func (a *app) previewOlder(ctx context.Context, c *client.Client, f *applyFlags, p *plan) (*wire.Applied, error) {
+	if f.failOnNotice {
+		a.note("warning: --fail-on-notice may miss notices: the control plane is older than ecpctl")
+	}
+	tried, err := a.previewOlderLive(ctx, c, f, p)
+	if err == nil && f.stages(p) {
+		if tried.FleetCreated, err = fleetMissing(ctx, c, f.fleet); err != nil {
+			return nil, err
+		}
+		o := client.ChangeOptions{DryRun: true, Force: f.force, Content: f.dryRun, Create: tried.FleetCreated}
+		if tried.Change, err = f.change(ctx, c, p, o); f.needsFleet(err) && !f.strict {
+			a.note("warning: the resources were not validated: the control plane is older than ecpctl and can only validate resources for an existing fleet")
+			err = nil
+		}
+	}
+	if f.diff && client.CodeOf(err) == wire.CodeForbidden { // newer nodes would allow it
+		err = olderError{err}
+	}
+	return tried, err
+}
+
+// previewOlderLive previews the endpoints and secrets for previewOlder. Older nodes may reject these
+// dry runs, for example for shared endpoints, so every item counts as changed unless a flag requires
+// an exact result.
+func (a *app) previewOlderLive(ctx context.Context, c *client.Client, f *applyFlags, p *plan) (_ *wire.Applied, err error) {
+	exact := f.strict || f.failOnNotice || f.exitCode
+	if !exact && p.hasLive() {
+		a.note("warning: endpoints and secrets were not compared: the control plane is older than ecpctl")
+	}
+	tried := &wire.Applied{}
+	for _, s := range p.secrets {
+		w := &wire.SecretWritten{Name: s.name}
+		if exact {
+			if w, err = c.TrySecret(ctx, s.name, s.raw); err != nil {
+				return nil, relocate(err, s.within)
+			}
+		}
+		w.Warnings, w.Notices = relocateAll(w.Warnings, s.within), relocateAll(w.Notices, s.within)
+		tried.Secrets = append(tried.Secrets, *w)
+	}
+	for _, e := range p.endpoints {
+		w := &wire.EndpointsWritten{Service: e.name}
+		if exact {
+			if w, err = c.TryEndpoints(ctx, e.name, e.raw); err != nil {
+				return nil, relocate(err, e.within)
+			}
+		}
+		w.Warnings, w.Notices = relocateAll(w.Warnings, e.within), relocateAll(w.Notices, e.within)
+		tried.Endpoints = append(tried.Endpoints, *w)
+	}
+	return tried, nil
+}
+
+// dryRunResult is what apply --dry-run and diff -f print with -o json.
+type dryRunResult struct {
+	Tenant string `json:"tenant"`
+	Fleet  string `json:"fleet,omitempty"`
+	// FleetMissing means that the fleet would be created.
+	FleetMissing bool `json:"fleet_missing,omitempty"`
+	// Differs is true if apply would write anything.
+	Differs bool `json:"differs"`
+	// Endpoints and Secrets name all those in the files. LiveChanges has the ones that differ.
+	Endpoints      []string      `json:"endpoints,omitempty"`
+	Secrets        []string      `json:"secrets,omitempty"`
+	SecretsSkipped []string      `json:"secrets_skipped,omitempty"`
+	LiveChanges    []wire.Change `json:"live_changes,omitempty"`
+	Change         *wire.Changed `json:"change,omitempty"`
+	// Warnings and Notices are those for the whole input, including the ones in Change.
+	Warnings []wire.FieldError `json:"warnings,omitempty"`
+	Notices  []wire.FieldError `json:"notices,omitempty"`
+}
+
+// dryRun prints what apply would change.
+func (a *app) dryRun(ctx context.Context, c *client.Client, f *applyFlags, p *plan) error {
+	tried, err := a.preview(ctx, c, f, p)
+	if err != nil {
+		return err
+	}
+	out := &dryRunResult{
+		Tenant: c.Tenant(), Fleet: f.fleet, FleetMissing: tried.FleetCreated, Change: tried.Change,
+		SecretsSkipped: tried.SecretsSkipped, LiveChanges: tried.LiveChanges,
+	}
+	if names := p.liveNames(); names != nil {
+		out.Endpoints, out.Secrets = names.Endpoints, names.Secrets
+	}
+	out.Warnings, out.Notices = p.advice(tried)
+	out.Differs = a.sayLiveDryRun(tried) || tried.FleetCreated
+	if tried.FleetCreated {
+		a.say("fleet %s would be created", f.fleet)
+	}
+	if tried.Change != nil {
+		out.Differs = out.Differs || len(tried.Change.Changed) > 0
+		a.sayRevisionDiff(f.fleet, tried.Change)
+	}
+	a.warn(out.Warnings)
+	a.advise(out.Notices)
+	if !a.wantsTable() {
+		if err := a.show(out, nil); err != nil {
+			return err
+		}
+	}
+	if err := a.enforce(f, out.Warnings); err != nil {
+		return err
+	}
+	return f.exitIf(out.Differs)
+}
+
+// sayLiveDryRun prints how the endpoints and secrets in a dry run differ, and reports whether any do.
+func (a *app) sayLiveDryRun(tried *wire.Applied) (differs bool) {
+	changes := map[[2]string]wire.Change{}
+	for _, ch := range tried.LiveChanges {
+		changes[[2]string{ch.Type, ch.Name}] = ch
+	}
+	say := func(kind, name string, unchanged bool) {
+		if unchanged {
+			a.say("%s %s: no difference", kind, clean(name))
+			return
+		}
+		differs = true
+		a.say("%s %s would be put", kind, clean(name))
+		if ch, ok := changes[[2]string{kind, name}]; ok {
+			a.sayDiff([]wire.Change{ch})
+		}
+	}
+	for _, name := range tried.SecretsSkipped {
+		a.say("secret %s skipped: comparing it requires the permission to write it", clean(name))
+	}
+	for _, s := range tried.Secrets {
+		say(kindSecret, s.Name, s.Unchanged)
+	}
+	for _, e := range tried.Endpoints {
+		say(kindEndpoints, e.Service, e.Unchanged)
+	}
+	return differs
+}

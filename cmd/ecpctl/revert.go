@@ -1,0 +1,240 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// Rolling back a revision does not touch the endpoints and secrets that were applied with it. This
+// file finds them, so that commands can list them and "apply --atomic" can revert them.
+
+// Types of the resources that are not part of a revision.
+const (
+	kindEndpoints = "endpoints"
+	kindSecret    = "secret"
+)
+
+// States of a leftover.
+const (
+	leftoverLive        = "live"
+	leftoverReverted    = "reverted"
+	leftoverOverwritten = "overwritten" // by a later write
+)
+
+// lookupTime limits the search for leftovers, which also runs after an interrupt.
+const lookupTime = 30 * time.Second
+
+// leftover is a write of endpoints or a secret that accompanied a failed or undone revision.
+type leftover struct {
+	Type  string `json:"type"`
+	Name  string `json:"name"`
+	State string `json:"state"`
+	// RollbackTo is the number of the version that the write replaced, or 0 if there is none.
+	RollbackTo uint64 `json:"rollback_to,omitempty"`
+
+	version string
+	index   uint64
+	stamp   stamp
+}
+
+// stamp identifies a write by its log time and author. All parts of one apply have the same stamp.
+type stamp struct {
+	at int64
+	by string
+}
+
+func stampOf(at time.Time, by string) stamp { return stamp{at.UnixNano(), by} }
+
+type leftoverKey struct{ kind, name string }
+
+// ownWrite is the result of this run's write of endpoints or a secret.
+type ownWrite struct {
+	unchanged bool
+	version   string // empty if the plan was written in separate requests
+	index     uint64
+}
+
+// findLeftovers returns the endpoints and secrets that this run has changed, or whose current version
+// has one of the undone stamps.
+func findLeftovers(
+	ctx context.Context, c *client.Client, undone map[stamp]bool, own map[leftoverKey]ownWrite,
+) (found []leftover, err error) {
+	add := func(l leftover) (err error) {
+		w, inFiles := own[leftoverKey{l.Type, l.Name}]
+		changed := inFiles && !w.unchanged
+		switch {
+		case changed && w.version != l.version && (w.version != "" || w.index != l.index):
+			l.State = leftoverOverwritten
+		case changed || undone[l.stamp]:
+			l.State = leftoverLive
+			l.RollbackTo, err = l.previous(ctx, c, undone)
+		}
+		if l.State != "" && err == nil {
+			found = append(found, l)
+		}
+		return err
+	}
+	for e, err := range c.EndpointsOf(ctx) {
+		if err == nil {
+			err = add(leftover{Type: kindEndpoints, Name: e.Service, version: e.Version, index: e.Index, stamp: stampOf(e.At, e.By)})
+		}
+		if err != nil {
+			return found, err
+		}
+	}
+	for s, err := range c.Secrets(ctx) {
+		if err == nil {
+			err = add(leftover{Type: kindSecret, Name: s.Name, version: s.Version, index: s.Index, stamp: stampOf(s.At, s.By)})
+		}
+		if err != nil && client.CodeOf(err) != wire.CodeSecretsDisabled {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+// previous returns the number of the version that was current before the write and any undone writes
+// that directly precede it. It returns 0 if the write created the item or that version is not kept.
+func (l *leftover) previous(ctx context.Context, c *client.Client, undone map[stamp]bool) (n uint64, err error) {
+	var history []wire.PastEndpoints // newest first
+	if l.Type == kindEndpoints {
+		history, err = c.PastEndpoints(ctx, l.Name)
+	} else {
+		var past []wire.PastSecret
+		past, err = c.PastSecrets(ctx, l.Name)
+		for _, p := range past {
+			history = append(history, wire.PastEndpoints{N: p.N, At: p.At, Until: p.Until, By: p.By})
+		}
+	}
+	replacedAt := l.stamp.at
+	for _, p := range history {
+		if p.Until.UnixNano() != replacedAt {
+			continue
+		}
+		if n, replacedAt = p.N, p.At.UnixNano(); !undone[stampOf(p.At, p.By)] {
+			break
+		}
+	}
+	return n, err
+}
+
+// stampsOf returns the stamps of a fleet's revisions from first through last.
+func stampsOf(ctx context.Context, c *client.Client, fleet string, first, last uint64) (map[stamp]bool, error) {
+	stamps := map[stamp]bool{}
+	for r, err := range c.Revisions(ctx, fleet) { // newest first
+		if err != nil || r.Revision < first {
+			return stamps, err
+		}
+		if r.Revision <= last {
+			stamps[stampOf(r.At, r.By)] = true
+		}
+	}
+	return stamps, nil
+}
+
+// leftoversAfter prints and returns the endpoints and secrets that were applied with a fleet's
+// revisions after the given one and are still live. A failure is only a warning, because the
+// rollback itself has succeeded.
+func (a *app) leftoversAfter(ctx context.Context, c *client.Client, fleet string, revision uint64) (found []leftover) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	defer cancel()
+	undone, err := stampsOf(ctx, c, fleet, revision+1, math.MaxUint64)
+	if err == nil {
+		found, err = findLeftovers(ctx, c, undone, nil)
+	}
+	a.sayLeftovers(found, err)
+	return found
+}
+
+// cleanUp handles an apply whose wait has failed with cause. With --atomic, it reverts the apply's
+// endpoints and secrets if the revision was rolled back. It lists those that stay live.
+//
+// The writes of an earlier apply count too if its revision was rolled back. That covers the rerun of
+// an interrupted job, which finds everything unchanged and only waits.
+func (a *app) cleanUp(ctx context.Context, c *client.Client, f *applyFlags, done *applied, cause error) {
+	restored := rolledBackTo(cause)
+	own := map[leftoverKey]ownWrite{}
+	for _, s := range done.Secrets {
+		own[leftoverKey{kindSecret, s.Name}] = ownWrite{s.Unchanged, s.Version, s.Index}
+	}
+	for _, e := range done.Endpoints {
+		own[leftoverKey{kindEndpoints, e.Service}] = ownWrite{e.Unchanged, e.Version, e.Index}
+	}
+	lookup, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTime)
+	defer cancel()
+	var undone map[stamp]bool
+	var err error
+	if restored > 0 {
+		undone, err = stampsOf(lookup, c, f.fleet, restored+1, done.Change.Revision)
+	}
+	if err == nil {
+		done.Leftovers, err = findLeftovers(lookup, c, undone, own)
+	}
+	for i, l := range done.Leftovers {
+		if _, inFiles := own[leftoverKey{l.Type, l.Name}]; !f.atomic || !inFiles || l.RollbackTo == 0 {
+			continue
+		}
+		if restored == 0 {
+			a.note("--atomic reverted nothing, because revision %d has not been rolled back", done.Change.Revision)
+			break
+		}
+		a.revert(ctx, c, &done.Leftovers[i])
+	}
+	a.sayLeftovers(done.Leftovers, err)
+}
+
+// rolledBackTo returns the revision that a fleet had before the failed rollout that err reports, or
+// 0 if err does not report a rollback.
+func rolledBackTo(err error) uint64 {
+	if e, ok := errors.AsType[*exitError](err); ok {
+		return e.rolledBackTo
+	}
+	return 0
+}
+
+// revert restores the previous version of a leftover, provided that nobody has written it since.
+func (a *app) revert(ctx context.Context, c *client.Client, l *leftover) {
+	in := wire.RollbackLive{To: l.RollbackTo, ExpectVersion: l.version}
+	var err error
+	if l.Type == kindEndpoints {
+		_, err = c.RollbackEndpoints(ctx, l.Name, in)
+	} else {
+		_, err = c.RollbackSecret(ctx, l.Name, in)
+	}
+	switch {
+	case err == nil:
+		l.State = leftoverReverted
+	case client.CodeOf(err) == wire.CodeRevisionConflict:
+		l.State, l.RollbackTo = leftoverOverwritten, 0
+	default:
+		a.note("warning: cannot revert %s %s: %s", l.Type, clean(l.Name), clean(summary(err)))
+	}
+}
+
+// sayLeftovers prints the state of each leftover, and the command that reverts a live one. err is the
+// reason why the list may be incomplete.
+func (a *app) sayLeftovers(all []leftover, err error) {
+	for _, l := range all {
+		name, command := clean(l.Name), map[string]string{kindEndpoints: "endpoints", kindSecret: "secrets"}[l.Type]
+		switch {
+		case l.State == leftoverReverted:
+			a.say("%s %s: back to %d", l.Type, name, l.RollbackTo)
+		case l.State == leftoverOverwritten:
+			a.note("not reverted: %s %s, which a later write has changed", l.Type, name)
+		case l.RollbackTo > 0:
+			a.note("still live: %s %s, which no rollback of a revision reverts", l.Type, name)
+			a.wayBack(command, l.Name, l.RollbackTo)
+		default:
+			a.note("still live: %s %s, with no previous version to roll back to", l.Type, name)
+			a.note("to delete: ecpctl %s delete %s%s", command, clean(wire.ShellWord(l.Name)), a.tenantFlag())
+		}
+	}
+	if err != nil {
+		a.note("warning: endpoints and secrets that were applied with the revision may still be live; cannot list them: %s", clean(summary(err)))
+	}
+}

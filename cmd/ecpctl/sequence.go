@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// needsSequence reports whether a bundle was rejected for a reason that separate writes avoid: the
+// nodes are older, their upgrade is not finalized, or the input exceeds the request limit.
+func needsSequence(err error) bool {
+	codes := []wire.Code{wire.CodeUnknownPath, wire.CodeNotFinalized, wire.CodeBodyTooLarge}
+	return slices.Contains(codes, client.CodeOf(err))
+}
+
+// errNotAtomic explains why --atomic does not fall back to separate writes. err satisfies needsSequence.
+func errNotAtomic(err error) error {
+	const what = "nothing was written: --atomic must write everything at once, "
+	switch client.CodeOf(err) {
+	case wire.CodeBodyTooLarge:
+		return errors.New(what + "but the input exceeds the request limit; split it, or use --wait instead")
+	case wire.CodeNotFinalized:
+		return errors.New(what + `but the upgrade is not finalized; run "ecpctl cluster finalize", or use --wait instead`)
+	default:
+		return olderError{errors.New(what + "which these nodes cannot do; use --wait instead")}
+	}
+}
+
+// writeSequence writes the parts of a plan one by one, and records them in done. It skips the
+// endpoints that the preview found unchanged, because writing them would require a permission.
+func (a *app) writeSequence(
+	ctx context.Context, c *client.Client, f *applyFlags, p *plan, tried *wire.Applied, done *applied,
+) error {
+	if err := a.refuseFollowed(ctx, c, p.endpoints); err != nil {
+		return err
+	}
+	if f.stages(p) {
+		if err := a.prepare(ctx, c, f, p, done); err != nil {
+			return err
+		}
+	}
+	if err := a.putSecrets(ctx, c, p.secrets, nil, done); err != nil {
+		return err
+	}
+	var later []live // a fleet's operator may write these only after one of its clusters uses them
+	for i, e := range p.endpoints {
+		if i < len(tried.Endpoints) && tried.Endpoints[i].Unchanged {
+			same := tried.Endpoints[i]
+			same.DryRun = false
+			done.Endpoints = append(done.Endpoints, same)
+			a.sayEndpoints(&same)
+			continue
+		}
+		err := a.putEndpoints(ctx, c, []live{e}, "", done)
+		if f.stages(p) && client.CodeOf(err) == wire.CodeForbidden {
+			later = append(later, e)
+		} else if err != nil {
+			return err
+		}
+	}
+	if !f.stages(p) {
+		return nil
+	}
+	changed, err := f.change(ctx, c, p, client.ChangeOptions{Force: f.force})
+	if err != nil {
+		return err
+	}
+	done.Change = changed
+	a.sayChanged(f.fleet, changed)
+	return a.putEndpoints(ctx, c, later, "", done)
+}
+
+// prepare creates the fleet if it is missing. If anything is written before the change set, a dry
+// run first checks that the change set would be accepted.
+func (a *app) prepare(ctx context.Context, c *client.Client, f *applyFlags, p *plan, done *applied) error {
+	missing, err := fleetMissing(ctx, c, f.fleet)
+	if err != nil {
+		return err
+	}
+	try := func(create bool) error {
+		_, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.force, Create: create})
+		return err
+	}
+	live := p.hasLive()
+	if !missing {
+		if live {
+			return try(false)
+		}
+		return nil
+	}
+	err = try(true)
+	older := f.needsFleet(err)
+	if err != nil && !older {
+		return err
+	}
+	if _, err := c.PutFleet(ctx, f.fleet, wire.FleetPut{}); err != nil {
+		return err
+	}
+	done.FleetCreated = true
+	a.say("fleet %s created", f.fleet)
+	if older && live {
+		return try(false)
+	}
+	return nil
+}
+
+// needsFleet reports whether a dry run has failed only because older nodes require the fleet to
+// exist. Such nodes do not support strategies either.
+func (f *applyFlags) needsFleet(err error) bool { return f.strategy == "" && unknown(err, partCreate) }
+
+func fleetMissing(ctx context.Context, c *client.Client, fleet string) (bool, error) {
+	_, err := c.GetFleet(ctx, fleet)
+	if client.CodeOf(err) == wire.CodeFleetNotFound {
+		return true, nil
+	}
+	return false, err
+}

@@ -1,0 +1,47 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+// TestFailedRolloutWithEndpoints changes a listener and its endpoints together, both wrongly. Traffic
+// recovers with the printed command, or without one if the apply is atomic.
+func TestFailedRolloutWithEndpoints(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	ports := freePorts(t, 2)
+	port, dead := ports[0], ports[1]
+	good := fleetYAML(t, port, startUpstream(t, "up"))
+	c.ecpctl(0, good, "apply", "-f", "-", "--fleet", "edge")
+	c.startEnvoy(bootstrap.Options{Proxy: "p1", Fleet: "edge"})
+	c.proven("edge")
+	works := func() error { return routed(port, "/", "up") }
+	testkit.Eventually(t, "requests succeed", works)
+
+	// Envoy rejects a filter chain that does not end with a terminal filter.
+	bad := strings.Replace(fleetYAML(t, port, dead), "router.v3.Router", "cors.v3.Cors", 1)
+	hint := regexp.MustCompile(`to roll back: ecpctl (.*)`)
+	command := hint.FindStringSubmatch(c.ecpctl(4, bad, "apply", "-f", "-", "--fleet", "edge", "--wait"))
+	if out := c.ecpctl(0, "", "rollout", "undo", "--fleet", "edge"); command == nil || !strings.Contains(out, command[0]) {
+		t.Fatalf("apply printed %q, and undo:\n%s", command, out)
+	}
+	testkit.Eventually(t, "requests fail", func() error {
+		if status, _, err := request(port, "/"); status != http.StatusServiceUnavailable {
+			return fmt.Errorf("status %d, %w", status, err)
+		}
+		return nil
+	})
+	c.ecpctl(0, "", strings.Fields(command[1])...)
+	testkit.Eventually(t, "requests succeed after the printed command", works)
+
+	c.ecpctl(4, bad, "apply", "-f", "-", "--fleet", "edge", "--atomic", "--force")
+	c.ecpctl(0, good, "diff", "-f", "-", "--fleet", "edge", "--prune", "--exit-code")
+	testkit.Eventually(t, "requests succeed after --atomic", works)
+}
