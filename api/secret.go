@@ -251,12 +251,12 @@ func needsSecret(st *fsm.State, f *fsmpb.Fleet, name string) bool {
 }
 
 // brokenAt is where a body is broken, as the refusal says it.
-var brokenAt = regexp.MustCompile(`^(yaml: )?(line \d+(, column \d+)?)`)
+var brokenAt = regexp.MustCompile(`^(yaml: )?(line \d+)`)
 
-// withoutText returns the refusal of a body that cannot be read without the reason, which may quote the body.
+// withoutText removes the cause from a YAML syntax error, because it may quote the body.
 func withoutText(err error) error {
 	p, ok := errors.AsType[*wire.Problem](err)
-	if !ok || p.Code != wire.CodeMalformedJSON && p.Code != wire.CodeMalformedYAML {
+	if !ok || p.Code != wire.CodeMalformedYAML {
 		return err
 	}
 	if at := brokenAt.FindStringSubmatch(p.Detail); at != nil {

@@ -3,23 +3,73 @@ package envoyfile
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
 
-// Lines returns the lines to which paths such as "upsert[0].virtual_hosts[1].name" lead in a YAML document.
-// What is missing in the document has the line of what it is missing in. 0 stands for paths that lead elsewhere.
-func Lines(ctx context.Context, document []byte, paths []string) []int {
-	lines := make([]int, len(paths))
-	var node yaml.Node
-	if yaml.NewDecoder(&source{ctx: ctx, text: *bytes.NewReader(document)}).Decode(&node) != nil || len(node.Content) == 0 {
-		return lines
+// LineIndex maps paths such as "virtual_hosts[1].name" to their lines in a YAML or JSON stream.
+type LineIndex struct{ documents []*yaml.Node }
+
+// IndexYAML indexes a YAML stream up to its first syntax error.
+func IndexYAML(ctx context.Context, stream []byte) *LineIndex {
+	x := &LineIndex{}
+	documents := yaml.NewDecoder(&source{ctx: ctx, text: *bytes.NewReader(stream)})
+	for {
+		var node yaml.Node
+		if documents.Decode(&node) != nil || len(node.Content) == 0 {
+			return x
+		}
+		x.documents = append(x.documents, node.Content[0])
 	}
+}
+
+// IndexJSON indexes a stream of JSON values up to its first syntax error.
+func IndexJSON(stream []byte) *LineIndex {
+	top := &yaml.Node{}
+	open := []*yaml.Node{top}
+	tokens := json.NewDecoder(bytes.NewReader(stream))
+	tokens.UseNumber()
+	for line, counted := 1, int64(0); ; counted = tokens.InputOffset() {
+		token, err := tokens.Token()
+		if err != nil {
+			return &LineIndex{top.Content}
+		}
+		line += bytes.Count(stream[counted:tokens.InputOffset()], []byte("\n"))
+		n, parent := &yaml.Node{Kind: yaml.ScalarNode, Line: line}, open[len(open)-1]
+		switch token {
+		case json.Delim('}'), json.Delim(']'):
+			open = open[:len(open)-1]
+			continue
+		case json.Delim('{'):
+			n.Kind, open = yaml.MappingNode, append(open, n)
+		case json.Delim('['):
+			n.Kind, open = yaml.SequenceNode, append(open, n)
+		}
+		n.Value, _ = token.(string)
+		parent.Content = append(parent.Content, n)
+	}
+}
+
+// Line returns the line of a path in the document with the given [Document.Number], or 0 if there
+// is no such document. A missing field has the line of its closest existing parent.
+func (x *LineIndex) Line(document int, path string) int {
+	line, _ := x.find(document, path)
+	return line
+}
+
+// Lines returns the lines of paths in a single YAML document, like [LineIndex.Line]. It returns 0
+// for a path whose first element is not in the document, such as "query.limit".
+func Lines(ctx context.Context, document []byte, paths []string) []int {
+	x, lines := IndexYAML(ctx, document), make([]int, len(paths))
 	for i, path := range paths {
-		lines[i] = lineOf(node.Content[0], path)
+		if line, steps := x.find(1, path); steps > 0 || path == "" {
+			lines[i] = line
+		}
 	}
 	return lines
 }
@@ -27,26 +77,26 @@ func Lines(ctx context.Context, document []byte, paths []string) []int {
 // pathStep matches the first step of a path: an index, a quoted key, or the name of a field.
 var pathStep = regexp.MustCompile(`^(?:\[(\d+)\]|\[("(?:[^"\\]|\\.)*")\]|\.?([^.\[]+))`)
 
-func lineOf(n *yaml.Node, path string) int {
-	line := n.Line
-	for top := true; path != ""; top = false {
+// find follows a path as far as it exists, and returns the line and the number of steps taken.
+func (x *LineIndex) find(document int, path string) (line, steps int) {
+	if document < 1 || document > len(x.documents) {
+		return 0, 0
+	}
+	n := x.documents[document-1]
+	for line = n.Line; ; steps++ {
 		step := pathStep.FindStringSubmatch(path)
 		if step == nil {
-			return line
+			return line, steps
 		}
-		path = path[len(step[0]):]
 		at, next := below(target(n), step)
-		if next == nil && top {
-			return 0
-		} else if next == nil {
-			return line
+		if next == nil {
+			return line, steps
 		}
-		line, n = at, next
+		line, n, path = at, next, path[len(step[0]):]
 	}
-	return line
 }
 
-// below returns what a step leads to, nil for nothing, and its line.
+// below returns the line and the node that a step leads to. The node is nil if there is none.
 func below(n *yaml.Node, step []string) (int, *yaml.Node) {
 	if step[1] != "" {
 		i, err := strconv.Atoi(step[1])
@@ -55,13 +105,37 @@ func below(n *yaml.Node, step []string) (int, *yaml.Node) {
 		}
 		return n.Content[i].Line, n.Content[i]
 	}
-	name := step[3]
 	if step[2] != "" {
-		name, _ = strconv.Unquote(step[2]) // an invalid one is found nowhere
+		name, _ := strconv.Unquote(step[2]) // an invalid key is not found
+		return lookUp(n, func(key string) bool { return key == name }, map[*yaml.Node]bool{})
 	}
-	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
-		if sameField(n.Content[i].Value, name) {
-			return n.Content[i].Line, n.Content[i+1]
+	if line, value := lookUp(n, func(key string) bool { return key == step[3] }, map[*yaml.Node]bool{}); value != nil {
+		return line, value
+	}
+	return lookUp(n, func(key string) bool { return sameField(key, step[3]) }, map[*yaml.Node]bool{})
+}
+
+// lookUp returns the line of a key and its value. As in the conversion to JSON, the last duplicate
+// wins, and merged mappings (<<) only supply missing keys. seen stops cyclic merges.
+func lookUp(n *yaml.Node, matches func(key string) bool, seen map[*yaml.Node]bool) (int, *yaml.Node) {
+	if n.Kind != yaml.MappingNode || seen[n] {
+		return 0, nil
+	}
+	seen[n] = true
+	var merged []*yaml.Node
+	for i := len(n.Content) - 2; i >= 0; i -= 2 {
+		switch key, value := n.Content[i], n.Content[i+1]; {
+		case key.Tag == "!!merge" && target(value).Kind == yaml.SequenceNode:
+			merged = slices.Concat(target(value).Content, merged)
+		case key.Tag == "!!merge":
+			merged = slices.Insert(merged, 0, value)
+		case matches(target(key).Value):
+			return key.Line, value
+		}
+	}
+	for _, from := range merged {
+		if line, value := lookUp(target(from), matches, seen); value != nil {
+			return line, value
 		}
 	}
 	return 0, nil

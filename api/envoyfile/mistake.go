@@ -3,9 +3,11 @@ package envoyfile
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"regexp"
+	"sort"
 	"strconv"
 	"strings"
 	"unicode"
@@ -60,6 +62,35 @@ func slipIn(line string) string {
 
 // parserLine finds the line in an error of the parser, which leaves out the first one.
 var parserLine = regexp.MustCompile(`line (\d+):`)
+
+// maxPinpointBytes is the size of the largest stream that pinpoint parses repeatedly.
+const maxPinpointBytes = 512 << 10
+
+// pinpoint corrects the line in an error of the parser, which often names the line before the
+// enclosing mapping, or no line at all. The offending line is the last one of the shortest prefix
+// that fails with the same error.
+func pinpoint(ctx context.Context, stream []byte, err error) error {
+	if len(stream) > maxPinpointBytes {
+		return err
+	}
+	var ends []int
+	end := 0
+	for line := range bytes.Lines(stream) {
+		end += len(line)
+		ends = append(ends, end)
+	}
+	last := sort.Search(len(ends)-1, func(i int) bool {
+		documents := yaml.NewDecoder(&source{ctx: ctx, text: *bytes.NewReader(stream[:ends[i]])})
+		for {
+			if again := documents.Decode(new(yaml.Node)); again != nil {
+				return again.Error() == err.Error()
+			}
+		}
+	})
+	return fmt.Errorf("yaml: line %d: %s", last+1, parserPrefix.ReplaceAllString(err.Error(), ""))
+}
+
+var parserPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 
 // explain returns the cause of an error of the parser, if it stands near the line that the error names.
 func explain(stream []byte, err error) error {

@@ -61,7 +61,7 @@ func (s *source) Read(p []byte) (int, error) {
 	return s.text.Read(p)
 }
 
-// Document is one document of a YAML stream.
+// Document is one document of a YAML stream, or one value of a JSON stream.
 type Document struct {
 	JSON []byte
 	// Number counts the documents of the stream from 1, empty ones too.
@@ -103,7 +103,7 @@ func Read(ctx context.Context, stream []byte, limit int) iter.Seq2[Document, err
 			if ctx.Err() != nil {
 				err = ctx.Err()
 			} else if err != nil {
-				err = explain(stream, err)
+				err = explain(stream, pinpoint(ctx, stream, err))
 			}
 			if err != nil {
 				yield(d, err)

@@ -76,7 +76,7 @@ func TestDocuments(t *testing.T) {
 		"a template with a loop":     {"a:\n{{- range .x }}\n  - b\n{{- end }}\n", []string{"line 2: this is a template: render it first (helm template)"}},
 		"a template of envsubst":     {"a: {b: ${PORT}}\n", []string{"line 1: this is a template: fill in ${PORT} first (envsubst)"}},
 		"a mistake ends it":          {"a: 1\n---\na: [\n---\na: 1\n", []string{`{"a":1}`, "yaml: line 3: did not find expected node content"}},
-		"an alias of nothing at all": {"a: *b\n", []string{"yaml: unknown anchor 'b' referenced"}},
+		"an alias of nothing at all": {"a: *b\n", []string{"yaml: line 1: unknown anchor 'b' referenced"}},
 	} {
 		if got := read(c.in); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got  %q\nwant %q", name, got, c.want)

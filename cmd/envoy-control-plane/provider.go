@@ -24,6 +24,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/envoyfile"
 )
 
 // provider is an identity provider, whose tokens the API accepts.
@@ -92,6 +93,9 @@ func (p *provider) keys(ctx context.Context, log *slog.Logger) (jwt.Keyfunc, err
 	case p.file != "":
 		raw, err := os.ReadFile(p.file)
 		if err != nil {
+			return nil, fmt.Errorf("--jwks-file: %w", err)
+		}
+		if err := envoyfile.CheckJSON(raw); err != nil {
 			return nil, fmt.Errorf("--jwks-file: %w", err)
 		}
 		keys, err := keyfunc.NewJWKSetJSON(usableKeys(raw))

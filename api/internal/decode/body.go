@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/internal/problem"
@@ -48,6 +47,7 @@ func (b *Body) Read(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	raw = bytes.TrimPrefix(raw, []byte("\ufeff")) // some editors write a byte order mark
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return nil, nil
 	}
@@ -227,27 +227,13 @@ func (r *limitedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// CheckJSON returns a problem with the line and column of the error if raw is not valid JSON.
+// CheckJSON returns a problem with the position and cause of the error if raw is not valid JSON. The
+// problem never quotes raw.
 func CheckJSON(raw []byte) error {
-	if !utf8.Valid(raw) {
-		return problem.New(wire.CodeMalformedJSON, "the request body is not valid UTF-8")
+	if err := envoyfile.CheckJSON(raw); err != nil {
+		return problem.New(wire.CodeMalformedJSON, "%v", err)
 	}
-	if json.Valid(raw) {
-		return nil
-	}
-	var discard json.RawMessage
-	err := json.Unmarshal(raw, &discard)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		line, column := lineColumn(raw, syntax.Offset)
-		return problem.New(wire.CodeMalformedJSON, "line %d, column %d: %v", line, column, err)
-	}
-	return problem.New(wire.CodeMalformedJSON, "%v", err)
-}
-
-// lineColumn converts a byte offset to a 1-based line and column.
-func lineColumn(raw []byte, offset int64) (line, column int) {
-	before := raw[:min(max(offset-1, 0), int64(len(raw)))]
-	return bytes.Count(before, []byte("\n")) + 1, len(before) - bytes.LastIndexByte(before, '\n')
+	return nil
 }
 
 // FromYAML converts one YAML document to JSON the way Envoy does. A second document is an error.
