@@ -188,34 +188,6 @@ func (s *Server) wouldChange(
 	return &body, nil
 }
 
-// affected tells what a change does to a fleet's proxies. st is the state after it.
-func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affected {
-	a := &wire.Affected{Proxies: []string{}, Steps: []wire.RolloutStep{}, Draining: []string{}}
-	if len(r.GetChanged()) == 0 {
-		return a
-	}
-	if rollout, ok := st.Rollout(tenant, fleet, r.GetRevision()); ok {
-		a.Steps = rolloutJSON(rollout).Steps
-	}
-	rev, _ := st.Revision(tenant, fleet, r.GetRevision())
-	for _, change := range r.GetChanged() {
-		res, _ := rev.Resource(change.GetTypeUrl(), change.GetName())
-		a.Bytes += len(res.GetBody())
-		if change.GetTypeUrl() == fsm.TypeListener && change.GetOp() != fsmpb.Change_ADDED {
-			a.Draining = append(a.Draining, change.GetName())
-		}
-	}
-	for p := range st.ProxiesOf(tenant, fleet) {
-		if len(p.GetStreams()) == 0 {
-			continue
-		}
-		if a.Connected++; len(a.Proxies) < maxNamed {
-			a.Proxies = append(a.Proxies, p.GetId())
-		}
-	}
-	return a
-}
-
 func changedJSON(r *fsmpb.Result, warnings []wire.FieldError) wire.Changed {
 	return wire.Changed{
 		Revision: r.GetRevision(), Index: r.GetIndex(),

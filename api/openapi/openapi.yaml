@@ -2427,7 +2427,7 @@ components:
         proxies: {type: array, maxItems: 100, items: {type: string}, description: The first 100 proxies}
         steps: {type: array, description: The rollout steps, items: {$ref: '#/components/schemas/RolloutStep'}}
         bytes: {type: integer, minimum: 0, description: Size of the added and updated resources sent to each proxy}
-        draining: {type: array, description: 'Updated or removed listeners, whose connections will drain', items: {type: string}}
+        draining: {type: array, description: 'Listeners on which Envoy will drain some or all connections. Adding a filter chain drains none.', items: {type: string}}
     Change:
       type: object
       additionalProperties: false

@@ -86,7 +86,8 @@ type Affected struct {
 	Steps []RolloutStep `json:"steps"`
 	// Bytes is the size of the added and updated resources, which each proxy is sent.
 	Bytes int `json:"bytes"`
-	// Draining names the listeners that are updated or removed: their connections drain.
+	// Draining names the listeners on which Envoy will drain some or all connections. Adding a
+	// filter chain drains none.
 	Draining []string `json:"draining"`
 }
 

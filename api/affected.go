@@ -1,0 +1,40 @@
+package api
+
+import (
+	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// affected describes the impact of a change on a fleet's proxies. st is the state after the change.
+func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affected {
+	a := &wire.Affected{Proxies: []string{}, Steps: []wire.RolloutStep{}, Draining: []string{}}
+	if len(r.GetChanged()) == 0 {
+		return a
+	}
+	if rollout, ok := st.Rollout(tenant, fleet, r.GetRevision()); ok {
+		a.Steps = rolloutJSON(rollout).Steps
+	}
+	rev, _ := st.Revision(tenant, fleet, r.GetRevision())
+	previous, _ := st.Revision(tenant, fleet, r.GetRevision()-1)
+	for _, change := range r.GetChanged() {
+		res, _ := rev.Resource(change.GetTypeUrl(), change.GetName())
+		a.Bytes += len(res.GetBody())
+		if change.GetTypeUrl() != fsm.TypeListener || change.GetOp() == fsmpb.Change_ADDED {
+			continue
+		}
+		if old, _ := previous.Resource(fsm.TypeListener, change.GetName()); lint.Drains(old, res) {
+			a.Draining = append(a.Draining, change.GetName())
+		}
+	}
+	for p := range st.ProxiesOf(tenant, fleet) {
+		if len(p.GetStreams()) == 0 {
+			continue
+		}
+		if a.Connected++; len(a.Proxies) < maxNamed {
+			a.Proxies = append(a.Proxies, p.GetId())
+		}
+	}
+	return a
+}
