@@ -3,6 +3,7 @@ package lint
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -12,21 +13,46 @@ import (
 // maxNotices is the number of notices of one kind in a response. Further ones are omitted.
 const maxNotices = 20
 
+// resourceKey identifies a resource in a fleet.
+type resourceKey struct{ typeURL, name string }
+
+// edit is a resource that a change adds or updates.
+type edit struct {
+	path  string // in the change set
+	res   *fsmpb.Resource
+	added bool
+}
+
 // Notices returns advice about a change; the arguments are those of [Linter.Warnings]. New checks
 // belong here, because a new warning would break pipelines that use --strict. Only resources that
 // the change modifies are checked, so applying the same files again is silent.
-func (l *Linter) Notices(_ context.Context, _ *fsm.State, c *Change, r *fsmpb.Result) []wire.FieldError {
-	type key struct{ typeURL, name string }
-	changed := make(map[key]bool, len(r.GetChanged()))
+func (l *Linter) Notices(ctx context.Context, st *fsm.State, c *Change, r *fsmpb.Result) []wire.FieldError {
+	ops := make(map[resourceKey]fsmpb.Change_Op, len(r.GetChanged()))
 	for _, x := range r.GetChanged() {
-		changed[key{x.GetTypeUrl(), x.GetName()}] = true
+		ops[resourceKey{x.GetTypeUrl(), x.GetName()}] = x.GetOp()
 	}
-	var out []wire.FieldError
+	var edits []edit
 	for i, res := range c.Upsert {
-		if len(out) < maxNotices && changed[key{res.GetTypeUrl(), res.GetName()}] && keepsRemovedHosts(res) {
-			out = append(out, wire.FieldError{
-				Path: fmt.Sprintf("upsert[%d]", i), Detail: fmt.Sprintf("cluster %q %s", res.GetName(), removedHostAdvice),
-			})
+		if op, ok := ops[resourceKey{res.GetTypeUrl(), res.GetName()}]; ok {
+			edits = append(edits, edit{fmt.Sprintf("upsert[%d]", i), res, op == fsmpb.Change_ADDED})
+		}
+	}
+	// Either revision is nil if this node lags far behind or no longer has it in memory.
+	before, _ := st.Revision(c.Tenant, c.Fleet, r.GetRevision()-1)
+	after, _ := st.Revision(c.Tenant, c.Fleet, r.GetRevision())
+	return slices.Concat(
+		rolledBackRoutes(st, after, edits),
+		shadowedRoutes(ctx, before, edits),
+		removedHosts(edits),
+	)
+}
+
+// removedHosts returns a notice for each cluster that keeps sending traffic to removed endpoints.
+func removedHosts(edits []edit) (out []wire.FieldError) {
+	for _, e := range edits {
+		if len(out) < maxNotices && keepsRemovedHosts(e.res) {
+			detail := fmt.Sprintf("cluster %q %s", e.res.GetName(), removedHostAdvice)
+			out = append(out, wire.FieldError{Path: e.path, Detail: detail})
 		}
 	}
 	return out
