@@ -146,6 +146,7 @@ linters:
             - github.com/org/envoy-control-plane/deploy/bootstrap
             - github.com/org/envoy-control-plane/cmd/build
             - github.com/org/envoy-control-plane/cmd/ecpctl
+            - github.com/org/envoy-control-plane/cmd/internal/manifest
             - github.com/org/envoy-control-plane/cmd/pki
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "ecpctl reaches the cluster through api/client only"}

@@ -109,7 +109,7 @@ func whyFleet(p *plan) string {
 	if len(p.staged) == 0 {
 		return "--prune deletes resources from a fleet"
 	}
-	return p.staged[0].origin + " belongs to a fleet"
+	return p.staged[0].origin.String() + " belongs to a fleet"
 }
 
 func (a *app) apply(ctx context.Context, c *client.Client, f *applyFlags) error {
@@ -194,7 +194,7 @@ func (a *app) writeBundle(ctx context.Context, c *client.Client, f *applyFlags, 
 // putEndpoints writes endpoints. part says what to do with those that sources have found.
 func (a *app) putEndpoints(ctx context.Context, c *client.Client, all []live, part string, done *applied) error {
 	for _, e := range all {
-		origin := func(path string) string { return within(e.origin, path) }
+		origin := e.within
 		written, err := c.PutOwnEndpoints(ctx, e.name, part, e.raw)
 		if err != nil {
 			return relocate(err, origin)

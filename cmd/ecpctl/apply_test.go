@@ -104,7 +104,7 @@ func TestApplyLeavesEndpointsAloneWhenTheRestIsRefused(t *testing.T) {
 		problem(w, wire.CodeInvalidResource, wire.FieldError{Path: "upsert[0].name", Detail: "too short"})
 	})
 	in := "{\"@type\": " + envoyfile.TypeEndpoints + ", cluster_name: web}\n---\n{\"@type\": " + envoyfile.TypeCluster + "}\n"
-	ecpctl(t, s.url, in, "apply", "-f", "-", "--fleet", "edge").exits(exitFailed).complains("stdin (document 2): name: too short")
+	ecpctl(t, s.url, in, "apply", "-f", "-", "--fleet", "edge").exits(exitFailed).complains("stdin:3: name: too short")
 	if strings.Contains(s.order(), "endpoints") {
 		t.Errorf("asked\n%s", s.order())
 	}
@@ -131,10 +131,10 @@ func TestMistakesAreFoundInTheFiles(t *testing.T) {
 	file := filepath.Join(dir, "listener.yaml")
 	list := filepath.Join(dir, "a.yaml")
 	ecpctl(t, s.url, "", "apply", "-f", dir, "--fleet", "edge").exits(exitFailed).complains(
-		"ecpctl: invalid_argument: the body has a mistake; "+file+" (document 1): filter_chains[0].name: unknown field\n",
-		"\n  "+file+" (document 1): filter_chains[0].name: unknown field\n",
-		"\n  "+list+" (document 1, item 1): no name\n",
-		"\n  "+list+" (document 1, item 2): x: bad\n",
+		"ecpctl: invalid_argument: the body has a mistake; "+file+":2: filter_chains[0].name: unknown field\n",
+		"\n  "+file+":2: filter_chains[0].name: unknown field\n",
+		"\n  "+list+":1: no name\n",
+		"\n  "+list+":1: x: bad\n",
 		"\n  message: too long\n",
 		"\n  upsert[99].x: who knows\n",
 	)
@@ -156,18 +156,18 @@ func TestEveryFileThatCannotBeReadIsNamed(t *testing.T) {
 	r := ecpctl(t, deadServer(t), "", "apply", "-f", dir, "-f", filepath.Join(dir, "empty"),
 		"-f", filepath.Join(dir, "gone"), "--fleet", "edge").exits(exitFailed)
 	r.complains(
-		"a.yaml (document 2): ", "yaml: line 3", "b.json (document 2), starting at line 2",
-		"c.yaml (document 1): @type is missing", "d.yaml (document 1): expected an object",
-		"e.yaml (document 1)", "line 2: duplicate key \"a\"", "empty", "gone: no such file",
-		"g.yaml (document 1): this is a complete bootstrap file: send each listener and cluster", "h.json (document 1): this is a /config_dump: send",
+		"a.yaml:3: ", "b.json:2:8: the input ends before the { on line 2 is closed",
+		"c.yaml:1: @type is missing", "d.yaml:1: expected an object",
+		"e.yaml:2: duplicate key \"a\"", "empty", "gone: no such file",
+		"g.yaml:1: this is a complete bootstrap file: send each listener and cluster", "h.json:1: this is a /config_dump: send",
 	)
 	ecpctl(t, deadServer(t), "", "apply", "-R", "-f", filepath.Join(dir, "f"), "--fleet", "edge").
-		exits(exitFailed).complains("inner.yaml (document 1): the ClusterLoadAssignment has no cluster_name")
+		exits(exitFailed).complains("inner.yaml:1: the ClusterLoadAssignment has no cluster_name")
 	ecpctl(t, deadServer(t), "# nothing\n---\n", "apply", "-f", "-", "--fleet", "edge").
 		exits(exitFailed).complains("no document in -")
 	twice := strings.Repeat("---\n{\"@type\": "+envoyfile.TypeEndpoints+", clusterName: web}\n", 2)
 	ecpctl(t, deadServer(t), twice, "apply", "-f", "-").
-		exits(exitFailed).complains(`stdin (document 2): stdin (document 1) already defines the endpoints of "web"`)
+		exits(exitFailed).complains(`stdin:4: stdin:2 already defines the endpoints of "web"`)
 	ecpctl(t, deadServer(t), "\"@type\": x\n", "apply", "-f", "-").
 		exits(exitUsage).complains("--fleet is required: stdin (document 1) belongs to a fleet")
 }
@@ -181,7 +181,7 @@ func TestApplyOfEndpointsAloneNeedsNoFleet(t *testing.T) {
 	in := "{\"@type\": " + envoyfile.TypeEndpoints + ", cluster_name: web}"
 	ecpctl(t, s.url, in, "apply", "-f", "-", "--wait").exits(exitDone).
 		prints("endpoints web: no difference").
-		complains("warning: stdin (document 1): endpoints[0]: odd", "nothing to wait for")
+		complains("warning: stdin:1: endpoints[0]: odd", "nothing to wait for")
 }
 
 func TestPruneReplaces(t *testing.T) {
@@ -347,7 +347,7 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 		r.prints("endpoints web would be put\n", "fleet edge: 2 changes to revision 12, for 1 connected proxy\n"+
 			"updated cluster web\n  @@ -1 +1 @@\n  -connect_timeout: 1s\n  +connect_timeout: 2s\n   name: web\n"+
 			"removed route old\n  @@ -1 +1 @@\n  -name: old\n")
-		r.complains("warning: stdin (document 1): name: odd")
+		r.complains("warning: stdin:2: name: odd")
 	}
 	if strings.Contains(s.order(), "PUT") {
 		t.Errorf("a dry run wrote:\n%s", s.order())

@@ -372,7 +372,7 @@ func (r *fleetRoutes) plan(names []string, route []byte) (p *plan, served map[st
 	for _, doc := range r.docs {
 		if doc.changed {
 			raw, err := json.Marshal(doc.message)
-			p.staged, errs = append(p.staged, document{raw, doc.origin}), append(errs, err)
+			p.staged, errs = append(p.staged, generated(raw, doc.origin)), append(errs, err)
 		}
 	}
 	return p, served, errors.Join(errs...)

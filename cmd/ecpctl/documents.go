@@ -1,369 +1,115 @@
 package main
 
 import (
-	"bytes"
-	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 )
 
-// document is one Envoy message.
+const wrapperType = manifest.WrapperType
+
+// document is one Envoy message; see [manifest.Document].
 type document struct {
 	raw    json.RawMessage
-	origin string // such as "listener.yaml (document 1)"
+	origin manifest.Origin
 }
 
-// file returns the name of the file in the origin.
-func (d document) file() string {
-	name, _, _ := strings.Cut(d.origin, " (document ")
-	return name
+func (d document) file() string { return d.origin.File() }
+
+// within is the [manifest.Locator] for a request whose body is the document.
+func (d document) within(path string) (string, int) { return d.origin.Locate(path) }
+
+func fromManifest(docs []manifest.Document, err error) ([]document, error) {
+	out := make([]document, len(docs))
+	for i, d := range docs {
+		out[i] = document{d.Raw, d.Origin}
+	}
+	return out, err
+}
+
+func toManifest(docs ...document) []manifest.Document {
+	out := make([]manifest.Document, len(docs))
+	for i, d := range docs {
+		out[i] = manifest.Document{Raw: d.raw, Origin: d.origin}
+	}
+	return out
 }
 
 // expander returns the Envoy messages in one JSON value or YAML document.
 type expander func(document) ([]document, error)
 
-// forgiver is told of a key that is there twice. The last one counts, as for Envoy. Without a forgiver, that is a mistake.
-type forgiver func(mistake error)
+// expand is the expander for resources.
+func expand(d document) ([]document, error) { return fromManifest(manifest.Expand(toManifest(d)[0])) }
 
-// readDocuments reads files, directories, and standard input ("-"). The error
-// names everything that is invalid.
-func readDocuments(paths []string, recursive bool, stdin io.Reader, expand expander, forgive ...forgiver) ([]document, error) {
-	var docs []document
-	var errs []error
-	for _, path := range paths {
-		files, err := filesOf(path, recursive)
-		errs = append(errs, err)
-		for _, file := range files {
-			found, err := readFile(file, stdin, expand, forgive...)
-			docs, errs = append(docs, found...), append(errs, err)
-		}
+// forgiver is told about duplicate keys. Without a forgiver, they are errors.
+type forgiver func(error)
+
+func newReader(stdin io.Reader, expand expander, forgive []forgiver) manifest.Reader {
+	r := manifest.Reader{Stdin: stdin, Expand: func(d manifest.Document) ([]manifest.Document, error) {
+		docs, err := expand(document{d.Raw, d.Origin})
+		return toManifest(docs...), err
+	}}
+	if len(forgive) > 0 {
+		r.DuplicateKey = forgive[0]
 	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
-	if len(docs) == 0 {
-		return nil, fmt.Errorf("found no document in %s", strings.Join(paths, ", "))
-	}
-	return docs, nil
+	return r
 }
 
-// filesOf returns the file, or the files of a directory in the order of their
-// names.
-func filesOf(path string, recursive bool) ([]string, error) {
-	if path == "-" {
-		return []string{path}, nil
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.IsDir() {
-		return []string{path}, nil
-	}
-	var files []string
-	err = filepath.WalkDir(path, func(at string, entry os.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case at == path:
-			return nil
-		case strings.HasPrefix(entry.Name(), "."), entry.IsDir() && !recursive:
-			if entry.IsDir() {
-				return filepath.SkipDir
-			}
-			return nil
-		case !entry.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(at))):
-			files = append(files, at)
-		}
-		return nil
-	})
-	if err == nil && len(files) == 0 {
-		err = fmt.Errorf("found no .yaml, .yml or .json file in %s", path)
-	}
-	return files, err
+// readDocuments reads files, directories and standard input ("-").
+func readDocuments(paths []string, recursive bool, stdin io.Reader, expand expander, forgive ...forgiver) ([]document, error) {
+	r := newReader(stdin, expand, forgive)
+	r.Recursive = recursive
+	return fromManifest(r.Read(paths))
 }
 
 func readFile(path string, stdin io.Reader, expand expander, forgive ...forgiver) ([]document, error) {
-	name, read := path, func() ([]byte, error) { return os.ReadFile(path) }
-	if path == "-" {
-		name, read = "stdin", func() ([]byte, error) { return io.ReadAll(stdin) }
-	}
-	text, err := read()
-	if err != nil {
-		return nil, err
-	}
-	return parse(name, text, expand, forgive...)
+	return fromManifest(newReader(stdin, expand, forgive).ReadFile(path))
 }
 
-// parse parses JSON values or YAML documents.
 func parse(name string, text []byte, expand expander, forgive ...forgiver) ([]document, error) {
-	var values []document
-	var errs []error
-	text = bytes.TrimPrefix(text, []byte("\ufeff")) // some editors begin a file so
-	if looksLikeJSON(name, text) {
-		values, errs = parseJSON(name, text)
-	} else {
-		values, errs = parseYAML(name, text, forgive)
-	}
-	var docs []document
-	for _, v := range values {
-		items, err := expand(v)
-		docs, errs = append(docs, items...), append(errs, err)
-	}
-	return docs, errors.Join(errs...)
+	return fromManifest(newReader(nil, expand, forgive).Parse(name, text))
 }
 
-// looksLikeJSON distinguishes JSON from YAML in flow style, which begins the same
-// way.
-func looksLikeJSON(name string, text []byte) bool {
-	if strings.EqualFold(filepath.Ext(name), ".json") {
-		return true
-	}
-	text = bytes.TrimSpace(text)
-	if len(text) == 0 || text[0] != '{' && text[0] != '[' {
-		return false
-	}
-	var first json.RawMessage
-	return json.NewDecoder(bytes.NewReader(text)).Decode(&first) == nil
+// imported returns a resource that was imported from a file.
+func imported(file document, r envoyfile.Resource) document {
+	return document{r.Raw, manifest.Imported(toManifest(file)[0], r).Origin}
 }
 
-func parseJSON(name string, text []byte) ([]document, []error) {
-	var docs []document
-	d := json.NewDecoder(bytes.NewReader(text))
-	for n := 1; ; n++ {
-		rest := text[d.InputOffset():]
-		start := len(text) - len(bytes.TrimLeft(rest, " \t\r\n"))
-		var raw json.RawMessage
-		err := d.Decode(&raw)
-		if errors.Is(err, io.EOF) {
-			return docs, nil
-		}
-		origin := fmt.Sprintf("%s (document %d)", name, n)
-		if err != nil {
-			line := 1 + bytes.Count(text[:start], []byte("\n"))
-			return docs, []error{fmt.Errorf("%s, starting at line %d: %w", origin, line, err)}
-		}
-		docs = append(docs, document{raw, origin})
-	}
+// generated returns a document that is not from a file.
+func generated(raw json.RawMessage, label string) document {
+	return document{raw, manifest.Generated(label)}
 }
 
-func parseYAML(name string, text []byte, forgive []forgiver) ([]document, []error) {
-	var docs []document
-	var errs []error
-	for d, err := range envoyfile.Read(context.Background(), text, wire.MaxBodyBytes) {
-		origin := fmt.Sprintf("%s (document %d)", name, d.Number)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", origin, err))
-			continue
-		}
-		for _, twice := range d.Twice {
-			mistake := fmt.Errorf("%s: %s", origin, twice)
-			if len(forgive) == 0 {
-				errs = append(errs, mistake)
-			}
-			for _, f := range forgive {
-				f(mistake)
-			}
-		}
-		docs = append(docs, document{d.JSON, origin})
-	}
-	return docs, errs
-}
-
-const wrapperType = "type.googleapis.com/envoy.service.discovery.v3.Resource"
-
-// envelope has the fields of a document that ecpctl looks at.
-type envelope struct {
-	Type      string            `json:"@type"`
-	Items     []json.RawMessage `json:"items"`
-	Resources []json.RawMessage `json:"resources"`
-	Resource  json.RawMessage   `json:"resource"`
-
-	ClusterName  string `json:"cluster_name"`
-	ClusterCamel string `json:"clusterName"`
-
-	// Fields in the output of "ecpctl get -o yaml".
-	Kind    string   `json:"type"`
-	Name    string   `json:"name"`
-	Service string   `json:"service"`
-	Version string   `json:"version"`
-	Aliases []string `json:"aliases"`
-	TTL     string   `json:"ttl"`
-}
-
-// expand returns the Envoy messages in a document. It may be a message, a list, or
-// the output of "ecpctl get".
-func expand(d document) ([]document, error) {
-	if isArray(d.raw) {
-		var items []json.RawMessage
-		if err := json.Unmarshal(d.raw, &items); err != nil {
-			return nil, fmt.Errorf("%s: %w", d.origin, err)
-		}
-		return expandAll(d, items)
-	}
-	e, err := open(d)
-	if err != nil {
-		return nil, err
-	}
-	switch {
-	case e.Type != "":
-		return []document{d}, nil
-	case e.Items != nil:
-		return expandAll(d, e.Items)
-	case e.Resources != nil:
-		return expandAll(d, e.Resources)
-	case e.Resource != nil:
-		return rewrap(d, e)
-	}
-	if foreign := envoyfile.Foreign(d.raw); foreign != "" {
-		return nil, fmt.Errorf("%s: %s", d.origin, foreign)
-	}
-	return nil, fmt.Errorf("%s: %s", d.origin, envoyfile.Typeless(d.raw))
-}
-
-func expandAll(d document, items []json.RawMessage) ([]document, error) {
-	var docs []document
-	for i, raw := range items {
-		origin := fmt.Sprintf("%s, item %d)", d.origin[:len(d.origin)-1], i+1)
-		found, err := expand(document{raw, origin})
-		if err != nil {
-			return nil, err
-		}
-		docs = append(docs, found...)
-	}
-	return docs, nil
-}
-
-// rewrap turns an item that "ecpctl get" has printed into what the API accepts: a
-// discovery Resource with its name, or a ClusterLoadAssignment. Anything else is
-// left for the API to judge.
-func rewrap(d document, e *envelope) ([]document, error) {
-	switch {
-	case e.Version != "" && e.Service != "":
-		return []document{{e.Resource, d.origin}}, nil
-	case e.Version == "" || e.Kind == "":
-		return []document{d}, nil
-	}
-	wrapper := map[string]any{"@type": wrapperType, "name": e.Name, "resource": e.Resource}
-	if len(e.Aliases) > 0 {
-		wrapper["aliases"] = e.Aliases
-	}
-	if e.TTL != "" {
-		wrapper["ttl"] = e.TTL
-	}
-	raw, err := json.Marshal(wrapper)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", d.origin, err)
-	}
-	return []document{{raw, d.origin}}, nil
-}
-
-func open(d document) (*envelope, error) {
-	var e envelope
-	if len(d.raw) == 0 || d.raw[0] != '{' {
-		return nil, fmt.Errorf("%s: expected an object", d.origin)
-	}
-	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(d.raw, &fields); err != nil {
-		return nil, fmt.Errorf("%s: %w", d.origin, err)
-	}
-	// If a field has another type, it belongs to an Envoy message: ignore it.
-	for name, into := range map[string]any{
-		"@type": &e.Type, "items": &e.Items, "resources": &e.Resources, "resource": &e.Resource,
-		"cluster_name": &e.ClusterName, "clusterName": &e.ClusterCamel,
-		"type": &e.Kind, "name": &e.Name, "service": &e.Service, "version": &e.Version,
-		"aliases": &e.Aliases, "ttl": &e.TTL,
-	} {
-		if raw, ok := fields[name]; ok {
-			_ = json.Unmarshal(raw, into)
-		}
-	}
-	return &e, nil
-}
-
-func isArray(raw json.RawMessage) bool {
-	return len(raw) > 0 && raw[0] == '['
-}
-
-// plan is what to write: endpoints and secrets, which reach the proxies at once,
-// and staged resources, which become one revision.
+// plan is what to write; see [manifest.Plan].
 type plan struct {
 	endpoints, secrets []live
 	staged             []document
 }
 
-// live is a document that is not part of a revision: a ClusterLoadAssignment or a
-// Secret.
+// live is a ClusterLoadAssignment or a Secret.
 type live struct {
 	name string
 	document
 }
 
-// liveTypes has the words for error messages, and the field that has the name.
-var liveTypes = map[string]struct{ what, message, field string }{
-	envoyfile.TypeEndpoints: {"the endpoints of", "ClusterLoadAssignment", "cluster_name"},
-	envoyfile.TypeSecret:    {"the secret", "Secret", "name"},
-}
-
 func makePlan(docs []document) (*plan, error) {
+	sorted, err := manifest.NewPlan(toManifest(docs...))
 	p := &plan{}
-	var errs []error
-	seen := map[[2]string]string{}
-	for _, d := range docs {
-		typeURL, name, err := liveOf(d)
-		key := [2]string{typeURL, name}
-		switch {
-		case err != nil:
-			errs = append(errs, err)
-		case typeURL == "":
-			p.staged = append(p.staged, d)
-		case seen[key] != "":
-			errs = append(errs, fmt.Errorf("%s: %s already defines %s %q", d.origin, seen[key], liveTypes[typeURL].what, name))
-		case typeURL == envoyfile.TypeSecret:
-			p.secrets, seen[key] = append(p.secrets, live{name, d}), d.origin
-		default:
-			p.endpoints, seen[key] = append(p.endpoints, live{name, d}), d.origin
-		}
+	for _, e := range sorted.Endpoints {
+		p.endpoints = append(p.endpoints, live{e.Name, document{e.Raw, e.Origin}})
 	}
-	return p, errors.Join(errs...)
-}
-
-// liveOf returns the type and name of a live document, and "" for a staged one.
-func liveOf(d document) (typeURL, name string, err error) {
-	e, err := open(d)
-	if err != nil {
-		return "", "", err
+	for _, s := range sorted.Secrets {
+		p.secrets = append(p.secrets, live{s.Name, document{s.Raw, s.Origin}})
 	}
-	if (e.Type == wrapperType || e.Type == "") && e.Resource != nil {
-		if inner, err := open(document{e.Resource, d.origin}); err == nil {
-			if t, ok := liveTypes[inner.Type]; ok {
-				return "", "", fmt.Errorf("%s: a %s must not be wrapped in a discovery Resource", d.origin, t.message)
-			}
-		}
-	}
-	t, ok := liveTypes[e.Type]
-	if !ok {
-		return "", "", nil
-	}
-	if name = cmp.Or(e.ClusterName, e.ClusterCamel); e.Type == envoyfile.TypeSecret {
-		name = e.Name
-	}
-	if name == "" {
-		return "", "", fmt.Errorf("%s: the %s has no %s", d.origin, t.message, t.field)
-	}
-	return e.Type, name, nil
+	p.staged, err = fromManifest(sorted.Staged, err)
+	return p, err
 }
 
 // planOfType makes a plan of files that may contain only one live type.
@@ -392,7 +138,7 @@ func (p *plan) checkType(typeURL string) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s is not a %s", others[0].origin, liveTypes[typeURL].message)
+	return fmt.Errorf("%s is not a %s", others[0].origin.Position(), typeURL[strings.LastIndexByte(typeURL, '.')+1:])
 }
 
 // services returns the services whose endpoints clusters use, by cluster, where the names differ.
@@ -413,9 +159,6 @@ func (p *plan) services() map[string]string {
 	}
 	return out
 }
-
-// within returns the origin of a path in the document.
-func (l live) within(path string) string { return within(l.origin, path) }
 
 // liveNames returns the names of the live documents, nil for none.
 func (p *plan) liveNames() *wire.LiveNames {
@@ -441,49 +184,35 @@ func (p *plan) messages() []json.RawMessage {
 	return raw
 }
 
-// origin translates a path in the change set, "upsert[3].name", to the file:
-// "listener.yaml (document 1): name".
-func (p *plan) origin(path string) string {
-	rest, ok := strings.CutPrefix(path, "upsert[")
-	number, below, closed := strings.Cut(rest, "]")
-	i, err := strconv.Atoi(number)
-	if !ok || !closed || err != nil || i < 0 || i >= len(p.staged) {
-		return path
+// origin is the [manifest.Locator] for the plan's change set.
+func (p *plan) origin(path string) (string, int) {
+	if i, within, ok := manifest.CutUpsert(path, len(p.staged)); ok {
+		return p.staged[i].within(within)
 	}
-	return within(p.staged[i].origin, strings.TrimPrefix(below, "."))
+	return path, 0
 }
 
-// within returns a document's origin with a path in the document.
-func within(origin, path string) string {
-	if path == "" {
-		return origin
-	}
-	return origin + ": " + path
-}
-
-// relocate translates the paths in the API's error to the files. The detail may
+// relocate makes an API error refer to the files instead of the request. The error's detail may
 // repeat the first path.
-func relocate(err error, origin func(path string) string) error {
+func relocate(err error, locate manifest.Locator) error {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || len(e.Errors) == 0 {
 		return err
 	}
 	moved := *e
 	if first := e.Errors[0].Path; first != "" {
-		moved.Detail = strings.ReplaceAll(e.Detail, first+":", origin(first)+":")
+		moved.Detail = strings.ReplaceAll(e.Detail, first+":", manifest.Position(locate(first))+":")
 	}
-	moved.Errors = relocateAll(e.Errors, origin)
+	moved.Errors = relocateAll(e.Errors, locate)
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		return fmt.Errorf("%w: %w", client.ErrOutcomeUnknown, &moved)
 	}
 	return &moved
 }
 
-func relocateAll(errs []wire.FieldError, origin func(path string) string) []wire.FieldError {
-	out := make([]wire.FieldError, len(errs))
-	for i, e := range errs {
-		out[i] = e
-		out[i].Path = origin(e.Path)
-	}
-	return out
+func relocateAll(errs []wire.FieldError, locate manifest.Locator) []wire.FieldError {
+	return manifest.Relocate(errs, locate)
 }
+
+// withPath formats an error, warning or notice with its position.
+func withPath(f wire.FieldError) string { return manifest.Describe(f) }

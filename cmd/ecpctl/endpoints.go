@@ -135,7 +135,7 @@ func (a *app) endpointsPlan(f *applyFlags, args []string) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &plan{endpoints: []live{{args[0], document{raw, "endpoints of " + args[0]}}}}, nil
+	return &plan{endpoints: []live{{args[0], generated(raw, "endpoints of "+args[0])}}}, nil
 }
 
 func (a *app) endpointsDelete() *cobra.Command {

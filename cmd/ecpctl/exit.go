@@ -123,14 +123,6 @@ func summary(err error) string {
 	}
 }
 
-// withPath returns a field error or a warning with its path.
-func withPath(f wire.FieldError) string {
-	if f.Path == "" {
-		return f.Detail
-	}
-	return f.Path + ": " + f.Detail
-}
-
 func hintFor(err error) string {
 	if _, ok := errors.AsType[olderError](err); ok {
 		return "This cluster is older than ecpctl: upgrade the nodes first."

@@ -201,7 +201,7 @@ func (a *app) importFrom(files []document, m *moving) ([]document, error) {
 	}
 	docs := make([]document, len(found.Resources))
 	for i, r := range found.Resources {
-		docs[i] = document{r.Raw, fmt.Sprintf("%s (%s)", files[r.File].origin, r.What)}
+		docs[i] = imported(files[r.File], r)
 	}
 	return docs, nil
 }

@@ -25,9 +25,9 @@ func TestImportRefusesOtherFiles(t *testing.T) {
 	for in, want := range map[string]string{
 		"static_resources: {}": "stdin (document 1): found no resources to import",
 		"name: web":            "stdin (document 1): this is neither an Envoy bootstrap file nor a /config_dump",
-		"---\n---\na: b: c":    "stdin (document 2): yaml: line 3: mapping values",
+		"---\n---\na: b: c":    "stdin:3: mapping values",
 		"cluster_manager: {}":  "stdin (document 1): this file uses the v1 API",
-		"{apiVersion: v1, kind: ConfigMap, data: {a.yaml: 'static_resources: [{{ .Values.x }}]'}}": "stdin, a.yaml (document 1): line 1: this is a template: render it first",
+		"{apiVersion: v1, kind: ConfigMap, data: {a.yaml: 'static_resources: [{{ .Values.x }}]'}}": "stdin, a.yaml:1: this is a template: render it first",
 		"- 1": "stdin (document 1): this is neither an Envoy bootstrap file nor a /config_dump",
 	} {
 		ecpctl(t, deadServer(t), in, "import", "-f", "-", "--fleet", "edge").exits(exitFailed).complains(want)
@@ -42,7 +42,7 @@ func TestImportTakesFilesAsPeopleHaveThem(t *testing.T) {
 	for name, c := range map[string]struct{ file, says string }{
 		"as it is":            {web, ""},
 		"from Windows":        {"\ufeff" + strings.ReplaceAll(web, "\n", "\r\n"), ""},
-		"a key that is twice": {"static_resources: {clusters: [{name: old}]}\n" + web, `(document 1): line 2: duplicate key "static_resources", first defined on line 1; using the last value` + "\n"},
+		"a key that is twice": {"static_resources: {clusters: [{name: old}]}\n" + web, `:2: duplicate key "static_resources", first defined on line 1; using the last value` + "\n"},
 		"a ConfigMap":         {"---\n---\n" + configMap + "---\napiVersion: v1\nkind: Service\nmetadata: {name: envoy}\n", "skipping Service envoy"},
 		"a list of objects":   {"apiVersion: v1\nkind: List\nitems:\n- " + strings.ReplaceAll(strings.TrimSpace(configMap), "\n", "\n  "), ""},
 	} {

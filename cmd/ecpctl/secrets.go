@@ -165,12 +165,12 @@ func (a *app) secretsPlan(files, args []string, cert, key string) (*plan, error)
 			"certificate_chain": object{"inline_string": string(chain)}, "private_key": object{"inline_string": string(private)},
 		},
 	})
-	return &plan{secrets: []live{{args[0], document{raw, "secret " + args[0]}}}}, err
+	return &plan{secrets: []live{{args[0], generated(raw, "secret "+args[0])}}}, err
 }
 
 func (a *app) putSecrets(ctx context.Context, c *client.Client, all []live, fleets []string, done *applied) error {
 	for _, s := range all {
-		origin := func(path string) string { return within(s.origin, path) }
+		origin := s.within
 		written, err := c.PutSecret(ctx, s.name, s.raw, fleets...)
 		if err != nil {
 			return relocate(err, origin)

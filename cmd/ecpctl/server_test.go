@@ -236,7 +236,7 @@ func TestATour(t *testing.T) {
 }
 
 // TestMistakesOfTheAPIAreFoundInTheFiles checks that nothing is stored, and that
-// every error names the file, document and path.
+// every error names the file, line and path.
 func TestMistakesOfTheAPIAreFoundInTheFiles(t *testing.T) {
 	t.Parallel()
 	s, _ := startAPI(t, "")
@@ -254,11 +254,11 @@ filter_chains:
 	})
 	at := func(name string) string { return filepath.Join(dir, name) }
 	ecpctl(t, s, "", "apply", "-f", dir, "--fleet", "edge").exits(exitFailed).complains(
-		"\n  "+at("cluster.yaml")+" (document 2): @type: ",
-		"\n  "+at("listener.yaml")+" (document 1): filter_chains[0].filters[0].typed_config.stat_prefx: ",
+		"\n  "+at("cluster.yaml")+":4: @type: ",
+		"\n  "+at("listener.yaml")+":6: filter_chains[0].filters[0].typed_config.stat_prefx: ",
 	)
 	ecpctl(t, s, "", "apply", "-f", at("endpoints.yaml")).exits(exitFailed).
-		complains(at("endpoints.yaml") + " (document 1): endpoint: ")
+		complains(at("endpoints.yaml") + ":3: endpoint: ")
 	ecpctl(t, s, "", "get", "resources", "--fleet", "edge").exits(exitFailed).complains("fleet_not_found")
 	ecpctl(t, s, "", "endpoints", "list", "-o", "json").exits(exitDone).prints(`"items": []`)
 }

@@ -137,11 +137,11 @@ plane queries the sources and shows which endpoints would be added, removed and 
 				Name string `json:"name"`
 			}
 			if err := json.Unmarshal(d.raw, &named); err != nil || named.Name == "" {
-				return errors.Join(showWritten(a, written, nil), fmt.Errorf("%s: the source has no name", d.origin))
+				return errors.Join(showWritten(a, written, nil), d.origin.Errorf("the source has no name"))
 			}
 			w, err := c.PutSource(cmd.Context(), named.Name, d.raw, o)
 			if err != nil {
-				return errors.Join(showWritten(a, written, nil), relocate(err, func(path string) string { return within(d.origin, path) }))
+				return errors.Join(showWritten(a, written, nil), relocate(err, d.within))
 			}
 			written = append(written, *w)
 			if !o.DryRun {
@@ -162,19 +162,19 @@ func expandSources(d document) ([]document, error) {
 	var list struct {
 		Items []json.RawMessage `json:"items"`
 	}
-	to := any(&list)
-	if isArray(d.raw) {
-		to = &list.Items
+	to, field := any(&list), "items"
+	if d.raw[0] == '[' {
+		to, field = &list.Items, ""
 	}
 	if err := json.Unmarshal(d.raw, to); err != nil {
-		return nil, fmt.Errorf("%s: %w", d.origin, err)
+		return nil, d.origin.Errorf("expected a source, or a list of sources")
 	}
 	if list.Items == nil {
 		return []document{{definitionOf(d.raw), d.origin}}, nil
 	}
 	var out []document
 	for i, raw := range list.Items {
-		out = append(out, document{definitionOf(raw), fmt.Sprintf("%s, item %d)", strings.TrimSuffix(d.origin, ")"), i+1)})
+		out = append(out, document{definitionOf(raw), d.origin.Item(field, i)})
 	}
 	return out, nil
 }

@@ -23,7 +23,7 @@ func TestSourceFiles(t *testing.T) {
 	printed := ecpctl(t, s, "", "sources", "-o", "yaml").exits(exitDone)
 	ecpctl(t, s, printed.out, "sources", "apply", "-f", "-").exits(exitDone).prints("source legacy: no difference")
 	ecpctl(t, s, "services: {web: {}}", "sources", "apply", "-f", "-").exits(exitFailed).complains("the source has no name")
-	ecpctl(t, s, "name: x\nconsul: {addr: a}\nservices: {web: {}}", "sources", "apply", "-f", "-").exits(exitFailed).complains("stdin (document 1): consul.addr")
+	ecpctl(t, s, "name: x\nconsul: {addr: a}\nservices: {web: {}}", "sources", "apply", "-f", "-").exits(exitFailed).complains("stdin:2: consul.addr")
 	ecpctl(t, s, "", "sources", "release", "legacy").exits(exitDone).prints("source legacy released")
 	ecpctl(t, s, "", "sources", "delete", "legacy").exits(exitDone).prints("source legacy deleted")
 }

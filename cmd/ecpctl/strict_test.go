@@ -32,7 +32,7 @@ func TestStrict(t *testing.T) {
 			}
 			for _, more := range []string{"--dry-run", "--message=x"} {
 				r := ecpctl(t, s, c.in+password, "apply", "-f", "-", "--fleet", "edge", "--strict", more).exits(exitFailed).
-					complains("warning: stdin (document ", c.want, "nothing was written: there ", "--strict treats warnings as errors")
+					complains("warning: stdin:", c.want, "nothing was written: there ", "--strict treats warnings as errors")
 				if strings.Count(r.stderr, c.want) != 1 {
 					t.Errorf("it warns more than once:\n%s", r.stderr)
 				}

@@ -16,7 +16,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"envoy-control-plane": {
 		allow: []string{
 			"./api", "./archive", "./cluster", "./fsm", "./migrations", "./xds",
-			"./cmd/build", "./cmd/envoy-control-plane", "./cmd/pki", "./cmd/atomicfile",
+			"./cmd/atomicfile", "./cmd/build", "./cmd/envoy-control-plane", "./cmd/internal", "./cmd/pki",
 			"./deploy/bootstrap", "./deploy/examples", "./deploy/local/internal", "./deploy/local/launch",
 			"github.com", "golang.org", "google.golang.org", "k8s.io", "sigs.k8s.io", "gopkg.in",
 			"cel.dev", "go.etcd.io", "go.opentelemetry.io", "go.yaml.in",
@@ -34,7 +34,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"ecpctl": {
 		allow: []string{
 			"./api/client", "./api/envoyfile", "./api/wire", "./cmd/build", "./cmd/ecpctl", "./cmd/pki",
-			"./deploy/bootstrap", "./fsm/spiffe", "./cmd/atomicfile",
+			"./cmd/atomicfile", "./cmd/internal/manifest", "./deploy/bootstrap", "./fsm/spiffe",
 			"github.com/golang-jwt/jwt", "github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml",
 			"golang.org/x/sys", "golang.org/x/term",
 		},

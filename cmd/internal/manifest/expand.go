@@ -1,0 +1,156 @@
+package manifest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"sync"
+
+	"github.com/org/envoy-control-plane/api/envoyfile"
+)
+
+// WrapperType is the type of the message that gives a resource a name, aliases and a TTL.
+const WrapperType = "type.googleapis.com/envoy.service.discovery.v3.Resource"
+
+// envelope holds the fields that determine how a document is handled.
+type envelope struct {
+	Type      string
+	Items     []json.RawMessage
+	Resources []json.RawMessage
+	Resource  json.RawMessage
+
+	ClusterName, ClusterNameCamel string
+
+	// These are in the output of "ecpctl get -o yaml".
+	Kind, Name, Service, Version, TTL string
+	Aliases                           []string
+}
+
+// open returns the envelope of an object, or nil if raw is something else.
+func open(raw json.RawMessage) *envelope {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(raw, &fields) != nil || fields == nil {
+		return nil
+	}
+	var e envelope
+	for name, into := range map[string]any{
+		"@type": &e.Type, "items": &e.Items, "resources": &e.Resources, "resource": &e.Resource,
+		"cluster_name": &e.ClusterName, "clusterName": &e.ClusterNameCamel,
+		"type": &e.Kind, "name": &e.Name, "service": &e.Service, "version": &e.Version,
+		"aliases": &e.Aliases, "ttl": &e.TTL,
+	} {
+		if raw, ok := fields[name]; ok {
+			_ = json.Unmarshal(raw, into) // a field of another type belongs to an Envoy message
+		}
+	}
+	return &e
+}
+
+// Expand returns the Envoy messages in a document, which may be a message, a list, or the output of
+// "ecpctl get".
+func Expand(d Document) ([]Document, error) {
+	e := open(d.Raw)
+	if e == nil {
+		var items []json.RawMessage
+		if json.Unmarshal(d.Raw, &items) != nil || items == nil {
+			return nil, d.Origin.Errorf("expected an object")
+		}
+		return expandList(d, "", items)
+	}
+	switch {
+	case e.Type == WrapperType:
+		return []Document{{d.Raw, d.Origin.mapPaths(inWrapper)}}, nil
+	case e.Type != "":
+		return []Document{d}, nil
+	case e.Items != nil:
+		return expandList(d, "items", e.Items)
+	case e.Resources != nil:
+		return expandList(d, "resources", e.Resources)
+	case e.Resource != nil:
+		raw, err := rewrap(d.Raw, e)
+		if err != nil {
+			return nil, d.Origin.Errorf("%w", err)
+		}
+		return []Document{{raw, d.Origin.mapPaths(inWrapper)}}, nil
+	}
+	return nil, d.Origin.Errorf("%s", cmp.Or(envoyfile.Foreign(d.Raw), envoyfile.Typeless(d.Raw)))
+}
+
+func expandList(d Document, field string, items []json.RawMessage) ([]Document, error) {
+	var docs []Document
+	var errs []error
+	for i, raw := range items {
+		found, err := Expand(Document{raw, d.Origin.Item(field, i)})
+		docs, errs = append(docs, found...), append(errs, err)
+	}
+	return docs, errors.Join(errs...)
+}
+
+var wrapperPath = regexp.MustCompile(`^($|(resource|name|aliases|ttl)\b)`)
+
+// inWrapper returns the path of a field in a wrapped resource. The API's errors include the wrapper
+// in their paths, but its warnings and notices do not.
+func inWrapper(path string) string {
+	if wrapperPath.MatchString(path) {
+		return path
+	}
+	return joinPath("resource", path)
+}
+
+// rewrap converts an item printed by "ecpctl get" to a form that the API accepts: a wrapped resource
+// or a ClusterLoadAssignment. It leaves anything else for the API to judge.
+func rewrap(raw json.RawMessage, e *envelope) (json.RawMessage, error) {
+	switch {
+	case e.Version != "" && e.Service != "":
+		return e.Resource, nil
+	case e.Version == "" || e.Kind == "":
+		return raw, nil
+	}
+	wrapper := map[string]any{"@type": WrapperType, "name": e.Name, "resource": e.Resource}
+	if len(e.Aliases) > 0 {
+		wrapper["aliases"] = e.Aliases
+	}
+	if e.TTL != "" {
+		wrapper["ttl"] = e.TTL
+	}
+	return json.Marshal(wrapper)
+}
+
+// staticLists are the lists of resources in a bootstrap, by type.
+var staticLists = map[string]string{
+	envoyfile.TypeListener: "listeners", envoyfile.TypeCluster: "clusters", envoyfile.TypeSecret: "secrets",
+}
+
+// Imported returns a resource that was imported from an Envoy's file. Its lines are known if the
+// file lists it as a static resource, or under "resources".
+func Imported(file Document, r envoyfile.Resource) Document {
+	path := sync.OnceValue(func() string {
+		var in struct {
+			Static    map[string][]json.RawMessage `json:"static_resources"`
+			Resources []json.RawMessage            `json:"resources"`
+		}
+		_ = json.Unmarshal(file.Raw, &in) // other files have other fields
+		want, field, items := open(r.Raw), "resources", in.Resources
+		if list := staticLists[want.Type]; in.Static != nil {
+			field, items = "static_resources."+list, in.Static[list]
+		}
+		for i, raw := range items {
+			if e := open(raw); e != nil && e.Name == want.Name && e.ClusterName == want.ClusterName {
+				return fmt.Sprintf("%s[%d]", field, i)
+			}
+		}
+		return ""
+	})
+	return Document{r.Raw, Origin{
+		file: file.Origin.file, label: fmt.Sprintf("%s (%s)", file.Origin, r.What),
+		line: func(within string) int {
+			if path() == "" {
+				return 0
+			}
+			_, line := file.Origin.Locate(joinPath(path(), within))
+			return line
+		},
+	}}
+}

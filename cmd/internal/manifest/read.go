@@ -1,0 +1,179 @@
+package manifest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// Document is a JSON value and its position in the input.
+type Document struct {
+	Raw    json.RawMessage
+	Origin Origin
+}
+
+// Reader reads documents.
+type Reader struct {
+	// Stdin is read for the path "-".
+	Stdin io.Reader
+	// Recursive includes subdirectories, except symbolic links to them.
+	Recursive bool
+	// Expand turns each YAML document or JSON value into the documents to return.
+	Expand func(Document) ([]Document, error)
+	// DuplicateKey, if set, is told about each duplicate YAML key, of which the last one wins as in
+	// Envoy. Otherwise a duplicate key is an error.
+	DuplicateKey func(error)
+}
+
+// Read reads files, directories and standard input. Finding no document at all is an error.
+func (r Reader) Read(paths []string) ([]Document, error) {
+	var docs []Document
+	var errs []error
+	for _, path := range paths {
+		files, err := r.files(path)
+		errs = append(errs, err)
+		for _, file := range files {
+			found, err := r.ReadFile(file)
+			docs, errs = append(docs, found...), append(errs, err)
+		}
+	}
+	err := errors.Join(errs...)
+	if err == nil && len(docs) == 0 {
+		err = fmt.Errorf("found no document in %s", strings.Join(paths, ", "))
+	}
+	return docs, err
+}
+
+// files returns the files that a path stands for.
+func (r Reader) files(path string) ([]string, error) {
+	if path == "-" {
+		return []string{path}, nil
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.IsDir() {
+		return []string{path}, nil
+	}
+	files, err := r.list(path)
+	if err == nil && len(files) == 0 {
+		err = fmt.Errorf("found no .yaml, .yml or .json file in %s", path)
+	}
+	return files, err
+}
+
+// list returns the YAML and JSON files in a directory, sorted by name. It skips hidden entries.
+func (r Reader) list(dir string) (files []string, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		switch path := filepath.Join(dir, entry.Name()); {
+		case strings.HasPrefix(entry.Name(), "."):
+		case entry.IsDir() && r.Recursive:
+			below, failed := r.list(path)
+			files, err = append(files, below...), errors.Join(err, failed)
+		case !entry.IsDir() && hasExtension(path, ".yaml", ".yml", ".json"):
+			files = append(files, path)
+		}
+	}
+	return files, err
+}
+
+func hasExtension(name string, extensions ...string) bool {
+	return slices.Contains(extensions, strings.ToLower(filepath.Ext(name)))
+}
+
+// ReadFile reads one file, or standard input.
+func (r Reader) ReadFile(path string) ([]Document, error) {
+	name, read := path, func() ([]byte, error) { return os.ReadFile(path) }
+	if path == "-" {
+		name, read = "stdin", func() ([]byte, error) { return io.ReadAll(r.Stdin) }
+	}
+	text, err := read()
+	if err != nil {
+		return nil, err
+	}
+	return r.Parse(name, text)
+}
+
+// Parse reads the text of a file.
+func (r Reader) Parse(name string, text []byte) ([]Document, error) {
+	values, err := r.parse(name, bytes.TrimPrefix(text, []byte("\ufeff")))
+	var docs []Document
+	errs := []error{err}
+	for _, v := range values {
+		items, err := r.Expand(v)
+		docs, errs = append(docs, items...), append(errs, err)
+	}
+	return docs, errors.Join(errs...)
+}
+
+// jsonStart matches text whose first key and value are written as in JSON.
+var jsonStart = regexp.MustCompile(`^[\s\[]*\{\s*"[^"]*"\s*:\s*["\[{]`)
+
+// parse parses text as JSON or YAML. Unless the name ends in .json, text that starts with a bracket
+// may be either, since YAML's flow style looks the same.
+func (r Reader) parse(name string, text []byte) ([]Document, error) {
+	if hasExtension(name, ".json") {
+		return parseJSON(name, text)
+	}
+	if start := bytes.TrimSpace(text); len(start) == 0 || start[0] != '{' && start[0] != '[' {
+		return r.parseYAML(name, text)
+	}
+	asJSON, jsonErr := parseJSON(name, text)
+	if jsonErr == nil {
+		return asJSON, nil
+	}
+	asYAML, yamlErr := r.parseYAML(name, text)
+	meantAsJSON := jsonStart.Match(text) && !hasExtension(name, ".yaml", ".yml") && !bytes.Contains(text, []byte("\n---"))
+	if yamlErr != nil && meantAsJSON {
+		return asJSON, jsonErr
+	}
+	return asYAML, yamlErr
+}
+
+func parseJSON(name string, text []byte) (docs []Document, _ error) {
+	index := sync.OnceValue(func() *envoyfile.LineIndex { return envoyfile.IndexJSON(text) })
+	for d, err := range envoyfile.ReadJSON(text) {
+		origin := documentOrigin(name, d.Number, index)
+		if err != nil {
+			return docs, origin.syntaxError(err.Error())
+		}
+		docs = append(docs, Document{d.JSON, origin})
+	}
+	return docs, nil
+}
+
+func (r Reader) parseYAML(name string, text []byte) ([]Document, error) {
+	var docs []Document
+	var errs []error
+	index := sync.OnceValue(func() *envoyfile.LineIndex { return envoyfile.IndexYAML(context.Background(), text) })
+	for d, err := range envoyfile.Read(context.Background(), text, wire.MaxBodyBytes) {
+		origin := documentOrigin(name, d.Number, index)
+		if err != nil {
+			errs = append(errs, origin.syntaxError(err.Error()))
+			continue
+		}
+		for _, duplicate := range d.Twice {
+			if r.DuplicateKey == nil {
+				errs = append(errs, origin.syntaxError(duplicate))
+			} else {
+				r.DuplicateKey(origin.syntaxError(duplicate))
+			}
+		}
+		docs = append(docs, Document{d.JSON, origin})
+	}
+	return docs, errors.Join(errs...)
+}
