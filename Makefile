@@ -29,6 +29,7 @@ OAPI_CODEGEN_VERSION     := v2.9.0
 OPERATOR_VERSION         := v0.90.1
 VERSITYGW_VERSION        := v1.8.0
 PEBBLE_VERSION           := v2.10.1
+STEP_CA_VERSION          := v0.31.0
 
 # A tool's directory is named after its version, or after the checksum of the file that pins it.
 TOOLS    ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/envoy-control-plane/tools
@@ -48,6 +49,7 @@ KUBECTL_VALIDATE := $(TOOLS)/kubectl-validate/$(KUBECTL_VALIDATE_VERSION)/kubect
 OAPI_CODEGEN     := $(TOOLS)/oapi-codegen/$(OAPI_CODEGEN_VERSION)/oapi-codegen
 DEFINITIONS      := $(TOOLS)/kubernetes-definitions/$(OPERATOR_VERSION)-$(GATEWAY_API_VERSION)
 PEBBLE           := $(TOOLS)/pebble/$(PEBBLE_VERSION)
+STEP_CA          := $(TOOLS)/step-ca/$(STEP_CA_VERSION)/step-ca
 SERVERS          := $(TOOLS)/servers/$(call checksum,deploy/local/servers.txt)/bin
 NODEJS           := $(TOOLS)/node/$(call checksum,api/console/node-requirements.txt)
 OPENAPI_PYTHON   := $(TOOLS)/openapi-python-client/$(call checksum,deploy/clients/python/requirements.txt)
@@ -131,9 +133,12 @@ envoy: ## Download the pinned Envoy into .tools/
 envoys: ## Also download the older Envoy versions that the tests use
 	@$(PYTHON) deploy/local/fetch_envoy.py --all >/dev/null
 
-.PHONY: pebble s3
+.PHONY: pebble step-ca s3
 pebble: $(PEBBLE)/pebble ## Install Pebble, an ACME server for tests, and print its path
 	@echo $(PEBBLE)/pebble
+
+step-ca: $(STEP_CA) ## Install step-ca, a private ACME server for tests, and print its path
+	@echo $(STEP_CA)
 
 s3: $(VERSITYGW) ## Install an S3 server for tests and print its path
 	@echo $(VERSITYGW)
@@ -196,7 +201,7 @@ test-long: build test-tools ## Run the long tests; installs Debian packages, so 
 .PHONY: tools test-tools
 tools: $(GOLANGCI_LINT) $(BUF) $(ESBUILD) $(ACTIONLINT) $(HADOLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) test-tools ## Install the tools that .ci/run needs
 
-test-tools: envoys $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(SERVERS)/consul $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS)
+test-tools: envoys $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(SERVERS)/consul $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS)
 
 .PHONY: simulate
 simulate: ## Run SCHEDULES=1000 random fault schedules against simulated clusters
@@ -385,6 +390,12 @@ $(PEBBLE)/pebble:
 # Nomad is open source up to 1.6.
 $(SERVERS)/consul: | deploy/local/servers.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
+
+# Optimization, and the key stores and databases that the tests do not use, only slow down the build.
+$(STEP_CA):
+	GOBIN=$(@D) $(GO) install -ldflags '-s -w' -gcflags 'all=-N -l -dwarf=false' -gcflags std= \
+	  -tags noazurekms,notpmkms,nobadger,nomysql,nopgx \
+	  github.com/smallstep/certificates/cmd/step-ca@$(STEP_CA_VERSION)
 
 $(VERSITYGW):
 	GOBIN=$(@D) $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
