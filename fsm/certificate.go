@@ -83,7 +83,27 @@ func (t *transition) putIssuer(c *fsmpb.PutIssuer) (*fsmpb.Result, *Error) {
 	t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_IssuerPut{
 		IssuerPut: &fsmpb.IssuerPut{Name: c.Name, Directory: c.GetSpec().GetDirectory()},
 	}})
+	if exists && t.level >= LevelPreconditions {
+		t.reschedule(old, row)
+	}
 	return &fsmpb.Result{Created: !exists}, nil
+}
+
+// reschedule makes certificates due after their issuer has changed: all of them if it is now
+// another CA, and otherwise those that are failing.
+func (t *transition) reschedule(old, now *fsmpb.Issuer) {
+	otherCA := old.GetSpec().GetDirectory() != now.GetSpec().GetDirectory()
+	for c := range t.Certificates(now.Tenant, "") {
+		if c.GetSpec().GetIssuer() != now.Name || c.Progress == nil || !otherCA && c.Progress.Failures == 0 {
+			continue
+		}
+		row := proto.CloneOf(c)
+		row.Progress.Next = 0
+		if otherCA {
+			row.Progress = nil
+		}
+		t.storeCertificate(c, row)
+	}
 }
 
 // sameBytes compares messages by their bytes. So fields count that this binary does not know.
@@ -133,16 +153,27 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 		return nil, Refusal(CodeInvalid, "a certificate needs a name")
 	}
 	old, exists := t.Certificate(c.Tenant, c.Name)
-	if exists && !c.Renew && sameBytes(old.Spec, c.Spec) {
+	spec, restricted := c.Spec, false
+	if t.level >= LevelPreconditions {
+		if c.KeepFleets {
+			spec = proto.CloneOf(spec)
+			spec.Fleets = t.CertificateFleets(c.Tenant, c.Name)
+		}
+		var err *Error
+		if restricted, err = t.restrictSecret(c.Tenant, c.Name, spec.Fleets); err != nil {
+			return nil, err
+		}
+	}
+	if exists && !c.Renew && !restricted && sameBytes(old.Spec, spec) {
 		return unchanged(), nil
 	}
 	if err := t.writable(); err != nil {
 		return nil, err
 	}
 	row := &fsmpb.ManagedCertificate{
-		Tenant: c.Tenant, Name: c.Name, Index: t.index, At: t.stamp, By: t.by, Spec: c.Spec, Progress: old.GetProgress(),
+		Tenant: c.Tenant, Name: c.Name, Index: t.index, At: t.stamp, By: t.by, Spec: spec, Progress: old.GetProgress(),
 	}
-	if row.Progress != nil && (c.Renew || needsOrder(old.Spec, c.Spec)) {
+	if row.Progress != nil && (c.Renew || needsOrder(old.Spec, spec)) {
 		row.Progress = proto.CloneOf(row.Progress)
 		row.Progress.Sealed, row.Progress.KeyId, row.Progress.Order, row.Progress.Next = nil, "", "", 0
 	}
@@ -151,6 +182,30 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 		CertificatePut: &fsmpb.CertificatePut{Name: c.Name, Names: c.Spec.Names, Issuer: c.Spec.Issuer},
 	}})
 	return &fsmpb.Result{Created: !exists}, nil
+}
+
+// restrictSecret sets the fleets of a secret, if it exists, and reports whether they changed.
+func (t *transition) restrictSecret(tenant, name string, fleets []string) (bool, *Error) {
+	x, ok := t.Secret(tenant, name)
+	if !ok || slices.Equal(x.Fleets, fleets) {
+		return false, nil
+	}
+	_, err := t.putSecret(&fsmpb.PutSecret{
+		Tenant: tenant, Name: name, Sealed: x.Sealed, KeyId: x.KeyId, Hash: x.Hash, Info: x.Info, Fleets: fleets,
+	})
+	return true, err
+}
+
+// keepRestriction copies the fleets of a secret that is about to be deleted to its managed
+// certificate, so that the replacement is not available to more fleets.
+func (t *transition) keepRestriction(tenant, name string) {
+	old, ok := t.Certificate(tenant, name)
+	if !ok || t.level < LevelPreconditions {
+		return
+	}
+	row := proto.CloneOf(old)
+	row.Spec.Fleets = t.CertificateFleets(tenant, name)
+	t.storeCertificate(old, row)
 }
 
 // needsOrder reports whether the certificate that the authority has issued, or is about to, does not fit any more.
@@ -182,15 +237,30 @@ func (t *transition) deleteCertificate(c *fsmpb.DeleteCertificate) (*fsmpb.Resul
 	return &fsmpb.Result{}, nil
 }
 
-// recordCertificate works while the archive is behind. Its result is unchanged only if the certificate is gone or has been
-// put again: the leader then stops what it does for it.
+// isStale reports whether the issuer or the secret has changed since the leader read them.
+func (t *transition) isStale(c *fsmpb.RecordCertificate, row *fsmpb.ManagedCertificate) bool {
+	issuer, _ := t.Issuer(row.Tenant, row.GetSpec().GetIssuer())
+	secret, _ := t.Secret(row.Tenant, row.Name)
+	return c.IssuerIndex != 0 && c.IssuerIndex != issuer.GetIndex() ||
+		c.Secret != nil && c.SecretVersion != secret.GetVersion()
+}
+
+// recordCertificate stores the leader's progress, and the issued certificate if there is one. It
+// works while the archive is behind. The result is unchanged only if the work is no longer wanted.
 func (t *transition) recordCertificate(c *fsmpb.RecordCertificate) (*fsmpb.Result, *Error) {
 	old, ok := t.Certificate(c.GetTenant(), c.GetName())
-	if !ok || old.Index != c.Index {
+	if !ok || old.Index != c.Index || t.level >= LevelPreconditions && t.isStale(c, old) {
 		return unchanged(), nil
 	}
 	row := proto.CloneOf(old)
 	row.Progress = c.Progress
+	if c.Secret != nil && t.level >= LevelPreconditions {
+		secret := proto.CloneOf(c.Secret)
+		secret.Tenant, secret.Name, secret.Fleets = c.Tenant, c.Name, t.CertificateFleets(c.Tenant, c.Name)
+		if _, err := t.putSecret(secret); err != nil {
+			return nil, err
+		}
+	}
 	t.storeCertificate(old, row)
 	if detail := c.GetProgress().GetDetail(); detail != "" && detail != old.GetProgress().GetDetail() {
 		t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_CertificateFailed{

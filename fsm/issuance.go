@@ -66,3 +66,15 @@ func (s *State) Certificate(tenant, name string) (*fsmpb.ManagedCertificate, boo
 func (s *State) Certificates(tenant, after string) iter.Seq[*fsmpb.ManagedCertificate] {
 	return values(s.certificates, prefix(tenant), after)
 }
+
+// CertificateFleets returns the fleets that may use the managed certificate with this name once it
+// is issued; none means all. They are the secret's fleets, unless the certificate was restricted
+// after the secret was last written. Older versions applied such a restriction only on issuance.
+func (s *State) CertificateFleets(tenant, name string) []string {
+	c, _ := s.Certificate(tenant, name)
+	secret, ok := s.Secret(tenant, name)
+	if fleets := c.GetSpec().GetFleets(); !ok || len(fleets) > 0 && c.GetIndex() > secret.GetIndex() {
+		return fleets
+	}
+	return secret.GetFleets()
+}

@@ -35,6 +35,8 @@ type model struct {
 	accounts     map[string]string
 	issuers      map[string]string               // "tenant/name": directory
 	certificates map[string]*modelledCertificate // "tenant/name"
+	restricted   map[string]string               // "tenant/name" of a secret: its only fleet
+	written      map[string]uint64               // "tenant/name" of a secret: its index
 }
 
 // modelledCertificate has the row's index, and the fields that commands of the test differ in.
@@ -51,6 +53,7 @@ func newModel(level uint32) *model {
 		endpoints: map[string]string{}, secrets: map[string]string{}, streams: map[string]map[string]bool{}, events: 1,
 		bindings: map[string]string{}, labels: map[string]string{},
 		accounts: map[string]string{}, issuers: map[string]string{}, certificates: map[string]*modelledCertificate{},
+		restricted: map[string]string{}, written: map[string]uint64{},
 	}
 }
 
@@ -168,6 +171,11 @@ func (m *model) putIssuer(c *fsmpb.PutIssuer) fsm.Code {
 	k := c.Tenant + "/" + c.Name
 	if m.issuers[k] != c.Spec.Directory {
 		m.events++
+		for of, row := range m.certificates {
+			if m.level >= fsm.LevelPreconditions && strings.HasPrefix(of, c.Tenant+"/") && row.issuer == c.Name {
+				row.order, row.version, row.detail = "", "", ""
+			}
+		}
 	}
 	m.issuers[k] = c.Spec.Directory
 	return ""
@@ -200,9 +208,14 @@ func (m *model) putCertificate(c *fsmpb.PutCertificate) fsm.Code {
 	}
 	k := c.Tenant + "/" + c.Name
 	now := &modelledCertificate{index: m.index, issuer: c.Spec.Issuer, name: c.Spec.Names[0], fleet: c.Spec.Fleets[0]}
+	restricts := m.level >= fsm.LevelPreconditions && m.secrets[k] != "" && m.restricted[k] != now.fleet
+	if restricts {
+		m.restricted[k], m.written[k] = now.fleet, m.index
+		m.events++
+	}
 	if old := m.certificates[k]; old != nil {
 		reorder := c.Renew || old.issuer != now.issuer || old.name != now.name
-		if !reorder && old.fleet == now.fleet {
+		if !reorder && !restricts && old.fleet == now.fleet {
 			return ""
 		}
 		now.version, now.detail = old.version, old.detail
@@ -334,7 +347,8 @@ func (m *model) apply(c *fsmpb.Command) fsm.Code {
 			return fsm.CodeTenantNotFound
 		}
 		k, sealed := op.PutSecret.Tenant+"/"+op.PutSecret.Name, string(op.PutSecret.Sealed)
-		if m.secrets[k] != sealed {
+		if m.secrets[k] != sealed || m.restricted[k] != "" {
+			m.restricted[k], m.written[k] = "", m.index
 			m.events++
 		}
 		m.secrets[k] = sealed
@@ -345,6 +359,9 @@ func (m *model) apply(c *fsmpb.Command) fsm.Code {
 			return fsm.CodeTenantNotFound
 		case m.secrets[k] == "":
 			return fsm.CodeSecretNotFound
+		}
+		if row := m.certificates[k]; row != nil && m.level >= fsm.LevelPreconditions && (row.fleet == "" || row.index <= m.written[k]) {
+			row.fleet = m.restricted[k]
 		}
 		delete(m.secrets, k)
 		m.events++
@@ -552,7 +569,7 @@ func (m *model) sameCertificates(t *rapid.T, s *fsm.State) {
 		for c := range s.Certificates(tenant, "") {
 			certificates++
 			got := modelledCertificate{
-				index: c.Index, issuer: c.Spec.Issuer, name: c.Spec.Names[0], fleet: c.Spec.Fleets[0],
+				index: c.Index, issuer: c.Spec.Issuer, name: c.Spec.Names[0], fleet: strings.Join(c.Spec.Fleets, ","),
 				order: c.Progress.GetOrder(), version: c.Progress.GetVersion(), detail: c.Progress.GetDetail(),
 			}
 			if want := m.certificates[tenant+"/"+c.Name]; want == nil || got != *want {

@@ -132,6 +132,7 @@ func (t *transition) deleteSecret(c *fsmpb.DeleteSecret) (*fsmpb.Result, *Error)
 			return nil, Refusal(CodeInUse, "source %q needs it", x.Name)
 		}
 	}
+	t.keepRestriction(c.Tenant, c.Name)
 	t.budget.free(c.Tenant, Usage{Content: t.secretBytes(old)})
 	t.secrets = t.secrets.Delete(key(c.Tenant, c.Name))
 	t.dropPastSecrets(c.Tenant, c.Name)

@@ -1530,7 +1530,9 @@ type PutCertificate struct {
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Spec   *CertificateSpec       `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Order now, also if nothing differs.
-	Renew         bool `protobuf:"varint,4,opt,name=renew,proto3" json:"renew,omitempty"`
+	Renew bool `protobuf:"varint,4,opt,name=renew,proto3" json:"renew,omitempty"`
+	// Keep the current restriction instead of spec.fleets. Ignored below LevelPreconditions.
+	KeepFleets    bool `protobuf:"varint,5,opt,name=keep_fleets,json=keepFleets,proto3" json:"keep_fleets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1589,6 +1591,13 @@ func (x *PutCertificate) GetSpec() *CertificateSpec {
 func (x *PutCertificate) GetRenew() bool {
 	if x != nil {
 		return x.Renew
+	}
+	return false
+}
+
+func (x *PutCertificate) GetKeepFleets() bool {
+	if x != nil {
+		return x.KeepFleets
 	}
 	return false
 }
@@ -1652,8 +1661,15 @@ type RecordCertificate struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Index of the ManagedCertificate that the work is about. If it has changed since, nothing happens.
-	Index         uint64               `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	Progress      *CertificateProgress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
+	Index    uint64               `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Progress *CertificateProgress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Index of the Issuer that was used. If it has changed since, nothing happens. 0: not checked.
+	IssuerIndex uint64 `protobuf:"varint,5,opt,name=issuer_index,json=issuerIndex,proto3" json:"issuer_index,omitempty"`
+	// The issued certificate, stored together with the progress. Its fleets are ignored.
+	Secret *PutSecret `protobuf:"bytes,6,opt,name=secret,proto3" json:"secret,omitempty"`
+	// Version of the secret to replace; empty: there is none. If it has changed since, nothing
+	// happens. Checked only if secret is set.
+	SecretVersion string `protobuf:"bytes,7,opt,name=secret_version,json=secretVersion,proto3" json:"secret_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1714,6 +1730,27 @@ func (x *RecordCertificate) GetProgress() *CertificateProgress {
 		return x.Progress
 	}
 	return nil
+}
+
+func (x *RecordCertificate) GetIssuerIndex() uint64 {
+	if x != nil {
+		return x.IssuerIndex
+	}
+	return 0
+}
+
+func (x *RecordCertificate) GetSecret() *PutSecret {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *RecordCertificate) GetSecretVersion() string {
+	if x != nil {
+		return x.SecretVersion
+	}
+	return ""
 }
 
 // PutPart is a part of a large command, so that small ones need not wait for the whole of it. The last
@@ -4700,20 +4737,25 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x16.ecp.fsm.v1.IssuerSpecR\x04spec\":\n" +
 	"\fDeleteIssuer\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x83\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xa4\x01\n" +
 	"\x0ePutCertificate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
 	"\x04spec\x18\x03 \x01(\v2\x1b.ecp.fsm.v1.CertificateSpecR\x04spec\x12\x14\n" +
-	"\x05renew\x18\x04 \x01(\bR\x05renew\"?\n" +
+	"\x05renew\x18\x04 \x01(\bR\x05renew\x12\x1f\n" +
+	"\vkeep_fleets\x18\x05 \x01(\bR\n" +
+	"keepFleets\"?\n" +
 	"\x11DeleteCertificate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x92\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x8b\x02\n" +
 	"\x11RecordCertificate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12;\n" +
-	"\bprogress\x18\x04 \x01(\v2\x1f.ecp.fsm.v1.CertificateProgressR\bprogress\"[\n" +
+	"\bprogress\x18\x04 \x01(\v2\x1f.ecp.fsm.v1.CertificateProgressR\bprogress\x12!\n" +
+	"\fissuer_index\x18\x05 \x01(\x04R\vissuerIndex\x12-\n" +
+	"\x06secret\x18\x06 \x01(\v2\x15.ecp.fsm.v1.PutSecretR\x06secret\x12%\n" +
+	"\x0esecret_version\x18\a \x01(\tR\rsecretVersion\"[\n" +
 	"\aPutPart\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -5108,43 +5150,44 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	64, // 47: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
 	65, // 48: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
 	66, // 49: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	67, // 50: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
-	52, // 51: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
-	53, // 52: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
-	68, // 53: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	22, // 54: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
-	0,  // 55: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
-	69, // 56: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
-	26, // 57: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
-	70, // 58: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	4,  // 59: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
-	70, // 60: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	71, // 61: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	72, // 62: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
-	33, // 63: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
-	73, // 64: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
-	54, // 65: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
-	55, // 66: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
-	56, // 67: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
-	57, // 68: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
-	58, // 69: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
-	59, // 70: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
-	74, // 71: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	75, // 72: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
-	76, // 73: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
-	76, // 74: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
-	50, // 75: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
-	1,  // 76: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
-	77, // 77: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
-	2,  // 78: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	78, // 79: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	60, // 80: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	79, // 81: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	82, // [82:82] is the sub-list for method output_type
-	82, // [82:82] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	30, // 50: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
+	67, // 51: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
+	52, // 52: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
+	53, // 53: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
+	68, // 54: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	22, // 55: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
+	0,  // 56: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
+	69, // 57: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
+	26, // 58: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
+	70, // 59: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,  // 60: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
+	70, // 61: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	71, // 62: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	72, // 63: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
+	33, // 64: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
+	73, // 65: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
+	54, // 66: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
+	55, // 67: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
+	56, // 68: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
+	57, // 69: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
+	58, // 70: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
+	59, // 71: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
+	74, // 72: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	75, // 73: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
+	76, // 74: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
+	76, // 75: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
+	50, // 76: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
+	1,  // 77: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
+	77, // 78: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
+	2,  // 79: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	78, // 80: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	60, // 81: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	79, // 82: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	83, // [83:83] is the sub-list for method output_type
+	83, // [83:83] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }

@@ -3077,7 +3077,7 @@ func (x *Issuer) GetSpec() *IssuerSpec {
 	return nil
 }
 
-// IssuerSpec is kept whole: Apply reads only the directory, for the event, so that it can grow without a new feature level. New
+// IssuerSpec is kept whole: Apply reads only the directory, so that it can grow without a new feature level. New
 // fields must be neither maps nor part of a oneof, or old and new nodes write different snapshots.
 type IssuerSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3393,7 +3393,7 @@ func (x *ManagedCertificate) GetProgress() *CertificateProgress {
 	return nil
 }
 
-// CertificateSpec is kept whole, like IssuerSpec. Apply reads names, issuer and profile.
+// CertificateSpec is kept whole, like IssuerSpec. Apply reads names, issuer, profile and fleets.
 type CertificateSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// DNS names.
@@ -3401,7 +3401,8 @@ type CertificateSpec struct {
 	Issuer string   `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// One of the authority's profiles, such as "shortlived".
 	Profile string `protobuf:"bytes,3,opt,name=profile,proto3" json:"profile,omitempty"`
-	// The fleets that may use the secret; empty: all of the tenant.
+	// The fleets that may use the secret; empty: all of the tenant. A later write of the secret
+	// takes precedence: see State.CertificateFleets.
 	Fleets        []string `protobuf:"bytes,4,rep,name=fleets,proto3" json:"fleets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3482,7 +3483,11 @@ type CertificateProgress struct {
 	// Version of the secret that the last order has brought.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	// How the authority calls the certificate, for renewals (RFC 9773).
-	AuthorityId   string `protobuf:"bytes,8,opt,name=authority_id,json=authorityId,proto3" json:"authority_id,omitempty"`
+	AuthorityId string `protobuf:"bytes,8,opt,name=authority_id,json=authorityId,proto3" json:"authority_id,omitempty"`
+	// Directory of the CA that issued that certificate; empty: unknown.
+	Directory string `protobuf:"bytes,9,opt,name=directory,proto3" json:"directory,omitempty"`
+	// Version of the secret when the current order was placed, or "none"; empty: unknown.
+	OrderedOver   string `protobuf:"bytes,10,opt,name=ordered_over,json=orderedOver,proto3" json:"ordered_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3569,6 +3574,20 @@ func (x *CertificateProgress) GetVersion() string {
 func (x *CertificateProgress) GetAuthorityId() string {
 	if x != nil {
 		return x.AuthorityId
+	}
+	return ""
+}
+
+func (x *CertificateProgress) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *CertificateProgress) GetOrderedOver() string {
+	if x != nil {
+		return x.OrderedOver
 	}
 	return ""
 }
@@ -6093,7 +6112,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x18\n" +
 	"\aprofile\x18\x03 \x01(\tR\aprofile\x12\x16\n" +
-	"\x06fleets\x18\x04 \x03(\tR\x06fleets\"\xdf\x01\n" +
+	"\x06fleets\x18\x04 \x03(\tR\x06fleets\"\xa0\x02\n" +
 	"\x13CertificateProgress\x12\x16\n" +
 	"\x06sealed\x18\x01 \x01(\fR\x06sealed\x12\x15\n" +
 	"\x06key_id\x18\x02 \x01(\tR\x05keyId\x12\x14\n" +
@@ -6102,7 +6121,10 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\bfailures\x18\x05 \x01(\rR\bfailures\x12\x16\n" +
 	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\x12!\n" +
-	"\fauthority_id\x18\b \x01(\tR\vauthorityId\"o\n" +
+	"\fauthority_id\x18\b \x01(\tR\vauthorityId\x12\x1c\n" +
+	"\tdirectory\x18\t \x01(\tR\tdirectory\x12!\n" +
+	"\fordered_over\x18\n" +
+	" \x01(\tR\vorderedOver\"o\n" +
 	"\n" +
 	"SecretInfo\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12;\n" +
