@@ -32,8 +32,13 @@ const (
 	recordLife = 60
 )
 
-// record is what proves a name in the DNS: a TXT record. The name ends with a dot.
-type record struct{ name, value string }
+// record is the TXT record of a DNS-01 challenge. Its names end with a dot.
+type record struct {
+	name, value string
+	// fallback is where a wildcard CNAME leads from name, or "". The record goes there if it cannot
+	// be written at name.
+	fallback string
+}
 
 // zone writes records where an issuer says.
 type zone struct {
@@ -75,64 +80,74 @@ func (j *job) zoneOf(issuer *fsmpb.Issuer) (*zone, error) {
 func (z *zone) publish(ctx context.Context, names []acme.Authorization) (remove func() error, err error) {
 	var all []record
 	remove = func() error {
-		if errors.Is(ctx.Err(), context.Canceled) {
-			return nil // the next leader goes on with the order, and needs them
+		if errors.Is(ctx.Err(), context.Canceled) && !errors.Is(context.Cause(ctx), errStale) {
+			return nil // the next leader resumes the order, and needs them
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxCleaning)
 		defer cancel()
 		var errs []error
-		for _, r := range all {
-			errs = append(errs, z.write(ctx, r, false))
+		for i := range all {
+			errs = append(errs, z.write(ctx, &all[i], false))
 		}
 		return errors.Join(errs...)
 	}
-	written := false
+	var pending []int
 	for _, a := range names {
 		c, ok := challengeOf(a, acme.ChallengeTypeDNS01)
 		if !ok {
 			continue
 		}
-		r := record{dns.Fqdn(c.DNS01TXTRecordName()), c.DNS01KeyAuthorization()}
-		if r.name, err = z.follow(ctx, r.name); err != nil {
+		r := record{value: c.DNS01KeyAuthorization()}
+		if r.name, r.fallback, err = z.locate(ctx, dns.Fqdn(c.DNS01TXTRecordName())); err != nil {
 			return remove, err
+		}
+		if a.Status == acme.StatusPending {
+			pending = append(pending, len(all))
 		}
 		all = append(all, r)
-		if a.Status != acme.StatusPending {
-			continue
-		}
-		if err := z.write(ctx, r, true); err != nil {
+	}
+	// All names are located first, because a new record changes what a wildcard matches.
+	for _, i := range pending {
+		if err := z.write(ctx, &all[i], true); err != nil {
 			return remove, err
 		}
-		written = true
 	}
-	if !written {
-		return remove, nil
+	if len(pending) > 0 {
+		sleep(ctx, time.Duration(z.GetWaitMs())*time.Millisecond)
 	}
-	select {
-	case <-time.After(time.Duration(z.GetWaitMs()) * time.Millisecond):
-		return remove, nil
-	case <-ctx.Done():
-		return remove, ctx.Err()
-	}
+	return remove, ctx.Err()
 }
 
-// write puts a record into the DNS, or removes it. Other records of its name stay.
-func (z *zone) write(ctx context.Context, r record, there bool) error {
+// write adds or removes a record, and updates it if it had to use the fallback. Other records with
+// the same name are kept.
+func (z *zone) write(ctx context.Context, r *record, there bool) error {
+	send := z.update
 	if z.GetServer() == "" {
-		return z.call(ctx, r, there)
+		send = z.call
 	}
-	within := dns.Fqdn(z.GetZone())
-	if z.GetZone() == "" {
-		answer, err := z.ask(ctx, new(dns.Msg).SetQuestion(r.name, dns.TypeSOA))
-		if err != nil {
-			return err
+	err := send(ctx, *r, there)
+	if err != nil && r.fallback != "" {
+		if moved := (record{name: r.fallback, value: r.value}); send(ctx, moved, there) == nil {
+			*r = moved
+			return nil
 		}
-		if within = zoneIn(answer, r.name); within == "" {
-			return fmt.Errorf("the DNS server %s did not report which zone contains %s: set the zone explicitly", z.GetServer(), r.name)
-		}
+	}
+	return err
+}
+
+// update adds or removes a record with an RFC 2136 update.
+func (z *zone) update(ctx context.Context, r record, there bool) error {
+	within, err := z.containing(ctx, r.name)
+	if err != nil {
+		return err
 	}
 	txt := []dns.RR{&dns.TXT{Hdr: dns.RR_Header{Name: r.name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: recordLife}, Txt: []string{r.value}}}
 	update := new(dns.Msg).SetUpdate(within)
+	if r.fallback != "" {
+		// An explicit CNAME with the wildcard's target looks like the wildcard. The server would
+		// silently ignore a TXT record beside it.
+		update.RRsetNotUsed([]dns.RR{&dns.CNAME{Hdr: dns.RR_Header{Name: r.name, Rrtype: dns.TypeCNAME}}})
+	}
 	if there {
 		update.Insert(txt)
 	} else {
@@ -143,6 +158,30 @@ func (z *zone) write(ctx context.Context, r record, there bool) error {
 		err = fmt.Errorf("the DNS server %s rejected the update of %s in zone %s: %s", z.GetServer(), r.name, within, dns.RcodeToString[answer.Rcode])
 	}
 	return err
+}
+
+// containing returns the zone that contains a name.
+func (z *zone) containing(ctx context.Context, name string) (string, error) {
+	if z.GetZone() != "" {
+		if !dns.IsSubDomain(dns.Fqdn(z.GetZone()), name) {
+			return "", fmt.Errorf("the challenge record %s is outside the issuer's zone %s (--dns-zone)", name, z.GetZone())
+		}
+		return dns.Fqdn(z.GetZone()), nil
+	}
+	for _, start := range dns.Split(name) {
+		answer, err := z.ask(ctx, new(dns.Msg).SetQuestion(name[start:], dns.TypeSOA))
+		if err != nil {
+			return "", err
+		}
+		if aliasIn(answer, name[start:]) != "" {
+			continue // the response is about the CNAME's target, so ask about the parent
+		}
+		if within := zoneIn(answer, name); within != "" {
+			return within, nil
+		}
+		break
+	}
+	return "", fmt.Errorf("the DNS server %s did not report which zone contains %s: set the zone explicitly", z.GetServer(), name)
 }
 
 // ask sends a signed message to the DNS server that takes updates.
@@ -183,24 +222,42 @@ func zoneIn(answer *dns.Msg, name string) string {
 	return ""
 }
 
-// follow returns where the records of a name are: people point _acme-challenge by CNAME to a zone that may be written.
-func (z *zone) follow(ctx context.Context, name string) (string, error) {
+// locate returns where to write the challenge record for a name. It follows explicit CNAMEs, which
+// delegate the challenge to another zone. It stops at a CNAME that comes from a wildcard, because a
+// record at the name itself overrides that; fallback is then the end of the chain.
+func (z *zone) locate(ctx context.Context, name string) (at, fallback string, err error) {
 	servers, dial := []string{z.GetResolver()}, z.guard.DialContext
 	if z.GetResolver() == "" {
 		own, err := outbound.OwnResolvers()
 		if err != nil {
-			return "", err
+			return "", "", err
 		}
 		servers, dial = own, (&net.Dialer{Timeout: maxServerAnswer}).DialContext
 	}
 	for range maxAliases {
 		alias, err := aliasOf(ctx, dial, servers, name)
-		if err != nil || alias == "" {
-			return name, err
+		switch {
+		case at != "" && (err != nil || alias == ""):
+			return at, name, nil
+		case err != nil || alias == "":
+			return name, "", err
+		case at == "":
+			// Responses do not mark wildcard matches, but a wildcard also matches an unused sibling.
+			_, parent, _ := strings.Cut(name, ".")
+			sibling, err := aliasOf(ctx, dial, servers, "_wildcard-probe."+parent)
+			if err != nil {
+				return "", "", err
+			}
+			if strings.EqualFold(sibling, alias) {
+				at = name
+			}
 		}
 		name = alias
 	}
-	return "", fmt.Errorf("the challenge record has a chain of more than %d CNAMEs; the last one points to %s", maxAliases, name)
+	if at != "" {
+		return at, "", nil
+	}
+	return "", "", fmt.Errorf("the challenge record has a chain of more than %d CNAMEs; the last one points to %s", maxAliases, name)
 }
 
 // aliasOf returns what the first server that answers says, "" if the name has no CNAME.

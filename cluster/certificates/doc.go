@@ -9,8 +9,8 @@
 // tenants. If an issuer is configured for DNS-01, the leader writes the challenge records to DNS
 // and needs no proxy.
 //
-// A renewal writes three things to the log in turn: the private key, the order URL, and the
-// certificate as a secret. If the leader dies at any step, nothing is lost, because the next leader
-// resumes the same order. The package must never keep state that a new leader could not
-// reconstruct.
+// A renewal writes to the log twice: first the order URL and the private key, then the certificate
+// as a secret. If the leader dies at any step, nothing is lost, because the next leader resumes the
+// same order. The package must never keep state that a new leader could not reconstruct. Apply
+// discards a write if the certificate, its issuer or its secret has changed in the meantime.
 package certificates

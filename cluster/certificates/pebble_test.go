@@ -58,7 +58,15 @@ func (l *lone) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, er
 	defer l.mu.Unlock()
 	next, results, _ := l.state.Apply(l.state.Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c}})
 	l.state = next
-	return results[0], fsm.ResultError(results[0])
+	return results[0], nil
+}
+
+// do applies a user's command.
+func (l *lone) do(c *fsmpb.Command) {
+	l.t.Helper()
+	if r, err := l.Propose(l.t.Context(), c); err != nil || r.GetCode() != "" {
+		l.t.Errorf("%v: %v, %v", c, r, err)
+	}
 }
 
 func (l *lone) WhileLeading(ctx context.Context, do func(context.Context, uint64) error) error {
@@ -89,6 +97,7 @@ func secretOf(_ context.Context, tenant, name string, chain, _ []byte) (*fsmpb.P
 	hash := sha256.Sum256(chain)
 	return &fsmpb.PutSecret{Tenant: tenant, Name: name, Sealed: chain, KeyId: "k", Hash: hash[:], Info: &fsmpb.SecretInfo{
 		Kind: "tls_certificate", Certificates: []*fsmpb.Certificate{{
+			Subject: leaf.Subject.String(), Issuer: leaf.Issuer.String(),
 			DnsNames: leaf.DNSNames, Serial: leaf.SerialNumber.String(), NotBefore: leaf.NotBefore.UnixNano(), NotAfter: leaf.NotAfter.UnixNano(),
 		}},
 	}}, nil
@@ -101,6 +110,12 @@ func parse(chain []byte) (*x509.Certificate, error) {
 
 // start returns a leader with an issuer that writes its proofs into the DNS, and a certificate that it wants.
 func start(t *testing.T, authority *local.Pebble, proof *fsmpb.DNSProof, spec *fsmpb.CertificateSpec) (*Renewer, *lone) {
+	t.Helper()
+	return startAt(t, fsm.SupportedLevel, authority, proof, spec)
+}
+
+// startAt is like start, at a feature level.
+func startAt(t *testing.T, level uint32, authority *local.Pebble, proof *fsmpb.DNSProof, spec *fsmpb.CertificateSpec) (*Renewer, *lone) {
 	t.Helper()
 	l := &lone{t: t, state: fsm.New()}
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -118,16 +133,14 @@ func start(t *testing.T, authority *local.Pebble, proof *fsmpb.DNSProof, spec *f
 	account, key := l.Seal("default", fsm.SealedAccount, plain)
 	spec.Issuer = "test"
 	for _, c := range []*fsmpb.Command{
-		{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.SupportedLevel}}},
+		{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: level}}},
 		{Op: &fsmpb.Command_PutAccount{PutAccount: &fsmpb.PutAccount{Tenant: "default", Thumbprint: "t", Sealed: account, KeyId: key}}},
 		{Op: &fsmpb.Command_PutIssuer{PutIssuer: &fsmpb.PutIssuer{Tenant: "default", Name: "test", Spec: &fsmpb.IssuerSpec{
 			Directory: authority.Directory, Ca: string(ca), Dns: proof,
 		}}}},
 		{Op: &fsmpb.Command_PutCertificate{PutCertificate: &fsmpb.PutCertificate{Tenant: "default", Name: "shop", Spec: spec}}},
 	} {
-		if _, err := l.Propose(t.Context(), c); err != nil {
-			t.Fatal(err)
-		}
+		l.do(c)
 	}
 	return lead(l, authority, "127.0.0.0/8"), l
 }
@@ -138,12 +151,10 @@ func lead(l *lone, authority *local.Pebble, network string) *Renewer {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	r := New(Options{
+	return New(Options{
 		Cluster: l, Keys: l, Secret: secretOf, Directories: []string{authority.Directory}, Log: slog.New(slog.DiscardHandler),
 		Guard: outbound.New(networks, func(netip.AddrPort) bool { return false }),
 	})
-	r.busy, r.asked = map[certificate]bool{}, map[certificate]time.Time{}
-	return r
 }
 
 // look does all that is to be done now.
@@ -162,11 +173,9 @@ func (l *lone) progress() *fsmpb.CertificateProgress {
 func (l *lone) renew() {
 	l.t.Helper()
 	c, _ := l.State().Certificate("default", "shop")
-	if _, err := l.Propose(l.t.Context(), &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: &fsmpb.PutCertificate{
+	l.do(&fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: &fsmpb.PutCertificate{
 		Tenant: "default", Name: "shop", Spec: c.Spec, Renew: true,
-	}}}); err != nil {
-		l.t.Fatal(err)
-	}
+	}}})
 }
 
 // issued returns the certificate that is stored.
@@ -288,15 +297,15 @@ func (l *lone) fail(r *Renewer) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	j := &job{Renewer: r, of: c, client: client}
-	if err := j.login(l.t.Context(), issuer); err != nil {
+	j := &job{Renewer: r, inputs: inputsOf(l.State(), c), client: client}
+	if j.account, err = j.login(l.t.Context(), client, issuer, j.key); err != nil {
 		l.t.Fatal(err)
 	}
 	order, err := client.GetOrder(l.t.Context(), j.account, acme.Order{Location: c.Progress.Order})
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	names, err := j.namesOf(l.t.Context(), order)
+	names, err := j.authorizationsOf(l.t.Context(), order)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -354,7 +363,7 @@ func TestSixDays(t *testing.T) {
 		// The authority's clock stands still. So ours begins anew with each certificate.
 		old, age := l.issued(), time.Duration(0)
 		r.Now = func() time.Time { return old.NotBefore.Add(age) }
-		clear(r.asked)
+		clear(r.askAt)
 		life := old.NotAfter.Sub(old.NotBefore)
 		for ; l.issued().Equal(old); age += time.Hour {
 			if age > life-23*time.Hour { // a day, and the hour between two looks
@@ -428,12 +437,23 @@ controls { };
 key "Acme" { algorithm hmac-sha256; secret "c2VjcmV0IG9mIHRoZSB0ZXN0"; };
 zone "." { type primary; file "root"; };
 zone "example.net" { type primary; file "example.net"; allow-update { key "Acme"; }; };
+zone "wild.test" { type primary; file "wild.test"; allow-update { key "Acme"; }; };
 `
 
 const zoneFile = `$TTL 60
 @ SOA ns.example.net. admin.example.net. 1 60 60 60 60
 @ NS ns.example.net.
 ns.example.net. A 127.0.0.1
+`
+
+// wildZone has a wildcard CNAME to a name that cannot be updated, and explicit CNAMEs beside it.
+const wildZone = `$TTL 60
+@ SOA ns.example.net. admin.example.net. 1 60 60 60 60
+@ NS ns.example.net.
+* CNAME lb.cloud.test.
+_acme-challenge.delegated CNAME delegated.example.net.
+*.same CNAME same.example.net.
+_acme-challenge.same CNAME same.example.net.
 `
 
 // startNamed starts BIND, and returns its address.
@@ -450,8 +470,9 @@ func startNamed(t *testing.T) string {
 	dir, address := t.TempDir(), local.Loopback(ports[0])
 	for name, text := range map[string]string{
 		"named.conf":  strings.NewReplacer("DIR", dir, "PORT", fmt.Sprint(ports[0])).Replace(namedConf),
-		"root":        zoneFile + "_acme-challenge.www.example.com. CNAME www.example.net.\n",
+		"root":        zoneFile + "_acme-challenge.www.example.com. CNAME www.example.net.\n*.locked.test. CNAME locked.example.net.\n",
 		"example.net": zoneFile,
+		"wild.test":   wildZone,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -1,9 +1,11 @@
 package certificates
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,13 +17,18 @@ import (
 )
 
 const (
-	// maxOrders bounds the orders under way.
+	// maxOrders is the number of attempts that run at once, not counting slow ones.
 	maxOrders = 4
-	// askAgain is how often an authority is asked when to renew.
-	askAgain = 6 * time.Hour
-	// lookForRoute is the pause while the route is missing. No event says that all proxies have a revision.
+	// slowAfter is when an attempt counts as slow. It is then waiting for DNS or for the CA, and
+	// must not delay other certificates.
+	slowAfter = 2 * time.Second
+	// maxRunning and maxRunningPerTenant limit all attempts, including slow ones.
+	maxRunning          = 256
+	maxRunningPerTenant = 64
+	// lookForRoute is the polling interval while the challenge route is missing. No event reports
+	// that all proxies have a revision.
 	lookForRoute = 3 * time.Second
-	// maxPause bounds the time until all certificates are looked at again.
+	// maxPause is the longest time between two passes over all certificates.
 	maxPause = time.Hour
 )
 
@@ -60,19 +67,51 @@ type Renewer struct {
 
 	wake chan struct{} // capacity 1
 
-	mu    sync.Mutex
-	busy  map[certificate]bool
-	asked map[certificate]time.Time // when the authority has said when to renew; a new leader asks again
+	mu      sync.Mutex
+	running map[certificate]attempt
+	askAt   map[certificate]time.Time // when to request renewal information; absent means now
 }
 
 type certificate struct{ tenant, name string }
+
+func keyOf(c *fsmpb.ManagedCertificate) certificate { return certificate{c.GetTenant(), c.GetName()} }
+
+// inputs are the rows that an attempt works from.
+type inputs struct {
+	of     *fsmpb.ManagedCertificate
+	issuer *fsmpb.Issuer
+	key    *fsmpb.Account
+}
+
+func inputsOf(st *fsm.State, c *fsmpb.ManagedCertificate) inputs {
+	issuer, _ := st.Issuer(c.GetTenant(), c.GetSpec().GetIssuer())
+	key, _ := st.Account(c.GetTenant())
+	return inputs{c, issuer, key}
+}
+
+// isCurrent reports whether no user has changed or deleted any of the inputs.
+func (in inputs) isCurrent(st *fsm.State) bool {
+	c, ok := st.Certificate(in.of.Tenant, in.of.Name)
+	now := inputsOf(st, c)
+	return ok && c.Index == in.of.Index && now.issuer.GetIndex() == in.issuer.GetIndex() && now.key.GetIndex() == in.key.GetIndex()
+}
+
+// attempt is a running call of work.
+type attempt struct {
+	inputs
+
+	started time.Time
+	cancel  context.CancelCauseFunc
+}
 
 // New makes a Renewer.
 func New(o Options) *Renewer {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Renewer{Options: o, wake: make(chan struct{}, 1)}
+	return &Renewer{
+		Options: o, wake: make(chan struct{}, 1), running: map[certificate]attempt{}, askAt: map[certificate]time.Time{},
+	}
 }
 
 // Run renews certificates whenever the node leads, until ctx ends.
@@ -83,7 +122,7 @@ func (r *Renewer) Run(ctx context.Context) error {
 	}
 	return r.Cluster.WhileLeading(ctx, func(ctx context.Context, _ uint64) error {
 		r.mu.Lock()
-		r.busy, r.asked = map[certificate]bool{}, map[certificate]time.Time{}
+		clear(r.askAt)
 		r.mu.Unlock()
 		var working sync.WaitGroup
 		defer working.Wait()
@@ -110,13 +149,13 @@ func (r *Renewer) Applied(_ *fsm.State, events []*fsmpb.Event) {
 		switch e.GetData().(type) {
 		case *fsmpb.Event_StateRestored:
 			r.mu.Lock()
-			clear(r.asked)
+			clear(r.askAt)
 			r.mu.Unlock()
 			r.wakeUp()
 			return
-		case *fsmpb.Event_CertificatePut, *fsmpb.Event_IssuerPut, *fsmpb.Event_AccountPut, *fsmpb.Event_SecretDeleted:
+		case *fsmpb.Event_CertificatePut, *fsmpb.Event_CertificateDeleted, *fsmpb.Event_IssuerPut, *fsmpb.Event_AccountPut,
+			*fsmpb.Event_SecretDeleted, *fsmpb.Event_ReadOnlySet:
 			r.wakeUp()
-			return
 		}
 	}
 }
@@ -128,117 +167,143 @@ func (r *Renewer) wakeUp() {
 	}
 }
 
-// pass begins the work on each certificate whose time has come, as far as there is room. It returns how long nothing else is to
-// be done.
+// pass cancels stale attempts and starts those that are due. It returns the time until the next
+// pass.
 func (r *Renewer) pass(ctx context.Context, working *sync.WaitGroup) time.Duration {
-	st, now, pause := r.Cluster.State(), r.Now(), maxPause
+	st := r.Cluster.State()
+	r.mu.Lock()
+	for _, a := range r.running {
+		if !a.isCurrent(st) {
+			a.cancel(errStale)
+		}
+	}
+	r.mu.Unlock()
+	if st.ReadOnly() != nil {
+		return maxPause // an order could not be recorded, and would only use up the CA's rate limit
+	}
+	due, pause := r.due(ctx, st)
+	slices.SortStableFunc(due, func(a, b inputs) int {
+		return cmp.Compare(a.of.GetProgress().GetFailures(), b.of.GetProgress().GetFailures())
+	})
+	for _, in := range due {
+		if !r.start(ctx, in, working) {
+			pause = min(pause, slowAfter)
+		}
+	}
+	return pause
+}
+
+// due returns the certificates that need work now, and the time until the next one does.
+func (r *Renewer) due(ctx context.Context, st *fsm.State) (due []inputs, pause time.Duration) {
+	now, pause := r.Now(), maxPause
 	for t := range st.Tenants("") {
 		answered := sync.OnceValue(func() bool {
 			own, ok := st.Account(t.GetName())
 			return ok && r.isAnswered(ctx, st, t.GetName(), own.GetThumbprint())
 		})
 		for c := range st.Certificates(t.GetName(), "") {
-			order, question := nextOrder(st, c), r.nextQuestion(st, c)
+			in, order, question := inputsOf(st, c), nextOrder(st, c), r.nextQuestion(st, c)
 			switch {
+			case r.isRunning(c): // its end triggers another pass
 			case now.Before(order) && now.Before(question):
 				pause = min(pause, order.Sub(now), question.Sub(now))
-				continue
-			case !now.Before(order) && !provedInDNS(st, c) && !answered():
-				r.note(ctx, c, noRoute)
+			case !now.Before(order) && in.issuer.GetSpec().GetDns() == nil && !answered():
+				progress := progressOf(c)
+				progress.Detail = noRoute
+				_ = r.record(ctx, in, &fsmpb.RecordCertificate{Progress: progress}) // it is logged
 				pause = min(pause, lookForRoute)
-				continue
+			default:
+				due = append(due, in)
 			}
-			key := certificate{c.GetTenant(), c.GetName()}
-			r.mu.Lock()
-			begins := !r.busy[key] && len(r.busy) < maxOrders
-			if begins {
-				r.busy[key] = true
-			}
-			r.mu.Unlock()
-			if !begins {
-				continue // the end of one that is under way wakes the loop
-			}
-			working.Go(func() {
-				r.work(ctx, c)
-				r.mu.Lock()
-				delete(r.busy, key)
-				r.mu.Unlock()
-				r.wakeUp()
-			})
 		}
 	}
-	return pause
+	return due, pause
 }
 
-// provedInDNS reports whether no proxy has to answer the authority.
-func provedInDNS(st *fsm.State, c *fsmpb.ManagedCertificate) bool {
-	issuer, _ := st.Issuer(c.GetTenant(), c.GetSpec().GetIssuer())
-	return issuer.GetSpec().GetDns() != nil
+func (r *Renewer) isRunning(c *fsmpb.ManagedCertificate) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, ok := r.running[keyOf(c)]
+	return ok
 }
 
-// note records why there is no work on a certificate, unless it is known.
-func (r *Renewer) note(ctx context.Context, c *fsmpb.ManagedCertificate, detail string) {
-	if c.GetProgress().GetDetail() == detail {
-		return
+// start starts an attempt if the limits allow it, and reports whether it did.
+func (r *Renewer) start(ctx context.Context, in inputs, working *sync.WaitGroup) bool {
+	if c, _ := r.Cluster.State().Certificate(in.of.Tenant, in.of.Name); c != in.of {
+		r.wakeUp() // an attempt may have ended since the pass read the state
+		return false
 	}
-	progress := &fsmpb.CertificateProgress{}
-	if c.GetProgress() != nil {
-		progress = proto.CloneOf(c.Progress)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	recent, ofTenant := 0, 0
+	for key, a := range r.running {
+		if time.Since(a.started) < slowAfter {
+			recent++
+		}
+		if key.tenant == in.of.Tenant {
+			ofTenant++
+		}
 	}
-	progress.Detail = detail
-	_ = r.record(ctx, c, progress) // it is logged
+	if recent >= maxOrders || ofTenant >= maxRunningPerTenant || len(r.running) >= maxRunning {
+		return false
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	r.running[keyOf(in.of)] = attempt{in, time.Now(), cancel}
+	working.Go(func() {
+		defer cancel(nil)
+		if err := r.work(ctx, in); err != nil && !errors.Is(err, errStale) {
+			sleep(ctx, pauseAfter(1)) // the backoff could not be recorded
+		}
+		r.mu.Lock()
+		delete(r.running, keyOf(in.of))
+		r.mu.Unlock()
+		r.wakeUp()
+	})
+	return true
 }
 
-// errOther means that somebody has deleted or changed a certificate while there was work on it.
-var errOther = errors.New("the certificate was changed or deleted while it was being ordered")
+// sleep returns after d, or when ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
 
-// record stores how far the work on a certificate is.
-func (r *Renewer) record(ctx context.Context, c *fsmpb.ManagedCertificate, progress *fsmpb.CertificateProgress) error {
-	if proto.Equal(progress, c.GetProgress()) {
+// progressOf returns a copy of a certificate's progress. It is never nil.
+func progressOf(c *fsmpb.ManagedCertificate) *fsmpb.CertificateProgress {
+	if c.GetProgress() == nil {
+		return &fsmpb.CertificateProgress{}
+	}
+	return proto.CloneOf(c.Progress)
+}
+
+// errStale means that the result of an attempt is no longer wanted.
+var errStale = errors.New("the certificate was changed or deleted while it was being ordered")
+
+// record completes and proposes a command that stores an attempt's progress, unless it would change
+// nothing.
+func (r *Renewer) record(ctx context.Context, in inputs, c *fsmpb.RecordCertificate) error {
+	if c.Secret == nil && proto.Equal(c.Progress, in.of.GetProgress()) {
 		return nil
 	}
-	done, err := r.Cluster.Propose(ctx, &fsmpb.Command{By: fsm.ByCertificates, Op: &fsmpb.Command_RecordCertificate{RecordCertificate: &fsmpb.RecordCertificate{
-		Tenant: c.GetTenant(), Name: c.GetName(), Index: c.GetIndex(), Progress: proto.CloneOf(progress),
-	}}})
+	c = proto.CloneOf(c)
+	c.Tenant, c.Name, c.Index, c.IssuerIndex = in.of.Tenant, in.of.Name, in.of.Index, in.issuer.GetIndex()
+	done, err := r.propose(ctx, &fsmpb.Command{By: fsm.ByCertificates, Op: &fsmpb.Command_RecordCertificate{RecordCertificate: c}})
 	if err != nil && ctx.Err() == nil {
-		r.Log.Warn("cannot record the status of a certificate", "tenant", c.GetTenant(), "certificate", c.GetName(), "error", err)
+		r.Log.Warn("cannot record the status of a certificate", "tenant", c.Tenant, "certificate", c.Name, "error", err)
 	}
 	if done.GetUnchanged() {
-		return errOther
+		return errStale
 	}
 	return err
 }
 
-// nextOrder returns when the next certificate should be ordered.
-func nextOrder(st *fsm.State, c *fsmpb.ManagedCertificate) time.Time {
-	p := c.GetProgress()
-	next := time.Unix(0, p.GetNext())
-	if p.GetOrder() != "" || p.GetFailures() > 0 || p.GetNext() == 0 {
-		return next
+// propose is like Cluster.Propose, but also returns an error if the command was rejected.
+func (r *Renewer) propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+	result, err := r.Cluster.Propose(ctx, c)
+	if err != nil {
+		return nil, err
 	}
-	secret, ok := st.Secret(c.GetTenant(), c.GetName())
-	if !ok {
-		return time.Time{}
-	}
-	if certificates := secret.GetInfo().GetCertificates(); secret.GetVersion() != p.GetVersion() && len(certificates) > 0 {
-		next = twoThirds(certificates[0].GetNotBefore(), certificates[0].GetNotAfter()) // somebody has stored another one
-	}
-	return next
-}
-
-// twoThirds returns when a third of a certificate's life is left.
-func twoThirds(notBefore, notAfter int64) time.Time {
-	return time.Unix(0, notAfter-(notAfter-notBefore)/3)
-}
-
-// nextQuestion returns when to ask the authority whether to renew earlier. A new leader asks for each certificate at once, and so
-// does one whose state is from a backup.
-func (r *Renewer) nextQuestion(st *fsm.State, c *fsmpb.ManagedCertificate) time.Time {
-	secret, _ := st.Secret(c.GetTenant(), c.GetName())
-	if p := c.GetProgress(); p.GetFailures() > 0 || p.GetOrder() != "" || p.GetVersion() == "" || secret.GetVersion() != p.GetVersion() {
-		return r.Now().Add(askAgain) // there is an attempt to come, or the authority does not know the certificate
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.asked[certificate{c.GetTenant(), c.GetName()}].Add(askAgain)
+	return result, fsm.ResultError(result)
 }
