@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/api/internal/decode"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -34,7 +36,7 @@ const (
 func certificateJSON(st *fsm.State, x *fsmpb.ManagedCertificate) wire.ManagedCertificate {
 	return wire.ManagedCertificate{
 		Name: x.GetName(), Tenant: x.GetTenant(), Names: x.GetSpec().GetNames(), Issuer: x.GetSpec().GetIssuer(), Profile: x.GetSpec().GetProfile(),
-		Fleets: x.GetSpec().GetFleets(), Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(), Status: CertificateStatus(st, x, time.Now()),
+		Fleets: st.CertificateFleets(x.GetTenant(), x.GetName()), Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(), Status: CertificateStatus(st, x, time.Now()),
 	}
 }
 
@@ -67,8 +69,8 @@ func CertificateStatus(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time
 }
 
 // mayUseCertificate reports whether one of the caller's fleets may use a certificate.
-func (c *call) mayUseCertificate(x *fsmpb.ManagedCertificate) bool {
-	return c.mayUse(&fsmpb.Secret{Fleets: x.GetSpec().GetFleets()})
+func (c *call) mayUseCertificate(st *fsm.State, x *fsmpb.ManagedCertificate) bool {
+	return c.mayUse(&fsmpb.Secret{Fleets: st.CertificateFleets(x.GetTenant(), x.GetName())})
 }
 
 func listCertificates(_ *Server, c *call, st *fsm.State) (any, error) {
@@ -79,7 +81,8 @@ func listCertificates(_ *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return paged(p, st.Certificates(c.param("tenant"), p.after), (*fsmpb.ManagedCertificate).GetName, c.mayUseCertificate,
+	visible := func(x *fsmpb.ManagedCertificate) bool { return c.mayUseCertificate(st, x) }
+	return paged(p, st.Certificates(c.param("tenant"), p.after), (*fsmpb.ManagedCertificate).GetName, visible,
 		func(x *fsmpb.ManagedCertificate) wire.ManagedCertificate { return certificateJSON(st, x) }), nil
 }
 
@@ -97,14 +100,13 @@ func certificateOf(c *call, st *fsm.State) (*fsmpb.ManagedCertificate, error) {
 		return nil, err
 	}
 	row, ok := st.Certificate(c.param("tenant"), c.param("certificate"))
-	if !ok || !c.mayUseCertificate(row) {
+	if !ok || !c.mayUseCertificate(st, row) {
 		return nil, refuse(wire.CodeCertificateNotFound, "tenant %q has no managed certificate %q", c.param("tenant"), c.param("certificate"))
 	}
 	return row, nil
 }
 
-// putCertificate has a certificate ordered. If there is no secret of its name it first stores a stand-in, since a listener
-// without its secret never starts.
+// putCertificate creates or updates a managed certificate, which the leader then orders.
 func (s *Server) putCertificate(c *call) (*answer, error) {
 	raw, err := c.body()
 	if err != nil {
@@ -112,6 +114,7 @@ func (s *Server) putCertificate(c *call) (*answer, error) {
 	}
 	var in wire.ManagedCertificatePut
 	d := decodeBody(raw, &in)
+	keepFleets := len(in.Fleets) == 0
 	spec := d.certificate(&in)
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -132,25 +135,41 @@ func (s *Server) putCertificate(c *call) (*answer, error) {
 	if err := checkWildcards(st, tenant, spec); err != nil {
 		return nil, err
 	}
-	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec}
-	if _, there := st.Secret(tenant, name); !there {
-		if _, _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
-			return nil, err
-		}
-		chain, key, err := standIn(spec.Names, time.Now())
-		if err != nil {
-			return nil, err
-		}
-		secret, err := s.CertificateSecret(c.ctx, tenant, name, chain, key)
-		if err != nil {
-			return nil, err
-		}
-		secret.Fleets = spec.Fleets
-		if _, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}}); err != nil {
-			return nil, err
-		}
+	if keepFleets {
+		spec.Fleets = st.CertificateFleets(tenant, name) // older feature levels ignore KeepFleets
+	}
+	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec, KeepFleets: keepFleets}
+	if err := s.prepareSecret(c, st, command); err != nil {
+		return nil, err
 	}
 	return s.writeCertificate(c, raw, command)
+}
+
+// prepareSecret writes a certificate's secret before the certificate is put, if necessary. A
+// missing secret gets a placeholder, because a listener never starts without its secret. An
+// existing one gets the certificate's fleets, unless Apply does that.
+func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertificate) error {
+	tenant, name := command.Tenant, command.Name
+	x, exists := st.Secret(tenant, name)
+	if exists && (st.FeatureLevel() >= fsm.LevelPreconditions || slices.Equal(x.Fleets, command.Spec.Fleets)) {
+		return nil
+	}
+	if _, _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
+		return err
+	}
+	secret := &fsmpb.PutSecret{Tenant: tenant, Name: name, Sealed: x.GetSealed(), KeyId: x.GetKeyId(), Hash: x.GetHash(), Info: x.GetInfo()}
+	if !exists {
+		chain, key, err := standIn(command.Spec.Names, time.Now())
+		if err != nil {
+			return err
+		}
+		if secret, err = s.CertificateSecret(c.ctx, tenant, name, chain, key); err != nil {
+			return err
+		}
+	}
+	secret.Fleets = command.Spec.Fleets
+	_, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
+	return err
 }
 
 func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertificate) (*answer, error) {
@@ -158,9 +177,14 @@ func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertifi
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: wire.ManagedCertificateWritten{
-		Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged(),
-	}}, nil
+	out := wire.ManagedCertificateWritten{Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
+	if fleets := command.Spec.Fleets; len(fleets) > 0 {
+		secret := &fsmpb.PutSecret{Tenant: command.Tenant, Name: command.Name, Fleets: fleets}
+		if barred, _ := c.barredBy(s.since(c, r), secret); barred != nil {
+			out.Notices = &barred
+		}
+	}
+	return &answer{status: statusOf(r), body: out}, nil
 }
 
 // onlyIssuer returns the issuer of a tenant that has one.
@@ -214,6 +238,9 @@ func (d decoder) certificate(in *wire.ManagedCertificatePut) *fsmpb.CertificateS
 	}
 	if !printableASCII(in.Profile) {
 		d.Fail(wire.CodeInvalid, "profile", "must contain only printable ASCII characters")
+	}
+	if slices.Equal(in.Fleets, []string{allFleets}) {
+		in.Fleets = nil
 	}
 	for i, fleet := range in.Fleets {
 		if detail := checkOwnName(fleet); detail != "" {
@@ -276,7 +303,11 @@ func (s *Server) renewCertificate(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.writeCertificate(c, nil, &fsmpb.PutCertificate{Tenant: row.GetTenant(), Name: row.GetName(), Spec: row.GetSpec(), Renew: true})
+	spec := proto.CloneOf(row.GetSpec())
+	spec.Fleets = st.CertificateFleets(row.GetTenant(), row.GetName())
+	return s.writeCertificate(c, nil, &fsmpb.PutCertificate{
+		Tenant: row.GetTenant(), Name: row.GetName(), Spec: spec, Renew: true, KeepFleets: true,
+	})
 }
 
 // deleteCertificate ends the renewals. The secret stays.

@@ -262,7 +262,7 @@ func TestCertificates(t *testing.T) {
 	}
 	before := decoded[wire.Secret](r.get(secretsPath+"/shop"), 200)
 	r.put(path, `{"names":["shop.example.com"],"issuer":"le","profile":"shortlived","fleets":["mesh","edge","mesh"]}`).is(200)
-	if after := decoded[wire.Secret](r.get(secretsPath+"/shop"), 200); after.Version != before.Version {
+	if after := decoded[wire.Secret](r.get(secretsPath+"/shop"), 200); after.Certificates[0].Fingerprint != before.Certificates[0].Fingerprint {
 		t.Error("a certificate has replaced a secret that was there")
 	}
 	got := decoded[wire.ManagedCertificate](r.get(path), 200)

@@ -24,6 +24,9 @@ type Deps struct {
 	Secrets Sealer
 	// Directories are the URLs of the authorities that the leader may ask for certificates; nil: those of Let's Encrypt.
 	Directories []string
+	// RegisterAccount registers a new account key with an issuer's CA. If it is nil, keys are rotated
+	// without that check.
+	RegisterAccount func(ctx context.Context, issuer *fsmpb.Issuer, account *fsmpb.Account) error
 	// CloseAccount has the authority of an issuer close the account of a key that is replaced; nil: it stays.
 	CloseAccount func(ctx context.Context, issuer *fsmpb.IssuerSpec, old *fsmpb.Account) error
 	// Signer signs backups, and says which ones are from nodes with the same key; nil without a key.

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -15,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/mholt/acmez/v3/acme"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -132,19 +129,23 @@ func (d decoder) issuer(in *wire.IssuerPut, allowed []string) *fsmpb.IssuerSpec 
 		}
 	}
 	spec.Dns = d.dnsProof(in.DNS)
-	if in.EAB == nil {
-		return spec
+	if in.EAB != nil {
+		d.externalAccount(in.EAB)
+		spec.EabKid = in.EAB.KID
 	}
-	spec.EabKid = d.Text("eab.kid", in.EAB.KID, maxKIDBytes)
-	if spec.EabKid == "" || !printableASCII(spec.EabKid) {
+	return spec
+}
+
+// externalAccount validates an external account binding and normalizes its key.
+func (d decoder) externalAccount(in *wire.ExternalAccount) {
+	if kid := d.Text("eab.kid", in.KID, maxKIDBytes); kid == "" || !printableASCII(kid) {
 		d.Fail(wire.CodeInvalid, "eab.kid", "must be the external account binding (EAB) key ID from the CA")
 	}
 	// Authorities also hand out the other alphabet, and padding.
-	in.EAB.Key = strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(strings.TrimSpace(in.EAB.Key))
-	if key, err := base64.RawURLEncoding.DecodeString(in.EAB.Key); err != nil || len(key) > maxKIDBytes {
+	in.Key = strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(strings.TrimSpace(in.Key))
+	if key, err := base64.RawURLEncoding.DecodeString(in.Key); err != nil || len(key) > maxKIDBytes {
 		d.Fail(wire.CodeInvalid, "eab.key", "must be the external account binding (EAB) key from the CA, in base64url")
 	}
-	return spec
 }
 
 // checkCA returns what is wrong with certificates in PEM.
@@ -238,125 +239,4 @@ func (s *Server) deleteIssuer(c *call) (*answer, error) {
 	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteIssuer{
 		DeleteIssuer: &fsmpb.DeleteIssuer{Tenant: c.param("tenant"), Name: c.param("issuer")},
 	}})
-}
-
-// rotateAccount gives a tenant a new key for authorities, and the fleets a revision with the new thumbprint. Until the
-// proxies have it, the leader orders nothing. Then it closes the old account, so that whoever has its key can prove nothing. A client
-// that leaves does not stop it in the middle.
-func (s *Server) rotateAccount(c *call) (*answer, error) {
-	st, err := s.confirmed(c.ctx)
-	if err != nil {
-		return nil, err
-	}
-	tenant := c.param("tenant")
-	if _, err := tenantOf(c, st); err != nil {
-		return nil, err
-	}
-	old, ok := st.Account(tenant)
-	if !ok {
-		return nil, refuse(wire.CodeIssuerNotFound, "tenant %q has no ACME account key yet; the key is created with the first issuer", tenant)
-	}
-	command, err := s.newAccount(tenant, old.GetThumbprint())
-	if err != nil {
-		return nil, err
-	}
-	r, err := s.propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_PutAccount{PutAccount: command}})
-	if err != nil {
-		return nil, err
-	}
-	out := wire.KeyRotated{Index: r.GetIndex(), Fleets: []wire.RouteRevision{}}
-	if !r.GetReplayed() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), s.cfg.RequestLimit)
-		defer cancel()
-		c.ctx = ctx
-		out.Warnings = append(s.replaceThumbprint(c, tenant, old.GetThumbprint(), command.Thumbprint), s.closeAccounts(ctx, st, old)...)
-	}
-	st = s.since(c, &fsmpb.Result{Index: c.index})
-	account, _ := st.Account(tenant)
-	out.Thumbprint = account.GetThumbprint()
-	for f := range st.Fleets(tenant, "") {
-		if len(containing(st, f, out.Thumbprint)) > 0 {
-			out.Fleets = append(out.Fleets, wire.RouteRevision{Fleet: f.GetName(), Revision: f.GetRevision()})
-		}
-	}
-	return &answer{body: out}, nil
-}
-
-// closeAccounts closes a tenant's old account at the authorities of its issuers. It returns those that have not done it.
-func (s *Server) closeAccounts(ctx context.Context, st *fsm.State, old *fsmpb.Account) (failed []wire.FieldError) {
-	if s.deps.CloseAccount == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestLimit/2) // so that there is an answer
-	defer cancel()
-	closed := map[string]bool{}
-	for issuer := range st.Issuers(old.GetTenant(), "") {
-		directory := issuer.GetSpec().GetDirectory()
-		if closed[directory] {
-			continue
-		}
-		closed[directory] = true
-		if err := s.deps.CloseAccount(ctx, issuer.GetSpec(), old); err != nil {
-			failed = append(failed, wire.FieldError{Detail: fmt.Sprintf(
-				"%s did not deactivate the old account (%v). Until its authorisations for your domains expire, "+
-					"anyone with the old key can obtain certificates from this CA: "+
-					"ask the CA to deactivate the account with the key thumbprint %s", directory, err, old.GetThumbprint())})
-		}
-	}
-	return failed
-}
-
-// replaceThumbprint makes a revision of each fleet whose route has the old thumbprint. It returns the fleets where that
-// has failed.
-func (s *Server) replaceThumbprint(c *call, tenant, old, now string) (failed []wire.FieldError) {
-	for f := range s.deps.Cluster.State().Fleets(tenant, "") {
-		if err := s.replaceIn(c, tenant, f.GetName(), old, now); err != nil {
-			failed = append(failed, wire.FieldError{Detail: fmt.Sprintf(
-				"fleet %s still has the old HTTP-01 challenge route (%s); run: ecpctl certificates route --fleet %[1]s --apply", f.GetName(), problemOf(err).Detail)})
-		}
-	}
-	return failed
-}
-
-// replaceIn replaces a thumbprint in a fleet's resources, also if somebody else changes the fleet at the same time.
-func (s *Server) replaceIn(c *call, tenant, fleet, old, now string) error {
-	for {
-		st := s.deps.Cluster.State()
-		f, _ := st.Fleet(tenant, fleet)
-		change := &fsmpb.ChangeFleet{
-			Tenant: tenant, Fleet: fleet, ExpectRevision: proto.Uint64(f.GetRevision()), Message: "new ACME account key",
-		}
-		for _, res := range containing(st, f, old) {
-			res = proto.CloneOf(res)
-			res.Body = bytes.ReplaceAll(res.Body, []byte(old), []byte(now)) // all thumbprints have the same length
-			res.Hash = fsm.ResourceHash(res.Body, res.Aliases, res.TtlMs)
-			change.Upsert = append(change.Upsert, res)
-		}
-		if change.Upsert == nil {
-			return nil
-		}
-		_, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
-		if fsm.CodeOf(err) != fsm.CodeRevisionConflict {
-			return err
-		}
-		if _, err := s.confirmed(c.ctx); err != nil {
-			return err
-		}
-	}
-}
-
-// containing returns the resources of a fleet's newest revision that have a text.
-func containing(st *fsm.State, f *fsmpb.Fleet, text string) (found []*fsmpb.Resource) {
-	rev, ok := st.Revision(f.GetTenant(), f.GetName(), 0)
-	if !ok {
-		return nil
-	}
-	for _, url := range rev.Types() {
-		for res := range rev.Resources(url) {
-			if bytes.Contains(res.GetBody(), []byte(text)) {
-				found = append(found, res)
-			}
-		}
-	}
-	return found
 }

@@ -217,7 +217,7 @@ func certificateRoutes() []Route {
 		{get, issuerPath, "getIssuer", operator, ScopeFleet, KindPlain, reading, read(getIssuer)},
 		{put, issuerPath, "putIssuer", operator, ScopeFleet, KindPlain, nil, sealing((*Server).putIssuer)},
 		{del, issuerPath, "deleteIssuer", operator, ScopeFleet, KindPlain, nil, (*Server).deleteIssuer},
-		{post, issuersPath + "/rotate", "rotateIssuers", operator, ScopeFleet, KindPlain, nil, sealing((*Server).rotateAccount)},
+		{post, issuersPath + "/rotate", "rotateIssuers", operator, ScopeFleet, KindPlain, []string{"force", "issuer"}, sealing((*Server).rotateAccount)},
 		{get, certificatesPath, "listCertificates", viewer, ScopeWithin, KindPlain, listing, read(listCertificates)},
 		{get, certificatePath, "getCertificate", viewer, ScopeWithin, KindPlain, reading, read(getCertificate)},
 		{put, certificatePath, "putCertificate", operator, ScopeFleet, KindPlain, nil, sealing((*Server).putCertificate)},

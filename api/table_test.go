@@ -92,7 +92,7 @@ func shapes() map[string]any {
 		"SourceHTTP": wire.SourceHTTP{}, "SourceService": wire.SourceService{}, "SourcePut": wire.SourcePut{}, "Source": wire.Source{}, "SourceList": wire.List[wire.Source]{},
 		"SourceStatus": wire.SourceStatus{}, "SourceServiceStatus": wire.SourceServiceStatus{}, "SourceWritten": wire.SourceWritten{}, "SourceFound": wire.SourceFound{},
 		"ExternalAccount": wire.ExternalAccount{}, "DNSProof": wire.DNSProof{}, "DNSUpdates": wire.DNSUpdates{}, "DNSWebhook": wire.DNSWebhook{},
-		"KeyRotated": wire.KeyRotated{}, "RouteRevision": wire.RouteRevision{},
+		"KeyRotation": wire.KeyRotation{}, "KeyRotated": wire.KeyRotated{}, "RouteRevision": wire.RouteRevision{},
 		"ManagedCertificate": wire.ManagedCertificate{}, "ManagedCertificateList": wire.List[wire.ManagedCertificate]{}, "ManagedCertificatePut": wire.ManagedCertificatePut{},
 		"ManagedCertificateWritten": wire.ManagedCertificateWritten{}, "CertificateStatus": wire.CertificateStatus{},
 		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": wire.List[wire.Expiry]{}, "ProxyList": wire.List[wire.Proxy]{}, "Locality": wire.Locality{},

@@ -31,7 +31,26 @@ func (c *Client) DeleteIssuer(ctx context.Context, name string) (*wire.Deleted, 
 // RotateIssuers rotates the ACME account key that the tenant's issuers share. Each fleet that
 // serves HTTP-01 challenges gets a revision with the new challenge route.
 func (c *Client) RotateIssuers(ctx context.Context) (*wire.KeyRotated, error) {
-	return send[wire.KeyRotated](ctx, c, http.MethodPost, c.ofTenant("issuers", "rotate"), nil, nil)
+	return c.RotateIssuersWith(ctx, RotateOptions{})
+}
+
+// RotateOptions configure RotateIssuersWith.
+type RotateOptions struct {
+	// Force rotates the key even if a CA does not register the new one.
+	Force bool
+	// EAB is a new external account binding for Issuer. Set both or neither.
+	EAB    *wire.ExternalAccount
+	Issuer string
+}
+
+// RotateIssuersWith is like RotateIssuers, but takes options.
+func (c *Client) RotateIssuersWith(ctx context.Context, o RotateOptions) (*wire.KeyRotated, error) {
+	var body any
+	if o.EAB != nil {
+		body = wire.KeyRotation{EAB: o.EAB}
+	}
+	query := queryOf("force", flag(o.Force), "issuer", o.Issuer)
+	return send[wire.KeyRotated](ctx, c, http.MethodPost, c.ofTenant("issuers", "rotate"), query, body)
 }
 
 // Certificates lists the tenant's automatically renewed certificates by name.

@@ -919,10 +919,20 @@ paths:
       tags: [certificates]
       summary: Rotate the ACME account key shared by a tenant's issuers
       description: |
+        The new key is first registered with the certificate authority (CA) of every issuer. If that fails, nothing changes, and the
+        response is 409 `registration_failed`.
+
         Each fleet whose challenge route has the old thumbprint gets a revision with the new one, through a normal rollout. No
         certificate is ordered with HTTP-01 until a fleet has the new thumbprint. The certificate authorities deactivate the old
         account.
-      parameters: [*key]
+      parameters:
+        - *key
+        - {name: force, in: query, description: 'Override `registration_failed`, for a stolen key', schema: {type: boolean}}
+        - {name: issuer, in: query, description: The issuer that the binding in the body is for, schema: {$ref: '#/components/schemas/FreeName'}}
+      requestBody:
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/KeyRotation'}}
+          application/yaml: {schema: {$ref: '#/components/schemas/KeyRotation'}}
       responses:
         '200':
           description: The new thumbprint
@@ -951,6 +961,8 @@ paths:
       description: |
         An issuer is a certificate authority (CA) that supports ACME (RFC 8555). The nodes must allow its directory URL
         (`--acme-directories`). Creating a tenant's first issuer also generates the account key, which all its issuers share.
+
+        Changing the directory reissues the issuer's certificates. Any other change retries those that are failing.
       parameters: [*key]
       requestBody:
         required: true
@@ -1984,7 +1996,7 @@ components:
         | 401, 403 | `unauthenticated`, `forbidden` |
         | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found` |
         | 405, 408, 426 | `method_not_allowed`; `request_timeout`, `too_slow` (ends a stream; never an HTTP status); `upgrade_required` |
-        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `address_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `has_source` |
+        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `address_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source` |
         | 410 | `epoch_changed`, `events_gone` |
         | 413, 415, 422 | `body_too_large`, `unsupported_media_type`, `idempotency_mismatch` or `apply_failed` |
         | 429 | `too_many_requests` |
@@ -2018,6 +2030,7 @@ components:
         - secret_not_found
         - issuer_not_found
         - certificate_not_found
+        - registration_failed
         - source_not_found
         - has_source
         - proxy_not_found
@@ -2761,6 +2774,12 @@ components:
         tenant: {$ref: '#/components/schemas/OwnName'}
         index: {$ref: '#/components/schemas/Index'}
         unchanged: {type: boolean}
+    KeyRotation:
+      type: object
+      description: A new external account binding, with its key, for a CA that accepts each binding only once. Ignored without `issuer`.
+      additionalProperties: false
+      properties:
+        eab: {$ref: '#/components/schemas/ExternalAccount'}
     KeyRotated:
       type: object
       additionalProperties: false
@@ -2769,7 +2788,7 @@ components:
         thumbprint: {type: string}
         index: {$ref: '#/components/schemas/Index'}
         fleets: {type: array, description: Fleets whose latest revision has the new challenge route, items: {$ref: '#/components/schemas/RouteRevision'}}
-        warnings: {type: array, description: 'Fleets that still have the old route, and CAs that have not deactivated the old account', items: {$ref: '#/components/schemas/FieldError'}}
+        warnings: {type: array, description: 'Fleets that still have the old route, and CAs that have not registered the new key or deactivated the old one', items: {$ref: '#/components/schemas/FieldError'}}
     RouteRevision:
       type: object
       additionalProperties: false
@@ -2821,7 +2840,12 @@ components:
         names: {type: array, minItems: 1, maxItems: 100, description: Lower-case DNS names. Wildcards (`*.`) require an issuer with `dns`, items: {type: string}}
         issuer: {type: string, description: Defaults to the tenant's only issuer}
         profile: {type: string, maxLength: 64, description: 'A certificate profile of the CA, such as `shortlived`'}
-        fleets: {type: array, description: Fleets that may use the secret; defaults to all fleets in the tenant, items: {$ref: '#/components/schemas/OwnName'}}
+        fleets:
+          type: array
+          description: |
+            Restricts the secret to these fleets immediately; `["*"]` lifts the restriction. If omitted or empty, an existing secret
+            keeps its fleets, and a new one is available to all fleets in the tenant.
+          items: {type: string}
     ManagedCertificateWritten:
       type: object
       additionalProperties: false
@@ -2831,6 +2855,7 @@ components:
         tenant: {$ref: '#/components/schemas/OwnName'}
         index: {$ref: '#/components/schemas/Index'}
         unchanged: {type: boolean}
+        notices: {$ref: '#/components/schemas/Notices'}
 
     PastEndpoints:
       type: object

@@ -88,13 +88,20 @@ type IssuerWritten struct {
 	Unchanged bool   `json:"unchanged,omitempty"`
 }
 
+// KeyRotation is the optional body of a request to rotate a tenant's account key.
+type KeyRotation struct {
+	// EAB is a new external account binding for the issuer that the query names.
+	EAB *ExternalAccount `json:"eab,omitempty"`
+}
+
 // KeyRotated answers the rotation of a tenant's account key.
 type KeyRotated struct {
 	Thumbprint string `json:"thumbprint"`
 	Index      uint64 `json:"index"`
 	// Fleets have the route with the new thumbprint.
 	Fleets []RouteRevision `json:"fleets"`
-	// Warnings name the fleets that still have the old route, and the authorities that have not closed the old account.
+	// Warnings name the fleets that still have the old route, and the CAs that have not registered
+	// the new key or deactivated the old one.
 	Warnings []FieldError `json:"warnings,omitempty"`
 }
 
@@ -146,8 +153,10 @@ type ManagedCertificatePut struct {
 	// Issuer may be absent if the tenant has only one.
 	Issuer string `json:"issuer,omitempty"`
 	// Profile is one of the authority's, such as "shortlived".
-	Profile string   `json:"profile,omitempty"`
-	Fleets  []string `json:"fleets,omitempty"`
+	Profile string `json:"profile,omitempty"`
+	// Fleets restricts the secret to these fleets immediately; ["*"] lifts the restriction. If it is
+	// empty, the current restriction is kept.
+	Fleets []string `json:"fleets,omitempty"`
 }
 
 // ManagedCertificateWritten answers a PUT of a certificate, and the order to renew it now.
@@ -156,4 +165,7 @@ type ManagedCertificateWritten struct {
 	Tenant    string `json:"tenant"`
 	Index     uint64 `json:"index"`
 	Unchanged bool   `json:"unchanged,omitempty"`
+	// Notices name the fleets that reference the secret but may not use it. The pointer keeps this
+	// type comparable.
+	Notices *[]FieldError `json:"notices,omitempty"`
 }

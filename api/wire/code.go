@@ -53,6 +53,7 @@ const (
 	CodeSecretNotFound      Code = "secret_not_found"      // the secret does not exist
 	CodeIssuerNotFound      Code = "issuer_not_found"      // the issuer does not exist, or the tenant has none
 	CodeCertificateNotFound Code = "certificate_not_found" // no managed certificate has this name
+	CodeRegistrationFailed  Code = "registration_failed"   // a CA did not register the new ACME account key; force rotates the key anyway
 	CodeSourceNotFound      Code = "source_not_found"      // the source does not exist
 	CodeHasSource           Code = "has_source"            // a service discovery source manages the service's endpoints
 	CodeProxyNotFound       Code = "proxy_not_found"       // the proxy is unknown
@@ -116,7 +117,8 @@ func (c Code) Status() int {
 	case CodeTenantNotEmpty, CodeTenantProtected, CodeFleetHasProxies, CodeRevisionConflict,
 		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout,
 		CodeAddressConflict, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
-		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource:
+		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
+		CodeRegistrationFailed:
 		return http.StatusConflict
 	case CodeTooManyRequests:
 		return http.StatusTooManyRequests

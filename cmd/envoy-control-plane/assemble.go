@@ -80,6 +80,7 @@ func newServer(ctx context.Context, c *config, log *slog.Logger) (*server, error
 	deps := api.Deps{
 		Log: log.With("part", "api"), Registry: s.registry, Cluster: s.cluster, Resources: messages, Ready: s.parts,
 		Signer: signer, Directories: c.acmeDirectories, CloseAccount: s.renewals.CloseAccount,
+		RegisterAccount: s.renewals.RegisterAccount,
 	}
 	if c.keys != nil {
 		deps.Secrets, fleets.keys = c.keys, c.keys
