@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,7 +58,7 @@ certificate is issued. An existing secret is kept until the certificate is issue
 	flags.StringSliceVar(&in.Names, "names", nil, "DNS names to include in the certificate")
 	flags.StringVar(&in.Issuer, "issuer", "", "issuer to order from (default: the tenant's only issuer)")
 	flags.StringVar(&in.Profile, "profile", "", "ACME profile offered by the CA, such as shortlived")
-	flags.StringSliceVar(&in.Fleets, "fleets", nil, "restrict the certificate to these fleets (default: all fleets in the tenant)")
+	flags.StringSliceVar(&in.Fleets, "fleets", nil, "restrict the secret to these fleets immediately, or '*' for all (default: keep its fleets; all for a new secret)")
 	addCertificateWait(cmd, &wait)
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		old, err := c.GetCertificate(cmd.Context(), args[0])
@@ -66,19 +67,42 @@ certificate is issued. An existing secret is kept until the certificate is issue
 			keepUnnamed(cmd, "names", &in.Names, old.Names)
 			keepUnnamed(cmd, "issuer", &in.Issuer, old.Issuer)
 			keepUnnamed(cmd, "profile", &in.Profile, old.Profile)
-			keepUnnamed(cmd, "fleets", &in.Fleets, old.Fleets)
 		case client.CodeOf(err) != wire.CodeCertificateNotFound:
 			return err
 		case len(in.Names) == 0:
 			return misuse("--names is required: specify the DNS names to include in the certificate")
 		}
-		w, err := c.PutCertificate(cmd.Context(), args[0], in)
+		w, err := putCertificate(cmd.Context(), c, args[0], in, old)
 		if err != nil {
 			return err
 		}
 		return a.ordered(cmd.Context(), c, w, putLine("certificate", w.Name, w.Unchanged), wait)
 	})
 	return cmd
+}
+
+// putCertificate puts a certificate; old is the existing one, or nil. Older nodes take omitted
+// fleets to mean all fleets and do not know "*", so it spells out what they need.
+func putCertificate(ctx context.Context, c *client.Client, name string, in wire.ManagedCertificatePut,
+	old *wire.ManagedCertificate,
+) (*wire.ManagedCertificateWritten, error) {
+	if len(in.Fleets) == 0 && old != nil {
+		in.Fleets = old.Fleets
+	}
+	if len(in.Fleets) == 0 {
+		secret, err := c.GetSecret(ctx, name)
+		if err == nil {
+			in.Fleets = secret.Fleets
+		} else if client.CodeOf(err) != wire.CodeSecretNotFound {
+			return nil, err
+		}
+	}
+	w, err := c.PutCertificate(ctx, name, in)
+	if client.CodeOf(err) == wire.CodeInvalidName && slices.Equal(in.Fleets, []string{"*"}) {
+		in.Fleets = nil
+		return c.PutCertificate(ctx, name, in)
+	}
+	return w, err
 }
 
 func (a *app) certificatesRenew() *cobra.Command {
@@ -102,6 +126,9 @@ func (a *app) certificatesRenew() *cobra.Command {
 
 // ordered prints that a certificate is ordered. With a time to wait, it prints the certificate once it is issued.
 func (a *app) ordered(ctx context.Context, c *client.Client, w *wire.ManagedCertificateWritten, line string, wait time.Duration) error {
+	if w.Notices != nil {
+		a.advise(*w.Notices)
+	}
 	if wait <= 0 {
 		return a.show(w, func(t *table) { t.line("%s", clean(line)) })
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,9 +63,10 @@ virtual host that serves the certificates' domains on port 80, and also on port 
 redirects there. The route requires Envoy 1.37 or later; with --apply, fleets with older versions
 get an equivalent Lua filter.
 
-With --apply, the route is added to a fleet as a normal revision, with authentication and
-authorization filters disabled for that route. The command warns about domains that no plaintext
-listener serves. Run it again after you add virtual hosts.`,
+With --apply, the route is added to a fleet as a normal revision, with all HTTP filters disabled for
+that route, so that no login applies to it. Where require_tls would hide the route, it is replaced
+by an equivalent redirect after the route. The command reports the obstacles that remain, such as
+domains that no plaintext listener serves. Run it again after you add virtual hosts or filters.`,
 		Example: `  ecpctl certificates route
   ecpctl certificates route --fleet edge --apply --wait`,
 		Args: noArguments,
@@ -173,6 +173,10 @@ func (a *app) applyChallengeRoute(ctx context.Context, c *client.Client, f *appl
 	if err != nil {
 		return err
 	}
+	a.advise(r.notices)
+	if len(p.staged) == 0 && len(served) > 0 {
+		return fmt.Errorf("the challenge route cannot be added to any virtual host in fleet %s; nothing was written", f.fleet)
+	}
 	if len(p.staged) == 0 {
 		return fmt.Errorf("no virtual host in fleet %s serves %s", f.fleet, strings.Join(names, ", "))
 	}
@@ -217,6 +221,7 @@ type fleetRoutes struct {
 	// configs are the RouteConfigurations by name.
 	configs map[string]*routeConfig
 	inline  []*routeConfig
+	notices []wire.FieldError
 }
 
 // routeDoc is a resource that may have virtual hosts.
@@ -232,8 +237,12 @@ type routeConfig struct {
 	config fields
 	// plain are the ports of listeners that use it without TLS.
 	plain []int
-	// logins are the names of filters before it that want a login.
-	logins []string
+	// https is set if a listener uses it with TLS on port 443, without client certificates.
+	https bool
+	// filters are the names of the HTTP filters before the router.
+	filters []string
+	// guards describe the network filters that may refuse a CA's plaintext connection.
+	guards []string
 	users  []routeUser
 }
 
@@ -302,69 +311,43 @@ func (r *fleetRoutes) listener(l *routeDoc) {
 			if config == nil {
 				continue
 			}
-			if get(chain, "transport_socket") == nil {
+			if socket := get(chain, "transport_socket"); socket == nil {
 				config.plain = append(config.plain, port)
+				config.guards = append(config.guards, networkGuards(l, filters)...)
+			} else if port == 443 && get(socket, "typed_config", "require_client_certificate") != true {
+				config.https = true
 			}
-			config.logins = append(config.logins, logins(manager)...)
+			config.filters = append(config.filters, httpFilters(manager)...)
 			config.users = append(config.users, routeUser{l, manager})
 		}
 	}
-}
-
-// login matches the types of filters that refuse requests without a login.
-var login = regexp.MustCompile(`[.]filters[.]http[.](api_key_auth|basic_auth|ext_authz|jwt_authn|oauth2|rbac)[.]`)
-
-// logins returns the names of filters that would refuse an authority.
-func logins(manager fields) (names []string) {
-	filters, _ := manager["http_filters"].([]any)
-	for _, f := range filters {
-		types, _ := get(f, "config_discovery", "type_urls").([]any)
-		for _, t := range append(types, get(f, "typed_config", "@type")) {
-			if login.MatchString(text(t)) {
-				names = append(names, text(get(f, "name")))
-				break
-			}
-		}
-	}
-	return names
 }
 
 // plan puts a route first into each virtual host that serves one of the names. served has the ports at which each name is served
 // without TLS.
 func (r *fleetRoutes) plan(names []string, route []byte) (p *plan, served map[string][]int, err error) {
 	served = map[string][]int{}
-	for _, config := range slices.Concat(slices.Collect(maps.Values(r.configs)), r.inline) {
+	var configs []*routeConfig
+	for _, name := range slices.Sorted(maps.Keys(r.configs)) {
+		configs = append(configs, r.configs[name])
+	}
+	configs = append(configs, r.inline...)
+	for _, config := range configs {
 		hosts, _ := config.config["virtual_hosts"].([]any)
-		chosen := map[int]bool{}
+		chosen := map[int][]string{}
 		for _, name := range names {
 			if i := hostFor(hosts, name); i >= 0 {
-				chosen[i] = true
+				chosen[i] = append(chosen[i], name)
 				served[name] = append(served[name], config.plain...)
 			}
 		}
-		for i := range chosen {
+		for _, i := range slices.Sorted(maps.Keys(chosen)) {
 			var own fields
 			if err := yaml.Unmarshal(route, &own); err != nil {
 				return nil, nil, err
 			}
-			settings, _ := own["typed_per_filter_config"].(fields)
-			if settings == nil && len(config.logins) > 0 {
-				settings = fields{}
-				own["typed_per_filter_config"] = settings
-			}
-			for _, filter := range config.logins {
-				settings[filter] = fields{"@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": true}
-			}
-			for _, user := range config.users {
-				if r.lua {
-					user.addLua()
-				}
-			}
 			host, _ := hosts[i].(fields)
-			others, _ := host["routes"].([]any)
-			others = slices.DeleteFunc(slices.Clone(others), func(r any) bool { return text(get(r, "match", "safe_regex", "regex")) == challengePaths })
-			host["routes"] = append([]any{own}, others...)
-			config.of.changed = true
+			r.addRoute(config, host, own, servedOverHTTPS(configs, chosen[i]))
 		}
 	}
 	p = &plan{}
@@ -376,6 +359,32 @@ func (r *fleetRoutes) plan(names []string, route []byte) (p *plan, served map[st
 		}
 	}
 	return p, served, errors.Join(errs...)
+}
+
+// addRoute makes route the first route of a virtual host, and clears its way. https is whether a CA
+// would find the route after a redirect to HTTPS.
+func (r *fleetRoutes) addRoute(config *routeConfig, host, route fields, https bool) {
+	if host["matcher"] != nil {
+		r.notice(config, host, `uses a matcher instead of routes, so the challenge route cannot be added; `+
+			`add it to the matcher yourself ("ecpctl certificates route" prints it), or use DNS-01`)
+		return
+	}
+	disableFilters(route, config.filters)
+	for _, user := range config.users {
+		if r.lua {
+			user.addLua()
+		}
+	}
+	others, _ := host["routes"].([]any)
+	others = slices.DeleteFunc(slices.Clone(others), func(r any) bool { return text(get(r, "match", "safe_regex", "regex")) == challengePaths })
+	if len(config.plain) > 0 && !https {
+		others = r.replaceRequireTLS(config, host, others)
+	}
+	for _, guard := range config.guards {
+		r.notice(config, host, "is behind "+guard+", which must admit the CA's connections; otherwise use DNS-01")
+	}
+	host["routes"] = append([]any{route}, others...)
+	config.of.changed = true
 }
 
 // hostFor returns which virtual host Envoy chooses for a name, -1 for none: that with the name itself, else with the longest

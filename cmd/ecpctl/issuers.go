@@ -1,10 +1,14 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -26,13 +30,14 @@ nodes.`,
 
 func (a *app) issuersPut() *cobra.Command {
 	var in wire.IssuerPut
-	var external wire.ExternalAccount
-	var ca, keyFile string
+	var binding bindingFlags
+	var ca string
 	var proof dnsFlags
 	cmd := &cobra.Command{
 		Use:   "put NAME --accept-terms",
 		Short: "Create or update an issuer",
-		Long: `Create or update an issuer. Settings that you omit keep their current values.
+		Long: `Create or update an issuer. Settings that you omit keep their current values. Changing the directory
+reissues the issuer's certificates; any other change retries those that are failing.
 
 The CA validates each domain with a challenge. By default, the proxies solve HTTP-01 challenges.
 With --dns-server or --dns-webhook, the nodes solve DNS-01 challenges, which wildcard certificates
@@ -50,15 +55,15 @@ all of the issuer's DNS settings.`,
 	flags.StringVar(&in.Email, "email", "", "contact email address for the ACME account")
 	flags.BoolVar(&in.AcceptTerms, "accept-terms", false, "accept the CA's terms of service (required)")
 	flags.StringVar(&ca, "directory-ca", "", "PEM `FILE` with the CA certificates that verify the ACME server (default: the nodes' system trust store)")
-	flags.StringVar(&external.KID, "eab-kid", "", "key `ID` for external account binding (EAB)")
-	flags.StringVar(&keyFile, "eab-key-file", "", "`FILE` with the base64url-encoded EAB key")
+	binding.add(flags)
 	proof.add(flags)
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		switch {
-		case !in.AcceptTerms:
+		if !in.AcceptTerms {
 			return misuse("--accept-terms is required: the CA only issues certificates if you accept its terms of service")
-		case (external.KID == "") != (keyFile == ""):
-			return misuse("--eab-kid and --eab-key-file must be used together")
+		}
+		external, err := binding.read()
+		if err != nil {
+			return err
 		}
 		old, err := c.GetIssuer(cmd.Context(), args[0])
 		switch {
@@ -80,18 +85,34 @@ all of the issuer's DNS settings.`,
 			}
 			in.CA = string(text)
 		}
-		if keyFile != "" {
-			text, err := os.ReadFile(keyFile)
-			if err != nil {
-				return misuse("--eab-key-file: %w", err)
-			}
-			external.Key = strings.TrimSpace(string(text))
-			in.EAB = &external
-		}
+		in.EAB = cmp.Or(external, in.EAB)
 		w, err := c.PutIssuer(cmd.Context(), args[0], in)
 		return a.answer(w, err, func(t *table) { t.line("%s", clean(putLine("issuer", w.Name, w.Unchanged))) })
 	})
 	return cmd
+}
+
+// bindingFlags specify an external account binding.
+type bindingFlags struct{ kid, keyFile string }
+
+func (f *bindingFlags) add(flags *pflag.FlagSet) {
+	flags.StringVar(&f.kid, "eab-kid", "", "key `ID` for external account binding (EAB)")
+	flags.StringVar(&f.keyFile, "eab-key-file", "", "`FILE` with the base64url-encoded EAB key")
+}
+
+// read returns the binding, or nil if the flags are not set.
+func (f *bindingFlags) read() (*wire.ExternalAccount, error) {
+	switch {
+	case (f.kid == "") != (f.keyFile == ""):
+		return nil, misuse("--eab-kid and --eab-key-file must be used together")
+	case f.kid == "":
+		return nil, nil
+	}
+	text, err := os.ReadFile(f.keyFile)
+	if err != nil {
+		return nil, misuse("--eab-key-file: %w", err)
+	}
+	return &wire.ExternalAccount{KID: f.kid, Key: strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))}, nil
 }
 
 // keepUnnamed sets a value to the old one if its flag is not given.
@@ -140,26 +161,67 @@ func (a *app) issuersDelete() *cobra.Command {
 }
 
 func (a *app) issuersRotate() *cobra.Command {
-	return &cobra.Command{
+	var o client.RotateOptions
+	var binding bindingFlags
+	cmd := &cobra.Command{
 		Use:   "rotate",
 		Short: "Rotate the tenant's ACME account key",
-		Long: `Generate a new ACME account key and deactivate the old account at each CA, so that the old key can
-no longer pass challenges. Every fleet with the old challenge route gets a revision with the new
-route. Existing certificates are not affected.`,
-		Example: `  ecpctl issuers rotate`,
-		Args:    noArguments,
-		RunE: a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			r, err := c.RotateIssuers(cmd.Context())
-			if err != nil {
+		Long: `Generate a new ACME account key, register it with each CA, and deactivate the old account, so that
+the old key can no longer pass challenges. Every fleet with the old challenge route gets a revision
+with the new route. Existing certificates are not affected.
+
+If a CA does not register the new key, nothing changes, unless you use --force. If a CA accepts each
+external account binding only once, pass a new one with --eab-kid and --eab-key-file. If several CAs
+do, first store a new binding in each issuer with "ecpctl issuers put".`,
+		Example: `  ecpctl issuers rotate
+  ecpctl issuers rotate --force`,
+		Args: noArguments,
+	}
+	binding.add(cmd.Flags())
+	cmd.Flags().StringVar(&o.Issuer, "issuer", "", "issuer that the new binding is for (default: the only one that has a binding)")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "rotate even if a CA does not register the new key; use this if the key was stolen")
+	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) (err error) {
+		if o.EAB, err = binding.read(); err != nil {
+			return err
+		}
+		switch {
+		case o.EAB == nil && o.Issuer != "":
+			return misuse("--issuer requires --eab-kid and --eab-key-file")
+		case o.EAB != nil && o.Issuer == "":
+			if o.Issuer, err = issuerToRebind(cmd.Context(), c); err != nil {
 				return err
 			}
-			a.warn(r.Warnings)
-			return a.show(r, func(t *table) {
-				t.line("the account has a new key")
-				for _, f := range r.Fleets {
-					t.line("fleet %s: revision %d has the new route", f.Fleet, f.Revision)
-				}
-			})
-		}),
+		}
+		r, err := c.RotateIssuersWith(cmd.Context(), o)
+		if unknown(err, partForce) { // older nodes always rotate regardless
+			o.Force = false
+			r, err = c.RotateIssuersWith(cmd.Context(), o)
+		}
+		if err != nil {
+			return err
+		}
+		a.warn(r.Warnings)
+		return a.show(r, func(t *table) {
+			t.line("the account has a new key")
+			for _, f := range r.Fleets {
+				t.line("fleet %s: revision %d has the new route", f.Fleet, f.Revision)
+			}
+		})
+	})
+	return cmd
+}
+
+// issuerToRebind returns the tenant's only issuer, or else the only one with a binding.
+func issuerToRebind(ctx context.Context, c *client.Client) (string, error) {
+	all, err := client.Collect(c.Issuers(ctx))
+	if err != nil {
+		return "", err
 	}
+	if len(all) > 1 {
+		all = slices.DeleteFunc(all, func(x wire.Issuer) bool { return x.EAB == nil })
+	}
+	if len(all) != 1 {
+		return "", misuse(`--issuer is required: specify which issuer the binding is for (see "ecpctl issuers list")`)
+	}
+	return all[0].Name, nil
 }

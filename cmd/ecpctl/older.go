@@ -22,6 +22,7 @@ const (
 	partSecret   = "query.secret"
 	partPart     = "query.part"
 	partDNS      = "dns"
+	partIssuer   = "query.issuer"
 
 	partScheme     = "scheme"
 	partServerName = "tls_server_name"
@@ -44,7 +45,7 @@ func unknown(err error, parts ...string) bool {
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
 	if unknown(err, partCreate, partDryRun, partForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
-		unknown(err, partScheme, partServerName, partDatacenter, partNamespace) {
+		unknown(err, partIssuer, partScheme, partServerName, partDatacenter, partNamespace) {
 		return olderError{err}
 	}
 	if client.CodeOf(err) != wire.CodeUnknownPath || slices.Contains(args, "") { // an empty name gives such a path too
