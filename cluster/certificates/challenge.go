@@ -85,7 +85,8 @@ func (j *job) await(ctx context.Context, a acme.Authorization, kind string) erro
 		now, err := j.client.GetAuthorization(ctx, j.account, a.Location)
 		if ctx.Err() != nil {
 			break
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		a = now

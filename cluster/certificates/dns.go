@@ -128,8 +128,7 @@ func (z *zone) write(ctx context.Context, r *record, there bool) error {
 	err := send(ctx, *r, there)
 	if err != nil && r.fallback != "" {
 		if moved := (record{name: r.fallback, value: r.value}); send(ctx, moved, there) == nil {
-			*r = moved
-			return nil
+			*r, err = moved, nil
 		}
 	}
 	return err
@@ -237,9 +236,9 @@ func (z *zone) locate(ctx context.Context, name string) (at, fallback string, er
 	for range maxAliases {
 		alias, err := aliasOf(ctx, dial, servers, name)
 		switch {
-		case at != "" && (err != nil || alias == ""):
+		case at != "" && alias == "": // also after an error, which only affects the fallback
 			return at, name, nil
-		case err != nil || alias == "":
+		case alias == "":
 			return name, "", err
 		case at == "":
 			// Responses do not mark wildcard matches, but a wildcard also matches an unused sibling.
