@@ -55,7 +55,7 @@ func (p *plan) send(
 }
 
 // bundleOrigin is like origin, but also translates paths such as "secrets[2].name".
-func (p *plan) bundleOrigin(path string) string {
+func (p *plan) bundleOrigin(path string) (string, int) {
 	list, rest, _ := strings.Cut(path, "[")
 	number, below, _ := strings.Cut(rest, "]")
 	items := map[string][]live{"endpoints": p.endpoints, "secrets": p.secrets}[list]

@@ -23,7 +23,7 @@ func (a *app) checkImport(ctx context.Context, c *client.Client, fleet string, f
 	var fatal, inBootstrap []wire.FieldError
 	for _, p := range m.found.Problems {
 		if origin := files[p.File].origin; p.Resource == "" {
-			inBootstrap = append(inBootstrap, wire.FieldError{Path: origin, Detail: p.Detail})
+			inBootstrap = append(inBootstrap, wire.FieldError{Path: origin.String(), Detail: p.Detail})
 		} else {
 			fatal = append(fatal, wire.FieldError{Path: fmt.Sprintf("%s (%s)", origin, p.Resource), Detail: p.Detail})
 		}
@@ -33,7 +33,7 @@ func (a *app) checkImport(ctx context.Context, c *client.Client, fleet string, f
 		if err != nil {
 			return err
 		}
-		inBootstrap = relocateAll(invalid, func(path string) string { return within(files[m.found.BootstrapFile].origin, path) })
+		inBootstrap = relocateAll(invalid, files[m.found.BootstrapFile].within)
 	}
 	if m.out == "" {
 		a.advise(inBootstrap)
