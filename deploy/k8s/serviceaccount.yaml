@@ -1,5 +1,5 @@
-# Nodes need no Kubernetes API permissions. A cloud IAM role for backups can be bound to this
-# account.
+# Nodes need Kubernetes API permissions only for in-cluster sources. A cloud IAM role for backups
+# can be bound to this account.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

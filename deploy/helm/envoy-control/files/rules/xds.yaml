@@ -76,7 +76,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} certificates of tenant {{ $labels.tenant }} expire soon or have expired ({{ $labels.kind }})"
-          description: Renewal is overdue. When a certificate expires, the nodes reject the proxy, or clients reject the site.
+          description: Renewal is overdue. When a certificate expires, the nodes reject the proxy, or clients reject the site. When a source's credential expires, its endpoints stop updating.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/CertificatesNotRenewed.md
       - alert: CertificateFailing
         expr: max by (job, tenant, certificate) (ecp_certificate_state{state="failing"}) > 0
