@@ -104,7 +104,7 @@ func (r *Route) repeats(parameter string) bool { return r.Kind == KindStream && 
 
 // routes returns the table of all routes.
 func routes() []Route {
-	return slices.Concat(tenantRoutes(), pastRoutes(), certificateRoutes(), sourceRoutes(), reportRoutes(), clusterRoutes(), accessRoutes())
+	return slices.Concat(tenantRoutes(), liveRoutes(), pastRoutes(), certificateRoutes(), sourceRoutes(), reportRoutes(), clusterRoutes(), accessRoutes())
 }
 
 func tenantRoutes() []Route {
@@ -161,16 +161,6 @@ func tenantRoutes() []Route {
 		{post, rolloutPath + "/abort", "abortRollout", operator, ScopeFleet, KindPlain, nil, control(fsmpb.ControlRollout_ABORT)},
 		{post, rolloutPath + "/retry", "retryRollout", operator, ScopeFleet, KindPlain, nil, control(fsmpb.ControlRollout_RETRY)},
 
-		{get, servicesPath, "listEndpoints", viewer, ScopeWithin, KindPlain, with(listing, "deleted", "used_by"), read(listEndpoints)},
-		{get, servicePath, "getEndpoints", viewer, ScopeWithin, KindPlain, reading, read(getEndpoints)},
-		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part"}, (*Server).putEndpoints},
-		{del, servicePath, "deleteEndpoints", operator, ScopeWithin, KindPlain, []string{"force"}, (*Server).deleteEndpoints},
-
-		{get, secretsPath, "listSecrets", viewer, ScopeWithin, KindPlain, with(listing, "used_by"), sealing(read(listSecrets))},
-		{get, secretPath, "getSecret", viewer, ScopeWithin, KindPlain, reading, sealing(read(getSecret))},
-		{put, secretPath, "putSecret", operator, ScopeWithin, KindPlain, []string{"fleets", "dry_run"}, sealing((*Server).putSecret)},
-		{del, secretPath, "deleteSecret", operator, ScopeWithin, KindPlain, []string{"force"}, sealing((*Server).deleteSecret)},
-
 		{
 			get, proxiesPath, "listProxies", viewer, ScopeWithin, KindPlain,
 			with(listing, "fleet", "status", "search"), read(listProxies),
@@ -190,6 +180,24 @@ func tenantRoutes() []Route {
 		},
 		{get, tenantPath + "/events", "streamEvents", viewer, ScopeFleet, KindStream, streaming("fleet"), (*Server).tenantEvents},
 		{get, socketPath, "openEventSocket", viewer, ScopeAny, KindStream, streaming("fleet", "tenant"), (*Server).eventSocket},
+	}
+}
+
+// liveRoutes are the routes for endpoints and secrets.
+func liveRoutes() []Route {
+	const get, put, del = http.MethodGet, http.MethodPut, http.MethodDelete
+	reading := readingState()
+	listing := with(reading, "limit", "cursor")
+	return []Route{
+		{get, servicesPath, "listEndpoints", viewer, ScopeWithin, KindPlain, with(listing, "deleted", "used_by"), read(listEndpoints)},
+		{get, servicePath, "getEndpoints", viewer, ScopeWithin, KindPlain, reading, read(getEndpoints)},
+		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part"}, (*Server).putEndpoints},
+		{del, servicePath, "deleteEndpoints", operator, ScopeWithin, KindPlain, []string{"force"}, (*Server).deleteEndpoints},
+
+		{get, secretsPath, "listSecrets", viewer, ScopeWithin, KindPlain, with(listing, "used_by"), sealing(read(listSecrets))},
+		{get, secretPath, "getSecret", viewer, ScopeWithin, KindPlain, reading, sealing(read(getSecret))},
+		{put, secretPath, "putSecret", operator, ScopeWithin, KindPlain, []string{"fleets", "dry_run"}, sealing((*Server).putSecret)},
+		{del, secretPath, "deleteSecret", operator, ScopeWithin, KindPlain, []string{"force"}, sealing((*Server).deleteSecret)},
 	}
 }
 

@@ -87,7 +87,7 @@ func TestImportValidatesBeforeWriting(t *testing.T) {
 		{web + "stats_sinks: [{name: envoy.statsd, config: {prefx: a}}]", "stats_sinks[0].typed_config.prefx", nil},
 		{web + statsd, `Envoy needs cluster "stats"`, nil},
 		{statsd + "static_resources: {clusters: [{name: web}, {name: stats, typ: STATIC}]}", "static_resources.clusters[1].typ", nil},
-		{"static_resources: {listners: [], clusters: [{name: web}]}", "static_resources.listners", nil},
+		{"static_resources: {listener: [], clusters: [{name: web}]}", "static_resources.listener", nil},
 		{
 			"static_resources: {clusters: [{name: web, eds_cluster_config: {eds_config: {api_config_source: {cluster_names: [sds]}}}}]}",
 			`(cluster "web"): server "sds" uses the v1 API`, nil,

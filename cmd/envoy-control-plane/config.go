@@ -226,15 +226,7 @@ func (c *config) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.backupKeepFor, "backup-keep-for", 0, "also keep all backups younger than this")
 	flags.DurationVar(&c.proxyGrace, "proxy-grace", 10*time.Second, "how long a proxy may have no xDS stream before it counts as disconnected")
 	flags.DurationVar(&c.proxyRetention, "proxy-retention", 7*24*time.Hour, "how long the record of a disconnected proxy is kept; 0: forever")
-	flags.StringSliceVar(&c.acmeDirectories, "acme-directories", []string{wire.LetsEncrypt, wire.LetsEncryptStaging}, "directory URLs of the ACME "+
-		"certificate authorities that tenants may order certificates from")
-	flags.StringSliceVar(&c.sourceNetworks, "source-networks", nil, "networks in which the leader may connect "+
-		"to servers that tenants configure, such as service registries; CIDRs with an optional port: 10.0.0.0/8, "+
-		"192.168.1.5/32:8500 (default: none)")
-	flags.StringSliceVar(&c.inCluster.Tenants, "in-cluster-tenants", nil, "tenants whose Kubernetes sources may use "+
-		"this node's own service account, with address: in-cluster (default: none)")
-	flags.StringVar(&c.inCluster.Dir, "in-cluster-dir", "/var/run/secrets/kubernetes.io/serviceaccount",
-		"directory with the token and ca.crt of this node's Kubernetes service account")
+	c.registerOutbound(flags)
 	flags.StringVar(&c.secretsKeyFile, "secrets-key-file", "", "file with the keys that encrypt secrets and "+
 		"sign backups, one per line, each 32 random bytes in base64; the first key encrypts, all keys decrypt "+
 		"(default: the API rejects secrets)")
@@ -265,6 +257,19 @@ func (c *config) register(flags *pflag.FlagSet) {
 		f.Usage += " [" + s.env + "]"
 	}
 	flags.String("config", "", "YAML configuration file; its keys are the names of these flags")
+}
+
+// registerOutbound defines the flags that say what the leader may connect to for tenants.
+func (c *config) registerOutbound(flags *pflag.FlagSet) {
+	flags.StringSliceVar(&c.acmeDirectories, "acme-directories", []string{wire.LetsEncrypt, wire.LetsEncryptStaging}, "directory URLs of the ACME "+
+		"certificate authorities that tenants may order certificates from")
+	flags.StringSliceVar(&c.sourceNetworks, "source-networks", nil, "networks in which the leader may connect "+
+		"to servers that tenants configure, such as service registries; CIDRs with an optional port: 10.0.0.0/8, "+
+		"192.168.1.5/32:8500 (default: none)")
+	flags.StringSliceVar(&c.inCluster.Tenants, "in-cluster-tenants", nil, "tenants whose Kubernetes sources may use "+
+		"this node's own service account, with address: in-cluster (default: none)")
+	flags.StringVar(&c.inCluster.Dir, "in-cluster-dir", "/var/run/secrets/kubernetes.io/serviceaccount",
+		"directory with the token and ca.crt of this node's Kubernetes service account")
 }
 
 // load completes the flags by the environment and the file, fills what was

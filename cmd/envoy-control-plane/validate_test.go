@@ -75,7 +75,8 @@ func TestValidate(t *testing.T) {
 		"no files":     {files{"notes.txt": ""}, "-f .", 1, []string{"found no .yaml, .yml or .json file"}},
 		"later document": {
 			one("\ufeff" + strings.ReplaceAll("# ---\n---\n"+goodCluster+"--- # next\n---\n"+badCluster, "\n", "\r\n")),
-			"-f a.yaml", 1, []string{"error: a.yaml:9: connect_timout: "},
+			"-f a.yaml", 1,
+			[]string{"error: a.yaml:9: connect_timout: "},
 		},
 		"every error at once": {
 			files{
@@ -92,7 +93,8 @@ func TestValidate(t *testing.T) {
 			},
 		},
 		"duplicate across files": {
-			files{"a.yaml": goodCluster, "b.yaml": "\n" + goodCluster}, "-f a.yaml b.yaml", 1,
+			files{"a.yaml": goodCluster, "b.yaml": "\n" + goodCluster},
+			"-f a.yaml b.yaml", 1,
 			[]string{`error: b.yaml:2: cluster "web" appears twice in the change set, first at a.yaml:1` + "\n"},
 		},
 		"JSON documents in a YAML stream": {
@@ -102,7 +104,8 @@ func TestValidate(t *testing.T) {
 		"linked file":      {files{".data/a": badCluster, "a.yaml": "->.data/a"}, "-f . -R", 1, []string{"a.yaml:3: ", "1 error"}},
 		"not recursive":    {files{"a.yaml": goodCluster, "sub/b.yaml": badCluster}, "-f .", 0, []string{"1 resource"}},
 		"recursive": {
-			files{"sub/b.yaml": badCluster, ".github/ci.yaml": "on: push", "sub/loop": "->.."}, "-f . -R", 1,
+			files{"sub/b.yaml": badCluster, ".github/ci.yaml": "on: push", "sub/loop": "->.."},
+			"-f . -R", 1,
 			[]string{"sub/b.yaml:3: ", "1 error"},
 		},
 
@@ -116,7 +119,8 @@ func TestValidate(t *testing.T) {
 		"fail on notice":     {one(hiddenRoute), "-f a.yaml --fail-on-notice", 1, []string{"found 1 notice"}},
 		"output of ecpctl get": {
 			one("items:\n- type: route\n  name: main\n  version: 1-a\n  resource:\n    " + strings.ReplaceAll(hiddenRoute, "\n", "\n    ")),
-			"-f a.yaml", 0, []string{"notice: a.yaml:13: "},
+			"-f a.yaml", 0,
+			[]string{"notice: a.yaml:13: "},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
