@@ -295,6 +295,8 @@ func (m *model) apply(c *fsmpb.Command) fsm.Code {
 		if m.readOnly {
 			return fsm.CodeReadOnly
 		}
+	case *fsmpb.Command_Batch:
+		return m.batch(op.Batch)
 	case *fsmpb.Command_ForgetProxies, *fsmpb.Command_ReportProxies:
 	default:
 		if m.readOnly {
@@ -387,6 +389,35 @@ func (m *model) apply(c *fsmpb.Command) fsm.Code {
 	case *fsmpb.Command_ReportProxies:
 		m.report(op.ReportProxies)
 	}
+	return ""
+}
+
+// batch applies the commands to a copy, which replaces the model only if all of them succeed.
+func (m *model) batch(b *fsmpb.Batch) fsm.Code {
+	switch {
+	case m.level < fsm.LevelPreconditions:
+		return fsm.CodeInvalid
+	case m.readOnly:
+		return fsm.CodeReadOnly
+	case !m.tenants[b.Tenant]:
+		return fsm.CodeTenantNotFound
+	}
+	next := *m
+	next.fleets, next.labels, next.endpoints = maps.Clone(m.fleets), maps.Clone(m.labels), maps.Clone(m.endpoints)
+	next.secrets, next.restricted, next.written = maps.Clone(m.secrets), maps.Clone(m.restricted), maps.Clone(m.written)
+	next.certificates = map[string]*modelledCertificate{}
+	for k, row := range m.certificates {
+		next.certificates[k] = new(*row)
+	}
+	if b.EnsureFleet != "" && m.fleet(b.Tenant, b.EnsureFleet) != "" {
+		next.apply(putFleet(b.Tenant, b.EnsureFleet))
+	}
+	for _, c := range b.Commands {
+		if code := next.apply(c); code != "" {
+			return code
+		}
+	}
+	*m = next
 	return ""
 }
 
@@ -607,7 +638,7 @@ func drawCommand(t *rapid.T, batch uint64) *fsmpb.Command {
 	tenant := pick("tenant", "default", "acme")
 	fleet := pick("fleet", "a", "ab")
 	switch pick("verb", "tenant", "drop tenant", "fleet", "drop fleet", "change", "change", "change", "rollback", "endpoints", "secret", "report", "forget", "read-only", "level", "members", "binding", "token",
-		"account", "issuer", "certificate", "certificate", "record") {
+		"account", "issuer", "certificate", "certificate", "record", "batch", "batch") {
 	case "tenant":
 		c := putTenant(tenant)
 		c.GetPutTenant().Labels = drawLabels(t)
@@ -625,17 +656,11 @@ func drawCommand(t *rapid.T, batch uint64) *fsmpb.Command {
 		c.GetRollbackFleet().Tenant, c.GetRollbackFleet().Force = tenant, true
 		return c
 	case "endpoints":
-		c := putEndpoints(pick("service", "web", "api"), pick("body", "1", "2"))
-		c.GetPutEndpoints().Tenant = tenant
-		return c
+		return drawEndpoints(t, tenant)
 	case "secret":
-		c := putSecret(pick("secret", "a", "ab"), pick("content", "1", "2"))
-		c.GetPutSecret().Tenant = tenant
-		if rapid.Bool().Draw(t, "drop") {
-			c = deleteSecret(c.GetPutSecret().Name)
-			c.GetDeleteSecret().Tenant = tenant
-		}
-		return c
+		return drawSecret(t, tenant)
+	case "batch":
+		return drawBatch(t, tenant, fleet)
 	case "binding":
 		name := pick("binding", "a", "b")
 		if rapid.Bool().Draw(t, "drop") {
@@ -694,6 +719,31 @@ func drawCommand(t *rapid.T, batch uint64) *fsmpb.Command {
 		return report(pick("node", "n1", "n2"), 1, batch, r)
 	}
 	return drawChange(t, tenant, fleet)
+}
+
+func drawEndpoints(t *rapid.T, tenant string) *fsmpb.Command {
+	c := putEndpoints(rapid.SampledFrom([]string{"web", "api"}).Draw(t, "service"), rapid.SampledFrom([]string{"1", "2"}).Draw(t, "body"))
+	c.GetPutEndpoints().Tenant = tenant
+	return c
+}
+
+func drawSecret(t *rapid.T, tenant string) *fsmpb.Command {
+	name := rapid.SampledFrom([]string{"a", "ab"}).Draw(t, "secret")
+	if rapid.Bool().Draw(t, "drop") {
+		c := deleteSecret(name)
+		c.GetDeleteSecret().Tenant = tenant
+		return c
+	}
+	c := putSecret(name, rapid.SampledFrom([]string{"1", "2"}).Draw(t, "content"))
+	c.GetPutSecret().Tenant = tenant
+	return c
+}
+
+func drawBatch(t *rapid.T, tenant, fleet string) *fsmpb.Command {
+	b := &fsmpb.Batch{Tenant: tenant, EnsureFleet: rapid.SampledFrom([]string{"", fleet}).Draw(t, "ensure")}
+	parts := []*fsmpb.Command{drawSecret(t, tenant), drawEndpoints(t, tenant), drawChange(t, tenant, fleet)}
+	b.Commands = rapid.Permutation(parts).Draw(t, "order")[:rapid.IntRange(0, len(parts)).Draw(t, "parts")]
+	return &fsmpb.Command{Op: &fsmpb.Command_Batch{Batch: b}}
 }
 
 func drawLabels(t *rapid.T) map[string]string {
