@@ -44,7 +44,7 @@ func (i *Imported) Retained() map[string]any {
 // checkStaticClusters reports the clusters that Envoy needs at startup, before it has contacted
 // the control plane, and that the bootstrap does not define.
 func (i *Importer) checkStaticClusters() (problems []Problem) {
-	var defined []string
+	defined := []string{"envoy_control_plane"} // every generated bootstrap has this cluster
 	for _, row := range list(i.bootstrap.object("static_resources").field("clusters")) {
 		cluster, _ := row.(keys)
 		defined = append(defined, object(cluster).text("name"))

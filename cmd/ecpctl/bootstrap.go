@@ -95,7 +95,7 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 			}
 		}
 		if merge != "" {
-			if err := a.ownBootstrap(merge, &o); err != nil {
+			if err := a.ownBootstrap(merge, &o, !cmd.Flags().Changed("merge")); err != nil {
 				return err
 			}
 		}
@@ -104,8 +104,9 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 	return cmd
 }
 
-// ownBootstrap reads the bootstrap that an Envoy has into o, and prints what it translates.
-func (a *app) ownBootstrap(path string, o *bootstrap.Options) error {
+// ownBootstrap reads an existing bootstrap into o, and prints what it translates. It fails if Envoy
+// would reject a setting that stays, except in a renewal: that must not let a certificate expire.
+func (a *app) ownBootstrap(path string, o *bootstrap.Options, renewal bool) error {
 	docs, err := readFile(path, a.in, func(d document) ([]document, error) { return []document{d}, nil })
 	if err != nil {
 		return err
@@ -127,7 +128,12 @@ func (a *app) ownBootstrap(path string, o *bootstrap.Options) error {
 		}
 	}
 	o.Own, o.Sources = found.Bootstrap, found.Sources
-	return nil
+	problems := bootstrapProblems(docs[0], found)
+	if renewal {
+		a.advise(problems)
+		return nil
+	}
+	return listErrors("no bootstrap was written, because Envoy would reject it; fix the input and try again", problems)
 }
 
 func (a *app) bootstrap(ctx context.Context, o bootstrap.Options, issue *issuing, grpc bool) error {

@@ -22,10 +22,10 @@ import (
 func (a *app) checkImport(ctx context.Context, c *client.Client, fleet string, files []document, m *moving) error {
 	var fatal, inBootstrap []wire.FieldError
 	for _, p := range m.found.Problems {
-		if origin := files[p.File].origin; p.Resource == "" {
-			inBootstrap = append(inBootstrap, wire.FieldError{Path: origin.String(), Detail: p.Detail})
+		if e := locateProblem(files[p.File], m.found, p); p.Resource == "" {
+			inBootstrap = append(inBootstrap, e)
 		} else {
-			fatal = append(fatal, wire.FieldError{Path: fmt.Sprintf("%s (%s)", origin, p.Resource), Detail: p.Detail})
+			fatal = append(fatal, e)
 		}
 	}
 	if retained := m.found.Retained(); retained != nil && fleet != "" && len(m.found.Problems) == 0 {
@@ -40,11 +40,44 @@ func (a *app) checkImport(ctx context.Context, c *client.Client, fleet string, f
 	} else {
 		fatal = append(fatal, inBootstrap...)
 	}
-	if len(fatal) == 0 {
+	return listErrors("nothing was imported, because Envoy would reject the result; fix the input and import it again", fatal)
+}
+
+// bootstrapProblems returns the problems in the parts of an imported file that stay in the bootstrap.
+func bootstrapProblems(file document, found *envoyfile.Imported) (out []wire.FieldError) {
+	stays := map[string]bool{"": true}
+	for name := range envoyfile.Staying(found.Bootstrap, found.Sources) {
+		stays[fmt.Sprintf("cluster %q", name)] = true
+	}
+	for _, p := range found.Problems {
+		if stays[p.Resource] {
+			out = append(out, locateProblem(file, found, p))
+		}
+	}
+	return out
+}
+
+// locateProblem returns a problem with its file and, if known, the first line of its resource.
+func locateProblem(file document, found *envoyfile.Imported, p envoyfile.Problem) wire.FieldError {
+	e := wire.FieldError{Path: file.origin.String(), Detail: p.Detail}
+	if p.Resource != "" {
+		e.Path += " (" + p.Resource + ")"
+	}
+	for _, r := range found.Resources {
+		if r.File == p.File && r.What == p.Resource {
+			e.Path, e.Line = imported(file, r).within("")
+		}
+	}
+	return e
+}
+
+// listErrors returns an error with a summary and one line for each of errs, or nil if there are none.
+func listErrors(summary string, errs []wire.FieldError) error {
+	if len(errs) == 0 {
 		return nil
 	}
-	lines := []string{"nothing was imported, because Envoy would reject the result; fix the input and import it again"}
-	for _, e := range fatal {
+	lines := []string{summary}
+	for _, e := range errs {
 		lines = append(lines, withPath(e))
 	}
 	return errors.New(strings.Join(lines, "\n"))

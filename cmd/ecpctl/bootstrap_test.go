@@ -1,0 +1,64 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/org/envoy-control-plane/cmd/pki"
+)
+
+const (
+	lookaheadInStats = `static_resources: {clusters: []}
+stats_config: {stats_matcher: {exclusion_list: {patterns: [{regex: "a(?!b)"}]}}}`
+	lookaheadInListener = `static_resources:
+  clusters: [{name: web}]
+  listeners:
+    - name: http
+      filter_chains: [{filters: [{name: envoy.http_connection_manager, config: {route_config: {virtual_hosts: [
+        {name: all, routes: [{match: {regex: "/(?!a).*"}}]}]}}}]}]
+`
+)
+
+func TestMergeRejectsWhatEnvoyWouldReject(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	merge := func(file string) *result {
+		path := filepath.Join(write(t, map[string]string{"envoy.yaml": file}), "envoy.yaml")
+		return ecpctl(t, s, "", "bootstrap", "edge-1", "--fleet", "edge", "--xds", "cp:18000", "--merge", path)
+	}
+	const statsd = "stats_sinks: [{name: envoy.statsd, config: {tcp_cluster_name: stats}}]\n"
+	const v1 = "eds_cluster_config: {eds_config: {api_config_source: {cluster_names: [sds]}}}"
+	merge(lookaheadInStats).exits(exitFailed).complains("no bootstrap was written", "RE2 rejects").omits("dynamic_resources")
+	merge(statsd + "static_resources: {clusters: [{name: web}]}").exits(exitFailed).complains(`Envoy needs cluster "stats"`)
+	merge(statsd + "static_resources: {clusters: [{name: stats, " + v1 + "}]}").exits(exitFailed).complains("uses the v1 API")
+
+	merge("static_resources: {clusters: []}\n" +
+		"cluster_manager: {load_stats_config: {api_type: GRPC, grpc_services: [{envoy_grpc: {cluster_name: envoy_control_plane}}]}}").
+		exits(exitDone)
+
+	// Listeners and other clusters are dropped.
+	merge(lookaheadInListener).exits(exitDone).omits("RE2")
+	merge("static_resources: {clusters: [{name: web, " + v1 + "}]}").exits(exitDone)
+}
+
+func TestRenewalOnlyNotesProblems(t *testing.T) {
+	t.Parallel()
+	ca, out := t.TempDir(), write(t, map[string]string{"bootstrap.yaml": lookaheadInStats})
+	if err := pki.Init(ca, pki.DefaultTrustDomain); err != nil {
+		t.Fatal(err)
+	}
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, "", "bootstrap", "edge-1", "--fleet", "edge", "--xds", "cp:18000", "--pki", ca, "--out", out).
+		exits(exitDone).complains("notice: ", "RE2 rejects")
+	if _, err := os.Stat(filepath.Join(out, "certificate.yaml")); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestImportLocatesProblems(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, lookaheadInListener, "import", "-", "--fleet", "edge").exits(exitFailed).
+		complains(`stdin:4 (listener "http"): RE2 rejects`)
+}
