@@ -68,12 +68,29 @@ func (c *call) appliedJSON(b *bundle, after *fsm.State, r *fsmpb.Result, index u
 		written := c.endpointsWritten(write(len(b.secrets)+i), e.command, e.warnings)
 		written.Version = version(written.Unchanged, e.command.Hash)
 		written.Notices = append(written.Notices, e.notices...)
+		if b.change != nil && len(written.Warnings) > 0 {
+			excuseNewClusters(&written, b.fleet, changeResult(r))
+		}
 		out.Endpoints = append(out.Endpoints, written)
 	}
 	if b.fleet != "" {
 		c.noteSharing(after, b.fleet, out)
 	}
 	return out
+}
+
+// excuseNewClusters turns the warnings about empty endpoints into notices for the clusters that the
+// same bundle adds. These lose nothing, and --strict must accept a placeholder for a new service.
+func excuseNewClusters(w *wire.EndpointsWritten, fleet string, change *fsmpb.Result) {
+	for _, ch := range change.GetChanged() {
+		if opJSON(ch.GetOp()) != wire.OpAdded || ch.GetTypeUrl() != fsm.TypeCluster {
+			continue
+		}
+		if i := slices.Index(w.Warnings, noEndpointsLeft(ch.GetName(), fleet)); i >= 0 {
+			w.Notices = append(w.Notices, w.Warnings[i])
+			w.Warnings = slices.Delete(w.Warnings, i, i+1)
+		}
+	}
 }
 
 // noteSharing adds a notice to the changed endpoints and secrets that other fleets use.
@@ -151,7 +168,8 @@ func (s *Server) liveChanges(c *call, b *bundle, before *fsm.State, done *wire.A
 				return s.message(&fsmpb.Resource{TypeUrl: fsm.TypeEndpoints, Name: e.Service, Body: body})
 			}
 			if old != nil {
-				if change.Before, err = message(old.GetBody()); err != nil {
+				served, _ := fsm.ServedEndpoints(old) // endpoints kept from a source are stored unmerged
+				if change.Before, err = message(served); err != nil {
 					return nil, err
 				}
 			}

@@ -227,7 +227,7 @@ func (c *call) emptiedBy(st *fsm.State, tenant, service string) (warnings []wire
 		}
 		for _, name := range assignment.Clusters(st, tenant, f.GetName(), map[string]bool{service: true}) {
 			if len(warnings) < maxNamed {
-				warnings = append(warnings, wire.FieldError{Detail: fmt.Sprintf("cluster %s of fleet %s has no endpoints left", name, f.GetName())})
+				warnings = append(warnings, noEndpointsLeft(name, f.GetName()))
 			}
 		}
 	}
@@ -235,4 +235,8 @@ func (c *call) emptiedBy(st *fsm.State, tenant, service string) (warnings []wire
 		back = last.GetNumber()
 	}
 	return warnings, back
+}
+
+func noEndpointsLeft(cluster, fleet string) wire.FieldError {
+	return wire.FieldError{Detail: fmt.Sprintf("cluster %s of fleet %s has no endpoints left", cluster, fleet)}
 }

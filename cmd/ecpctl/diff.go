@@ -123,7 +123,10 @@ func (a *app) sayDiff(changes []wire.Change) {
 			a.say(`  left out, the answer would be too large; "ecpctl get resources --revision" shows the resources of a revision`)
 		}
 		lines := unified(yamlLines(ch.Before), yamlLines(ch.After))
-		if len(lines) == 0 && len(ch.After) > 0 && ch.Type != kindEndpoints {
+		switch same := len(lines) == 0 && len(ch.After) > 0; {
+		case same && ch.Type == kindEndpoints:
+			a.say("  the endpoints are the same; apply would replace the copy that was kept from a source")
+		case same:
 			a.say("  the message is the same; its ttl or aliases differ")
 		}
 		for _, line := range lines {

@@ -275,4 +275,23 @@ func TestDiffOfEndpointsWithASource(t *testing.T) {
 	}}})
 	p.writesNothing(site(t, 80, "1s"), "diff -f - --fleet edge").exits(exitDone).prints("added endpoints web").complains("apply will reject")
 	p.writesNothing(site(t, 80, "1s"), "apply -f - --fleet edge").exits(exitFailed).complains("has_source")
+
+	// Endpoints that are kept from a source are compared as proxies receive them.
+	p.run("", "endpoints put web 127.0.0.1:80 --add").exits(exitDone)
+	p.run("", "sources delete registry --keep").exits(exitDone)
+	exported := p.run("", "endpoints get web -o yaml").exits(exitDone).out
+	p.writesNothing(exported, "diff -f -").exits(exitDone).prints("kept from a source").omits("@@")
+	p.run(exported, "apply -f -").exits(exitDone)
+	p.writesNothing(exported, "diff -f - --exit-code").exits(exitDone)
+}
+
+// Empty endpoints are a placeholder for a new cluster, but a loss for an existing one.
+func TestStrictAcceptsEmptyEndpointsOfANewCluster(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	files := fmt.Sprintf(`{"@type": %s, name: api, type: EDS, eds_cluster_config: {eds_config: {ads: {}}}}`, envoyfile.TypeCluster) +
+		endpointsDocument("api")
+	p.run(files, "apply -f - --fleet edge --strict").exits(exitDone).complains("notice: ", "no endpoints").omits("warning")
+	p.run("", "endpoints put api 127.0.0.1:80").exits(exitDone)
+	p.writesNothing(files, "apply -f - --fleet edge --strict").exits(exitFailed).complains("warning: ", "no endpoints left")
 }
