@@ -28,8 +28,6 @@ type Inventory struct {
 
 	client *http.Client
 	etag   string
-	// resolvers has one element for each service.
-	resolvers []entries.Resolver
 }
 
 // Open makes an Inventory. It connects to nothing yet.
@@ -38,7 +36,7 @@ func Open(t registry.Target) (*Inventory, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Inventory{Target: t, client: client, resolvers: make([]entries.Resolver, len(t.Spec.GetServices()))}, nil
+	return &Inventory{Target: t, client: client}, nil
 }
 
 // Follow implements registry.Registry. It asks again and again.
@@ -47,6 +45,7 @@ func (i *Inventory) Follow(ctx context.Context, tell func(...registry.Answer)) e
 	tick := time.NewTicker(time.Duration(i.Spec.GetEveryMs()) * time.Millisecond)
 	defer tick.Stop()
 	var groups []group
+	resolvers := make([]entries.Resolver, len(i.Spec.GetServices()))
 	for {
 		now, err := i.ask(ctx)
 		if err != nil {
@@ -55,7 +54,7 @@ func (i *Inventory) Follow(ctx context.Context, tell func(...registry.Answer)) e
 		if now != nil {
 			groups = now
 		}
-		tell(i.answers(ctx, groups)...) // also if it is the same list: names may have other addresses
+		tell(i.answers(ctx, groups, resolvers)...) // also if it is the same list: names may have other addresses
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -133,7 +132,7 @@ func parse(raw []byte) ([]group, error) {
 }
 
 // answers returns the result for each service.
-func (i *Inventory) answers(ctx context.Context, groups []group) []registry.Answer {
+func (i *Inventory) answers(ctx context.Context, groups []group, resolvers []entries.Resolver) []registry.Answer {
 	var hosts []string
 	services := i.Spec.GetServices()
 	targets, malformed := make([][]entries.Entry, len(services)), make([][]string, len(services))
@@ -158,7 +157,7 @@ func (i *Inventory) answers(ctx context.Context, groups []group) []registry.Answ
 	known := registry.LookUp(ctx, hosts)
 	out := make([]registry.Answer, len(services))
 	for n, service := range services {
-		out[n] = i.resolvers[n].Resolve(service.GetName(), targets[n], known)
+		out[n] = resolvers[n].Resolve(service.GetName(), targets[n], known)
 		out[n].Notes = append(out[n].Notes, malformed[n]...)
 	}
 	return out
