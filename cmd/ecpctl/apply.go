@@ -281,6 +281,7 @@ type applyFlags struct {
 	wait      waiting
 	expect    *uint64
 
+	warned       int // warnings that convert has printed, which also count for --strict
 	failOnNotice bool
 	atomic       bool
 	diff         bool   // the dry run is for "ecpctl diff", which viewers may run

@@ -23,7 +23,7 @@ import (
 
 func (a *app) importCommand() *cobra.Command {
 	m := &moving{}
-	f := &applyFlags{expand: a.envoyFiles, forgive: []forgiver{a.forgive}}
+	f := &applyFlags{expand: a.envoyFiles, forgive: []forgiver{func(err error) { a.forgive(err); m.warnings++ }}}
 	cmd := &cobra.Command{
 		Use:   "import FILE|DIR|- --fleet FLEET",
 		Short: "Create a fleet from an existing Envoy configuration",
@@ -65,6 +65,7 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 	cmd.Flags().StringVar(&m.id, "id", "", "proxy `ID` for --bootstrap (default: the imported node.id, or else the bootstrap's file name)")
 	cmd.Flags().StringVar(&m.pki, "pki", "", "`DIRECTORY` of the CA that issues an mTLS certificate for --bootstrap (default: connect without TLS)")
 	cmd.Flags().StringSliceVar(&m.xds, "xds", nil, "xDS addresses of the nodes for --bootstrap, as `HOST:PORT,...` (default: all nodes)")
+	cmd.Flags().BoolVar(&f.strict, "strict", false, "treat warnings, such as a filter that fails open, as errors and write nothing")
 	a.runApply(cmd, f)
 	apply := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -79,6 +80,7 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 		f.convert = func(files []document) ([]document, error) {
 			docs, err := a.importFrom(files, m)
 			if err == nil {
+				f.warned = m.warnings
 				err = a.checkImport(cmd.Context(), c, f.fleet, files, m)
 			}
 			if err == nil && m.out != "" {
@@ -104,6 +106,7 @@ type moving struct {
 	xds          []string
 	live         bool
 	taken        func(name string, secret json.RawMessage) (bool, error)
+	warnings     int // the number printed so far
 	// found is the content of the input.
 	found *envoyfile.Imported
 	// options and material describe the new bootstrap, which is written last.
@@ -195,6 +198,9 @@ func (a *app) importFrom(files []document, m *moving) ([]document, error) {
 	m.found = found
 	for _, remark := range found.Remarks {
 		a.note("%s", clean(remark))
+		if strings.HasPrefix(remark, "warning: ") {
+			m.warnings++
+		}
 	}
 	if len(found.Resources) == 0 {
 		return nil, fmt.Errorf("%s: found no resources to import", files[0].origin)

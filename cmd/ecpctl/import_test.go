@@ -117,3 +117,25 @@ func TestImportValidatesBeforeWriting(t *testing.T) {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
+
+func TestImportStrict(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	const failsOpen = `static_resources:
+  clusters: [{name: app}]
+  listeners:
+  - name: http
+    address: {socket_address: {address: 127.0.0.1, port_value: 10000}}
+    filter_chains:
+    - filters:
+      - name: envoy.http_connection_manager
+        config:
+          stat_prefix: http
+          route_config: {}
+          http_filters:
+          - {name: envoy.ext_authz, config: {failure_mode_allow: true, grpc_service: {envoy_grpc: {cluster_name: app}}}}
+          - {name: envoy.router}
+`
+	ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge", "--strict").exits(exitFailed).complains("nothing was written: there is 1 warning")
+	ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge").exits(exitDone).prints("fleet edge created").complains("fails open")
+}

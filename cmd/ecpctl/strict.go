@@ -29,9 +29,9 @@ func (a *app) preflight(ctx context.Context, c *client.Client, f *applyFlags, p 
 
 // enforce applies --strict to the given warnings, and --fail-on-notice to the notices printed so far.
 func (a *app) enforce(f *applyFlags, warnings []wire.FieldError) error {
-	switch {
-	case f.strict && len(warnings) > 0:
-		return fmt.Errorf("nothing was written: %s, and --strict treats warnings as errors", thereAre(len(warnings), "warning"))
+	switch n := len(warnings) + f.warned; {
+	case f.strict && n > 0:
+		return fmt.Errorf("nothing was written: %s, and --strict treats warnings as errors", thereAre(n, "warning"))
 	case f.failOnNotice && len(a.advised) > 0:
 		return fmt.Errorf("nothing was written: %s, and --fail-on-notice treats notices as errors", thereAre(len(a.advised), "notice"))
 	}
