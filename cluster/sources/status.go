@@ -22,7 +22,7 @@ func noteOf(a registry.Answer) string {
 		notes = append(notes, fmt.Sprintf("and %d more", more))
 	}
 	if len(a.Endpoints) == 0 && (a.Unavailable || len(a.Excluded) > 0) {
-		notes = append(notes, "instances that are out of service or lack the tag are excluded")
+		notes = append(notes, "instances that are out of service or lost the tag are excluded")
 	}
 	return strings.Join(notes, "; ")
 }

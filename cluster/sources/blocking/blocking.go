@@ -109,6 +109,32 @@ type watch struct {
 
 	resolver entries.Resolver
 	checks   map[string]check // by Instance.ID
+	tagged   map[socket]bool  // listed instances that have had the service's tag
+}
+
+// socket identifies an instance by the address in its registration.
+type socket struct {
+	host string
+	port int
+}
+
+// withTag returns the instances that have the service's tag, and marks those that lost it as
+// excluded, because removing a tag is deliberate. Instances that never had it are only omitted:
+// otherwise a mistyped tag in the source would remove every endpoint.
+func (w *watch) withTag(all []Instance) (out []Instance) {
+	if w.GetTag() == "" {
+		return all
+	}
+	tagged := map[socket]bool{}
+	for _, x := range all {
+		at, has := socket{x.Host, x.Port}, slices.Contains(x.Tags, w.GetTag())
+		if has || w.tagged[at] {
+			tagged[at], x.Excluded = true, x.Excluded || !has
+			out = append(out, x)
+		}
+	}
+	w.tagged = tagged
+	return out
 }
 
 // follow queries a service until ctx ends.
@@ -167,12 +193,7 @@ func (r *Registry) ask(ctx context.Context, w *watch, last answer) (now answer, 
 	if err != nil { // its text may quote the response of a server that the user cannot reach
 		return now, out, fmt.Errorf("the response from %s is not a list of instances", r.kind.Name)
 	}
-	for i, x := range instances {
-		if w.GetTag() != "" && !slices.Contains(x.Tags, w.GetTag()) {
-			instances[i].Excluded = true // removing the tag is deliberate
-		}
-	}
-	now.wait = maxWait
+	instances, now.wait = w.withTag(instances), maxWait
 	var notes []string
 	if r.kind.Health != nil {
 		instances, notes, now.wait = r.healthy(ctx, w, instances)
