@@ -40,6 +40,7 @@ type follower struct {
 
 	mu      sync.Mutex
 	answers map[string]registry.Answer // by service, the last ones
+	idle    idleAddresses              // of answers
 	dirty   map[string]bool            // services to judge
 	failure string                     // why the registry cannot be followed
 	last    time.Time                  // when it has answered last
@@ -151,12 +152,15 @@ func (f *follower) tell(answers ...registry.Answer) {
 			a = f.usable(a)
 		}
 		a.Excluded = slices.SortedFunc(slices.Values(a.Excluded), netip.AddrPort.Compare)
+		a.Unhealthy = slices.SortedFunc(slices.Values(a.Unhealthy), netip.AddrPort.Compare)
 		a.Notes = slices.Compact(slices.Sorted(slices.Values(a.Notes)))
 		old, known := f.answers[a.Service]
 		if known && sameAnswer(old, a) || fsm.Follows(f.spec, a.Service) == nil {
 			continue
 		}
 		f.answers[a.Service] = a
+		f.idle.count(old, -1)
+		f.idle.count(a, 1)
 		f.mark(a.Service)
 	}
 	if len(f.dirty) > 0 || f.again {
@@ -173,7 +177,8 @@ func (f *follower) mark(service string) {
 
 func sameAnswer(a, b registry.Answer) bool {
 	return slices.Equal(a.Endpoints, b.Endpoints) && textOf(a.Err) == textOf(b.Err) && a.Late == b.Late &&
-		slices.Equal(a.Excluded, b.Excluded) && a.Unavailable == b.Unavailable && slices.Equal(a.Notes, b.Notes)
+		slices.Equal(a.Excluded, b.Excluded) && slices.Equal(a.Unhealthy, b.Unhealthy) &&
+		a.Unavailable == b.Unavailable && slices.Equal(a.Notes, b.Notes)
 }
 
 func textOf(err error) string {

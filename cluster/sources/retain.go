@@ -61,15 +61,50 @@ func (r *arrivals) reused(now time.Time, service string, address netip.AddrPort)
 	})
 }
 
+// idleAddresses counts how often the services of a source list an address as unhealthy or excluded.
+// Such an instance gets no traffic of its own, but it may already accept connections. The zero value
+// is ready for use.
+type idleAddresses struct {
+	n map[netip.AddrPort]int
+}
+
+// count adds the addresses in a result if delta is 1, and removes them if it is -1.
+func (x *idleAddresses) count(a registry.Answer, delta int) {
+	if x.n == nil {
+		x.n = map[netip.AddrPort]int{}
+	}
+	for _, address := range slices.Concat(a.Unhealthy, a.Excluded) {
+		if x.n[address] += delta; x.n[address] == 0 {
+			delete(x.n, address)
+		}
+	}
+}
+
+// moved reports whether only other services list an address that is missing from a result. A failed
+// result says nothing about that.
+func (x *idleAddresses) moved(a registry.Answer, address netip.AddrPort) bool {
+	return x.n[address] > 0 && a.Err == nil && !containsAddress(a.Unhealthy, address)
+}
+
+// containsAddress searches one of a result's lists, which tell has sorted.
+func containsAddress(sorted []netip.AddrPort, address netip.AddrPort) bool {
+	_, found := slices.BinarySearchFunc(sorted, address, netip.AddrPort.Compare)
+	return found
+}
+
 // missing divides the stored endpoints that a result lacks. Those that are explicitly out of
 // service, or now belong to another service, are only counted. The rest may be retained.
-func (r *arrivals) missing(now time.Time, a registry.Answer, stored []registry.Endpoint) (retainable []registry.Endpoint, excluded int) {
+func (f *follower) missing(now time.Time, a registry.Answer, stored []registry.Endpoint) (retainable []registry.Endpoint, excluded int) {
 	reported := addressesOf(a.Endpoints)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	// A result that arrived in the meantime is already counted in idle, and may be why an address is there.
+	latest := f.answers[a.Service]
 	for _, e := range stored {
-		_, out := slices.BinarySearchFunc(a.Excluded, e.Address, netip.AddrPort.Compare) // sorted by tell
 		switch {
 		case reported[e.Address]:
-		case out || a.Unavailable || r.reused(now, a.Service, e.Address):
+		case containsAddress(a.Excluded, e.Address), a.Unavailable,
+			f.arrivals.reused(now, a.Service, e.Address), f.idle.moved(latest, e.Address):
 			excluded++
 		default:
 			retainable = append(retainable, e)

@@ -132,7 +132,23 @@ func TestReusedAddresses(t *testing.T) {
 		time.Sleep(maxRetry)
 		f.settled("shop", 1)
 	})
+	scenario(t, "by an instance that is not healthy yet", initial, func(_ *testing.T, f *fake) {
+		f.report(empty)
+		time.Sleep(time.Hour)
+		starting := result("pay", span(9, 9))
+		starting.Unhealthy = span(1, 1)
+		f.report(starting)
+		f.settled("shop", 1)
+	})
 	shared := []registry.Answer{result("alias", span(1, 2)), result("shop", span(1, 2))}
+	scenario(t, "shared addresses stay when they fail", shared, func(_ *testing.T, f *fake) {
+		for _, service := range []string{"alias", "shop"} {
+			f.report(registry.Answer{Service: service, Unhealthy: span(1, 2)})
+			time.Sleep(10 * time.Second)
+		}
+		f.settled("alias", 2)
+		f.settled("shop", 2)
+	})
 	scenario(t, "shared addresses stay", shared, func(_ *testing.T, f *fake) {
 		f.report(result("shop", span(1, 3)))
 		time.Sleep(time.Second)

@@ -51,11 +51,11 @@ type Kind struct {
 	Namespaces bool
 	// MaxWaiting is how many queries may wait without HTTP/2.
 	MaxWaiting int64
-	// Parse returns the healthy instances in an answer. Each begins with what the source says about all of them.
+	// Parse returns the instances in an answer. Each begins with what the source says about all of them.
 	Parse func(answer []byte, placed registry.Endpoint) ([]Instance, error)
 	// Query has parameters for every request. Empty ones are omitted.
 	Query url.Values
-	// Health is set if the server also lists unhealthy instances. It reads the state of one instance's
+	// Health is set if the list does not include health checks. It reads the state of one instance's
 	// checks, using get to request a path.
 	Health func(get func(path string) ([]byte, error), service string, x Instance) (Health, error)
 }
@@ -71,6 +71,8 @@ type Instance struct {
 	ID string
 	// Excluded means that the instance was deliberately taken out of service.
 	Excluded bool
+	// Unhealthy means that the instance does not pass its checks.
+	Unhealthy bool
 }
 
 // Registry is a server with blocking queries.
@@ -196,12 +198,12 @@ func (r *Registry) ask(ctx context.Context, w *watch, last answer) (now answer, 
 	instances, now.wait = w.withTag(instances), maxWait
 	var notes []string
 	if r.kind.Health != nil {
-		instances, notes, now.wait = r.healthy(ctx, w, instances)
+		notes, now.wait = r.markUnhealthy(ctx, w, instances)
 	}
 	all := make([]entries.Entry, len(instances))
 	for i, x := range instances {
 		port := cmp.Or(w.GetPort(), strconv.Itoa(x.Port))
-		all[i] = entries.Entry{Endpoint: x.Endpoint, Host: x.Host, Port: port, Excluded: x.Excluded}
+		all[i] = entries.Entry{Endpoint: x.Endpoint, Host: x.Host, Port: port, Excluded: x.Excluded, Unhealthy: x.Unhealthy}
 		if _, err := netip.ParseAddr(x.Host); err != nil {
 			now.wait = min(now.wait, maxNameWait)
 		}

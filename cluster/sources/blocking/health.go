@@ -3,7 +3,6 @@ package blocking
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -37,9 +36,9 @@ type check struct {
 	due    time.Time // when to read again; zero if it was never read
 }
 
-// healthy removes the instances whose checks do not pass, and returns when to call it again. If the
-// checks of an instance cannot be read, their last result stands; without one, it is published.
-func (r *Registry) healthy(ctx context.Context, w *watch, all []Instance) (_ []Instance, notes []string, wait time.Duration) {
+// markUnhealthy marks the instances whose checks do not pass, and returns when to call it again. If
+// the checks of an instance cannot be read, their last result stands; without one, it is published.
+func (r *Registry) markUnhealthy(ctx context.Context, w *watch, all []Instance) (notes []string, wait time.Duration) {
 	last, checks, seen := w.checks, map[string]check{}, map[string]bool{}
 	var mu sync.Mutex
 	var group errgroup.Group
@@ -65,7 +64,10 @@ func (r *Registry) healthy(ctx context.Context, w *watch, all []Instance) (_ []I
 			notes = append(notes, fmt.Sprintf("health checks cannot be read, so failing instances may get traffic (%v)", c.err))
 		}
 	}
-	return slices.DeleteFunc(all, func(x Instance) bool { return !x.Excluded && checks[x.ID].health > Passing }), notes, wait
+	for i, x := range all {
+		all[i].Unhealthy = checks[x.ID].health > Passing
+	}
+	return notes, wait
 }
 
 // refresh reads the checks of an instance if that is due.

@@ -18,7 +18,7 @@ func Open(t registry.Target) (registry.Registry, error) {
 	})
 }
 
-// parse returns the instances whose checks all pass or warn, and marks those that an operator has
+// parse returns the instances, and marks those with a critical check and those that an operator has
 // excluded: by maintenance mode, or by a weight of 0 for the warning state.
 func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, err error) {
 	var entries []struct {
@@ -38,7 +38,7 @@ func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, er
 	err = json.Unmarshal(answer, &entries)
 	for _, e := range entries {
 		one := blocking.Instance{Endpoint: placed, Host: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port, Tags: e.Service.Tags}
-		weight, failing := e.Service.Weights.Passing, false
+		weight := e.Service.Weights.Passing
 		for _, check := range e.Checks {
 			switch {
 			case check.CheckID == "_node_maintenance", strings.HasPrefix(check.CheckID, "_service_maintenance:"):
@@ -46,13 +46,10 @@ func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, er
 			case check.Status == "warning":
 				weight = e.Service.Weights.Warning
 			case check.Status != "passing":
-				failing = true
+				one.Unhealthy = true
 			}
 		}
-		if failing && !one.Excluded {
-			continue
-		}
-		if weight == 0 && e.Service.Weights.Passing > 0 { // Consul before 1.2.3 has no weights
+		if weight == 0 && !one.Unhealthy && e.Service.Weights.Passing > 0 { // Consul before 1.2.3 has no weights
 			one.Excluded = true
 		}
 		one.Weight = cmp.Or(placed.Weight, weight)

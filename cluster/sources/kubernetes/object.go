@@ -19,6 +19,8 @@ type object struct {
 	endpoints []endpoint
 	// excluded has the addresses of terminating pods, or of a node that must not get traffic.
 	excluded []netip.Addr
+	// unready has the addresses of the other pods that are not ready.
+	unready []netip.Addr
 	// local: the node ports of the Service lead only to pods of the same node.
 	local bool
 }
@@ -51,8 +53,12 @@ func read(x any) (service string, o object) {
 			if len(e.Addresses) > 0 && (ready || ptr.Deref(e.Conditions.Serving, false)) {
 				o.add(e.Addresses[0], ready, ptr.Deref(e.NodeName, ""), ptr.Deref(e.Zone, "")) // the others have no meaning
 			}
-			if len(e.Addresses) > 0 && !ready && ptr.Deref(e.Conditions.Terminating, false) {
-				o.exclude(e.Addresses[0])
+			switch {
+			case len(e.Addresses) == 0, ready:
+			case ptr.Deref(e.Conditions.Terminating, false):
+				o.excluded = appendIP(o.excluded, e.Addresses[0])
+			default:
+				o.unready = appendIP(o.unready, e.Addresses[0])
 			}
 		}
 	case *corev1.Service:
@@ -73,7 +79,7 @@ func read(x any) (service string, o object) {
 			switch {
 			case a.Type != corev1.NodeInternalIP:
 			case outOfService(x):
-				o.exclude(a.Address)
+				o.excluded = appendIP(o.excluded, a.Address)
 			case ready:
 				o.add(a.Address, true, x.Name, x.Labels[corev1.LabelTopologyZone])
 			}
@@ -90,10 +96,12 @@ func (o *object) add(address string, ready bool, node, zone string) {
 	}
 }
 
-func (o *object) exclude(address string) {
+// appendIP appends an address, unless it is a host name.
+func appendIP(to []netip.Addr, address string) []netip.Addr {
 	if ip, err := netip.ParseAddr(address); err == nil {
-		o.excluded = append(o.excluded, ip.Unmap())
+		return append(to, ip.Unmap())
 	}
+	return to
 }
 
 // outOfService reports whether a node is excluded from load balancers or about to be deleted. A

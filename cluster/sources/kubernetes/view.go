@@ -93,7 +93,9 @@ func (v *view) answer(services []*fsmpb.SourceService) {
 	for _, s := range services {
 		found, err := v.endpoints(s)
 		if !errors.Is(err, errUnread) {
-			answers = append(answers, registry.Answer{Service: s.GetName(), Endpoints: found, Excluded: v.excluded(s), Err: err})
+			answers = append(answers, registry.Answer{
+				Service: s.GetName(), Endpoints: found, Excluded: v.excluded(s), Unhealthy: v.unready(s), Err: err,
+			})
 		}
 	}
 	v.tell(answers...)
@@ -102,24 +104,36 @@ func (v *view) answer(services []*fsmpb.SourceService) {
 // excluded returns the addresses of a service's terminating pods, or its node ports on nodes that
 // are out of service.
 func (v *view) excluded(s *fsmpb.SourceService) (out []netip.AddrPort) {
-	add := func(addresses []netip.Addr, ports []port) {
-		for _, ip := range addresses {
-			for _, p := range ports {
-				out = append(out, netip.AddrPortFrom(ip, p.number))
-			}
-		}
-	}
 	namespace, name := nameOf(s)
 	if v.nodes == nil {
 		for _, slice := range v.slices[namespace].objects.of[name] {
-			add(slice.excluded, slice.ports)
+			out = appendSockets(out, slice.excluded, slice.ports)
 		}
 		return out
 	}
 	for _, node := range v.nodes.objects.of[""] {
-		add(node.excluded, v.services[namespace].objects.of[name][name].ports)
+		out = appendSockets(out, node.excluded, v.services[namespace].objects.of[name][name].ports)
 	}
 	return out
+}
+
+// unready returns the addresses of a service's pods that are neither ready nor terminating.
+func (v *view) unready(s *fsmpb.SourceService) (out []netip.AddrPort) {
+	namespace, name := nameOf(s)
+	for _, slice := range v.slices[namespace].objects.of[name] {
+		out = appendSockets(out, slice.unready, slice.ports)
+	}
+	return out
+}
+
+// appendSockets appends every combination of an address and a port.
+func appendSockets(to []netip.AddrPort, addresses []netip.Addr, ports []port) []netip.AddrPort {
+	for _, ip := range addresses {
+		for _, p := range ports {
+			to = append(to, netip.AddrPortFrom(ip, p.number))
+		}
+	}
+	return to
 }
 
 // place is where a service can be reached.

@@ -222,6 +222,9 @@ func TestExcluded(t *testing.T) {
 	if got := fmt.Sprint(k.excluded(services[0])); got != "[10.9.0.2:80]" {
 		t.Errorf("the excluded pods are %s", got)
 	}
+	if got := fmt.Sprint(k.unready(services[0])); got != "[10.9.0.3:80]" {
+		t.Errorf("the unready pods are %s", got)
+	}
 	for name, c := range map[string]struct {
 		change   func(*corev1.Node)
 		excluded bool

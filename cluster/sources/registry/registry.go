@@ -40,6 +40,9 @@ type Answer struct {
 	// that are merely missing, they are never retained. It also counts if Err is set. An address that
 	// is in Endpoints too is in service.
 	Excluded []netip.AddrPort
+	// Unhealthy lists addresses that belong to the service but do not pass their checks. Another
+	// service must not retain them.
+	Unhealthy []netip.AddrPort
 	// Unavailable means that the registry explicitly marks the whole service as out of service.
 	Unavailable bool
 	// Notes name entries that were skipped or could not be checked. They are stored in the status, so

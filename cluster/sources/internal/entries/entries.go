@@ -19,6 +19,8 @@ type Entry struct {
 	Host, Port string
 	// Excluded means that the instance was deliberately taken out of service.
 	Excluded bool
+	// Unhealthy means that the instance does not pass its checks.
+	Unhealthy bool
 }
 
 // Hosts returns the hosts that must be looked up for some entries.
@@ -54,7 +56,7 @@ func (r *Resolver) Resolve(service string, all []Entry, lookups map[string]regis
 		case len(found.Addresses) == 0:
 			problem = "was skipped: it has no address"
 		}
-		if problem != "" && !e.Excluded {
+		if problem != "" && !e.Excluded && !e.Unhealthy {
 			out.Notes = append(out.Notes, fmt.Sprintf("entry %.100q %s", e.Host, problem))
 			if failure == nil {
 				failure = found.Err
@@ -62,9 +64,12 @@ func (r *Resolver) Resolve(service string, all []Entry, lookups map[string]regis
 		}
 		for _, ip := range found.Addresses {
 			known[e.Host] = found.Addresses
-			if e.Address = netip.AddrPortFrom(ip, uint16(port)); e.Excluded {
+			switch e.Address = netip.AddrPortFrom(ip, uint16(port)); {
+			case e.Excluded:
 				out.Excluded = append(out.Excluded, e.Address)
-			} else {
+			case e.Unhealthy:
+				out.Unhealthy = append(out.Unhealthy, e.Address)
+			default:
 				out.Endpoints = append(out.Endpoints, e.Endpoint)
 			}
 		}
