@@ -203,7 +203,7 @@ func (p *part) refused(err error) error {
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		text = fmt.Sprintf("no response within %v", maxRequest)
 	} else if lost, ok := errors.AsType[*url.Error](err); ok {
-		text = lost.Err.Error()
+		text = registry.Steady(lost).Error()
 	}
 	return &refusedError{status, fmt.Sprintf("read %s: %s", p, text)}
 }

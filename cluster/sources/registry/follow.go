@@ -2,7 +2,9 @@ package registry
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"net/url"
@@ -14,7 +16,7 @@ import (
 )
 
 // Each runs follow for each service of a source at the same time, until ctx ends. A service that fails does not stop the others. When
-// all fail, Each returns the last error: then the reason is not with the services.
+// all fail, the cause is the registry, and Each returns the first service's error, so that the status does not vary.
 func Each(ctx context.Context, spec *fsmpb.SourceSpec, tell func(...Answer), follow func(context.Context, *fsmpb.SourceService, func(Answer))) error {
 	ctx, stop := context.WithCancel(ctx)
 	var working sync.WaitGroup
@@ -46,7 +48,7 @@ func Each(ctx context.Context, spec *fsmpb.SourceSpec, tell func(...Answer), fol
 			}
 			switch {
 			case len(failed) == len(spec.GetServices()):
-				return a.Err
+				return failed[spec.GetServices()[0].GetName()].Err
 			case works:
 				tell(a)
 			case failed[a.Service].Err == nil: // the failures until now are those of services
@@ -65,11 +67,18 @@ func Pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Steady removes from an error of a connection what differs each time: the URL with its query, and the port of this side. The state
-// keeps the text, and would change with it.
+// Steady removes the parts of a connection error that differ between attempts: the URL with its
+// query, local ports and the current time. The text is stored, so each change of it is a Raft write.
 func Steady(err error) error {
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
+	}
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return fmt.Errorf("the server's certificate or its CA has expired or is not yet valid: it is valid from %s to %s",
+			invalid.Cert.NotBefore.Format(time.RFC3339), invalid.Cert.NotAfter.Format(time.RFC3339))
+	}
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
+		return lookupError(lookup.Name, lookup)
 	}
 	if wrapped, ok := errors.AsType[*net.OpError](err); ok {
 		plain := *wrapped // others may have the same error

@@ -62,11 +62,7 @@ func lookUp(ctx context.Context, host string) Lookup {
 	for _, family := range []string{"ip4", "ip6"} {
 		found, err := net.DefaultResolver.LookupNetIP(ctx, family, host)
 		if missing, ok := errors.AsType[*net.DNSError](err); err != nil && (!ok || !missing.IsNotFound) {
-			// The resolver's own message contains a local port, which would change the status each time.
-			if ok && missing.IsTimeout {
-				return Lookup{Err: fmt.Errorf("look up %.100s: the DNS server is not responding", host)}
-			}
-			return Lookup{Err: fmt.Errorf("look up %.100s: the DNS query failed", host)}
+			return Lookup{Err: lookupError(host, missing)}
 		}
 		for i := range found {
 			found[i] = found[i].Unmap()
@@ -76,4 +72,18 @@ func lookUp(ctx context.Context, host string) Lookup {
 		}
 	}
 	return Lookup{}
+}
+
+// lookupError replaces the resolver's error, which may be nil. Its message contains a local port and
+// one of several servers, which would change the status each time.
+func lookupError(host string, cause *net.DNSError) error {
+	reason := "the DNS query failed"
+	switch {
+	case cause == nil:
+	case cause.IsNotFound:
+		reason = "no such host"
+	case cause.IsTimeout:
+		reason = "the DNS server is not responding"
+	}
+	return fmt.Errorf("look up %.100s: %s", host, reason)
 }
