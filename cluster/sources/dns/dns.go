@@ -61,6 +61,7 @@ func (r *Resolver) Follow(ctx context.Context, tell func(...registry.Answer)) er
 
 func (r *Resolver) follow(ctx context.Context, s *fsmpb.SourceService, tell func(registry.Answer)) {
 	known, hosts := memory{}, &entries.Resolver{}
+	repeats := 0
 	for ctx.Err() == nil {
 		found, pause := r.find(ctx, s, hosts)
 		switch {
@@ -70,8 +71,11 @@ func (r *Resolver) follow(ctx context.Context, s *fsmpb.SourceService, tell func
 			clear(known)
 		default:
 			found.Endpoints = ranked(registry.Placed(r.spec, s).Priority, known.add(found.Endpoints))
-			if known.unconfirmed() {
+			// The repeats are limited, because some address is always missing if the server returns subsets.
+			if repeats++; known.unconfirmed() && repeats < maxMissed {
 				pause = minPause
+			} else {
+				repeats = 0
 			}
 		}
 		tell(found)

@@ -90,9 +90,9 @@ func (r *Resolver) query(ctx context.Context, server, name string, kind uint16) 
 		response, err = r.exchange(ctx, "udp", server, question)
 	}
 	switch {
-	case err != nil:
+	case err != nil && response == nil:
 		return nil, err
-	case response.Truncated:
+	case err != nil, response.Truncated: // some servers cut a response in the middle of a record
 		return r.exchange(ctx, "tcp", server, question)
 	case response.Len() > udpSize/2:
 		// Consul drops records that do not fit, and by default does not set the truncation flag.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -115,4 +116,57 @@ func TestChangedRecord(t *testing.T) {
 			t.Errorf("the numbers of endpoints are %q, want %q", got, want)
 		}
 	})
+}
+
+// TestRotatingSubsets checks that a server that never returns all records is not queried every second.
+func TestRotatingSubsets(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var queries atomic.Int32
+		r := inMemory(func(_ string, _, m *dns.Msg) {
+			m.Answer = records(fmt.Sprint("web.test. 60 A 10.0.0.", 1+queries.Add(1)%5))
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		r.follow(ctx, &fsmpb.SourceService{Host: "web.test", Port: "80"}, func(registry.Answer) {})
+		if n := queries.Load(); n > 10*maxMissed {
+			t.Errorf("%d queries in ten TTLs", n)
+		}
+	})
+}
+
+// cutConn drops the last bytes of each message that it reads.
+type cutConn struct{ *net.UDPConn }
+
+func (c cutConn) Read(b []byte) (int, error) {
+	n, err := c.UDPConn.Read(b)
+	return max(0, n-2), err
+}
+
+func TestResponseCutInsideARecord(t *testing.T) {
+	t.Parallel()
+	respond := func(_ string, _, m *dns.Msg) { m.Answer = records("web.test. 60 A 10.0.0.1") }
+	udp, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer udp.Close()
+	server := &dns.Server{PacketConn: udp, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		m := new(dns.Msg).SetReply(query)
+		respond("udp", query, m)
+		_ = w.WriteMsg(m)
+	})}
+	go func() { _ = server.ActivateAndServe() }() // until udp is closed
+	r := inMemory(respond)
+	tcp := r.dial
+	r.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if network == "tcp" {
+			return tcp(ctx, network, address)
+		}
+		conn, err := net.DialUDP(network, nil, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(udp.LocalAddr().String())))
+		return cutConn{conn}, err
+	}
+	if found, _ := r.lookUp(t.Context(), "web.test"); len(found.Addresses) != 1 {
+		t.Errorf("the result is %v", found)
+	}
 }
