@@ -39,6 +39,8 @@ const (
 	// maxStarts is how many services are asked at the same time by queries that do not wait. While there is no connection with room for
 	// more, each would open its own, also with HTTP/2.
 	maxStarts = 16
+	// maxErrorBody is how many bytes of an error response are read.
+	maxErrorBody = 256
 )
 
 // Kind is what differs between servers.
@@ -285,7 +287,8 @@ func (r *Registry) request(ctx context.Context, path string, query url.Values) (
 	defer resp.Body.Close()
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		return nil, now, fmt.Errorf("the server returned %s", resp.Status)
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the status is enough without it
+		return nil, now, &StatusError{Code: resp.StatusCode, Status: resp.Status, Body: string(body)}
 	case resp.Header.Get("X-"+r.kind.Name+"-Results-Filtered-By-ACLs") == "true":
 		return nil, now, errors.New("the token does not have permission to read all instances")
 	}
@@ -294,6 +297,16 @@ func (r *Registry) request(ctx context.Context, path string, query url.Values) (
 	raw, err = io.ReadAll(resp.Body)
 	return raw, now, registry.Steady(err)
 }
+
+// StatusError is a response with a status other than 200.
+type StatusError struct {
+	Code   int
+	Status string
+	// Body is the beginning of the body. It is not shown, because the user may have no access to the server.
+	Body string
+}
+
+func (e *StatusError) Error() string { return "the server returned " + e.Status }
 
 // unreachableError means that there was no answer at all.
 type unreachableError struct{ error }

@@ -3,7 +3,9 @@ package nomad
 import (
 	"encoding/json"
 	"errors"
+	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/org/envoy-control-plane/cluster/sources/blocking"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
@@ -35,6 +37,11 @@ func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, er
 // checks say, and only the client that runs the allocation knows their results.
 func health(get func(string) ([]byte, error), service string, x blocking.Instance) (blocking.Health, error) {
 	raw, err := get("/v1/client/allocation/" + url.PathEscape(x.ID) + "/checks")
+	// Registrations can outlive their allocation. Nomad before 1.4 returns a different 404 for all checks.
+	if refused, ok := errors.AsType[*blocking.StatusError](err); ok &&
+		refused.Code == http.StatusNotFound && strings.Contains(refused.Body, "Unknown allocation") {
+		return blocking.Failing, nil
+	}
 	if err != nil {
 		return blocking.Unchecked, err
 	}

@@ -49,3 +49,21 @@ func TestUnreadableChecks(t *testing.T) {
 	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
 	found.UntilMentions("web", "health checks cannot be read, so failing instances may get traffic (the server returned 403 Forbidden)")
 }
+
+func TestRegistrationWithoutAllocation(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/service/web":
+			_, _ = fmt.Fprint(w, `[{"Address": "10.0.0.1", "Port": 80, "AllocID": "gone"},
+				{"Address": "10.0.0.2", "Port": 80, "AllocID": "on-old-nomad"}]`)
+		case "/v1/client/allocation/gone/checks":
+			http.Error(w, `Unknown allocation "gone"`, http.StatusNotFound)
+		default:
+			http.Error(w, "resource not found", http.StatusNotFound)
+		}
+	}))
+	t.Cleanup(server.Close)
+	spec := &fsmpb.SourceSpec{Address: server.URL, Services: []*fsmpb.SourceService{{Name: "web"}}}
+	registrytest.Follow(t, nomad.Open, spec, nil).Until("web", "10.0.0.2:80")
+}
