@@ -40,7 +40,6 @@ type follower struct {
 
 	mu      sync.Mutex
 	answers map[string]registry.Answer // by service, the last ones
-	idle    idleAddresses              // of answers
 	dirty   map[string]bool            // services to judge
 	failure string                     // why the registry cannot be followed
 	last    time.Time                  // when it has answered last
@@ -159,8 +158,6 @@ func (f *follower) tell(answers ...registry.Answer) {
 			continue
 		}
 		f.answers[a.Service] = a
-		f.idle.count(old, -1)
-		f.idle.count(a, 1)
 		f.mark(a.Service)
 	}
 	if len(f.dirty) > 0 || f.again {

@@ -20,19 +20,22 @@ const (
 // arrivals records when addresses recently appeared in the services of one source. The zero value
 // is ready for use.
 type arrivals struct {
-	by     map[netip.AddrPort][]arrival
-	pruned time.Time
+	by        map[netip.AddrPort][]arrival
+	unhealthy map[string][]netip.AddrPort // by service, from its last result
+	pruned    time.Time
 }
 
 type arrival struct {
 	service string
 	at      time.Time
+	healthy bool
 }
 
-// record notes the addresses in a result that the service does not have yet.
+// record notes the addresses in a result that the service does not have yet. That includes unhealthy
+// ones, because a new instance may accept connections long before it passes its checks.
 func (r *arrivals) record(now time.Time, a registry.Answer, stored []registry.Endpoint) {
 	if r.by == nil {
-		r.by = map[netip.AddrPort][]arrival{}
+		r.by, r.unhealthy = map[netip.AddrPort][]arrival{}, map[string][]netip.AddrPort{}
 	}
 	if now.Sub(r.pruned) >= reuseWindow {
 		r.pruned = now
@@ -41,76 +44,59 @@ func (r *arrivals) record(now time.Time, a registry.Answer, stored []registry.En
 		})
 	}
 	known := addressesOf(stored)
-	for _, e := range a.Endpoints {
-		if !known[e.Address] {
-			others := slices.DeleteFunc(r.by[e.Address], func(x arrival) bool { return x.service == a.Service })
-			r.by[e.Address] = append(others, arrival{a.Service, now})
+	add := func(address netip.AddrPort, healthy bool) {
+		if !known[address] {
+			others := slices.DeleteFunc(r.by[address], func(x arrival) bool { return x.service == a.Service })
+			r.by[address] = append(others, arrival{a.Service, now, healthy})
 		}
+	}
+	for _, address := range a.Unhealthy {
+		if !containsAddress(r.unhealthy[a.Service], address) {
+			add(address, false)
+		}
+	}
+	for _, e := range a.Endpoints {
+		add(e.Address, true)
+	}
+	if a.Err == nil {
+		r.unhealthy[a.Service] = a.Unhealthy
 	}
 }
 
 // reused reports whether an address that a service no longer reports has gone to another service.
-func (r *arrivals) reused(now time.Time, service string, address netip.AddrPort) bool {
+// An address that is unhealthy in both services is taken to be a shared instance that fails.
+func (r *arrivals) reused(now time.Time, a registry.Answer, address netip.AddrPort) bool {
 	var own time.Time
 	all := r.by[address]
-	if i := slices.IndexFunc(all, func(x arrival) bool { return x.service == service }); i >= 0 {
+	if i := slices.IndexFunc(all, func(x arrival) bool { return x.service == a.Service }); i >= 0 {
 		own = all[i].at
 	}
 	return slices.ContainsFunc(all, func(x arrival) bool {
-		return x.service != service && now.Sub(x.at) < reuseWindow && (x.at.Equal(now) || x.at.Sub(own) > sharedWithin)
+		return x.service != a.Service && now.Sub(x.at) < reuseWindow &&
+			(x.at.Equal(now) || x.at.Sub(own) > sharedWithin) && (x.healthy || !containsAddress(a.Unhealthy, address))
 	})
-}
-
-// idleAddresses counts how often the services of a source list an address as unhealthy or excluded.
-// Such an instance gets no traffic of its own, but it may already accept connections. The zero value
-// is ready for use.
-type idleAddresses struct {
-	n map[netip.AddrPort]int
-}
-
-// count adds the addresses in a result if delta is 1, and removes them if it is -1.
-func (x *idleAddresses) count(a registry.Answer, delta int) {
-	if x.n == nil {
-		x.n = map[netip.AddrPort]int{}
-	}
-	for _, address := range slices.Concat(a.Unhealthy, a.Excluded) {
-		if x.n[address] += delta; x.n[address] == 0 {
-			delete(x.n, address)
-		}
-	}
-}
-
-// moved reports whether only other services list an address that is missing from a result. A failed
-// result says nothing about that.
-func (x *idleAddresses) moved(a registry.Answer, address netip.AddrPort) bool {
-	return x.n[address] > 0 && a.Err == nil && !containsAddress(a.Unhealthy, address)
-}
-
-// containsAddress searches one of a result's lists, which tell has sorted.
-func containsAddress(sorted []netip.AddrPort, address netip.AddrPort) bool {
-	_, found := slices.BinarySearchFunc(sorted, address, netip.AddrPort.Compare)
-	return found
 }
 
 // missing divides the stored endpoints that a result lacks. Those that are explicitly out of
 // service, or now belong to another service, are only counted. The rest may be retained.
-func (f *follower) missing(now time.Time, a registry.Answer, stored []registry.Endpoint) (retainable []registry.Endpoint, excluded int) {
+func (r *arrivals) missing(now time.Time, a registry.Answer, stored []registry.Endpoint) (retainable []registry.Endpoint, excluded int) {
 	reported := addressesOf(a.Endpoints)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	// A result that arrived in the meantime is already counted in idle, and may be why an address is there.
-	latest := f.answers[a.Service]
 	for _, e := range stored {
 		switch {
 		case reported[e.Address]:
-		case containsAddress(a.Excluded, e.Address), a.Unavailable,
-			f.arrivals.reused(now, a.Service, e.Address), f.idle.moved(latest, e.Address):
+		case containsAddress(a.Excluded, e.Address), a.Unavailable, r.reused(now, a, e.Address):
 			excluded++
 		default:
 			retainable = append(retainable, e)
 		}
 	}
 	return retainable, excluded
+}
+
+// containsAddress searches one of a result's lists, which tell has sorted.
+func containsAddress(sorted []netip.AddrPort, address netip.AddrPort) bool {
+	_, found := slices.BinarySearchFunc(sorted, address, netip.AddrPort.Compare)
+	return found
 }
 
 func addressesOf(all []registry.Endpoint) map[netip.AddrPort]bool {

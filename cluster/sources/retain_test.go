@@ -140,6 +140,15 @@ func TestReusedAddresses(t *testing.T) {
 		f.report(starting)
 		f.settled("shop", 1)
 	})
+	scenario(t, "not by an old registration", initial, func(_ *testing.T, f *fake) {
+		stale := result("pay", span(9, 9))
+		stale.Unhealthy = span(1, 1)
+		f.report(stale)
+		time.Sleep(time.Hour)
+		stale.Endpoints = nil
+		f.report(stale, empty)
+		f.settled("shop", 2)
+	})
 	shared := []registry.Answer{result("alias", span(1, 2)), result("shop", span(1, 2))}
 	scenario(t, "shared addresses stay when they fail", shared, func(_ *testing.T, f *fake) {
 		for _, service := range []string{"alias", "shop"} {

@@ -135,7 +135,7 @@ func (f *follower) claims(
 	}
 	for _, a := range answers {
 		stored := f.stored[a.Service]
-		missing, excluded := f.missing(now, a, stored)
+		missing, excluded := f.arrivals.missing(now, a, stored)
 		e, _ := st.Endpoints(f.of.tenant, a.Service)
 		c := claim{
 			service: a.Service, had: len(stored) - excluded, excluded: excluded, has: len(a.Endpoints),
