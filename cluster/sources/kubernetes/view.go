@@ -34,6 +34,8 @@ type view struct {
 	// By namespace. Services and nodes matter only for node ports, and are nil otherwise.
 	slices, services map[string]*part
 	nodes            *part
+	// draining has, for each service without ready pods, the terminating pods that got its traffic.
+	draining map[string][]netip.AddrPort
 }
 
 // nameOf returns what Kubernetes calls a service.
@@ -57,6 +59,7 @@ func checkNames(spec *fsmpb.SourceSpec) error {
 
 func newView(spec *fsmpb.SourceSpec, tell func(...registry.Answer)) *view {
 	v := &view{spec: spec, tell: tell, slices: map[string]*part{}, services: map[string]*part{}}
+	v.draining = map[string][]netip.AddrPort{}
 	wanted := map[string]map[string][]*fsmpb.SourceService{}
 	for _, s := range spec.GetServices() {
 		namespace, name := nameOf(s)
@@ -93,12 +96,35 @@ func (v *view) answer(services []*fsmpb.SourceService) {
 	for _, s := range services {
 		found, err := v.endpoints(s)
 		if !errors.Is(err, errUnread) {
-			answers = append(answers, registry.Answer{
+			answers = append(answers, v.excludeDrained(registry.Answer{
 				Service: s.GetName(), Endpoints: found, Excluded: v.excluded(s), Unhealthy: v.unready(s), Err: err,
-			})
+			}))
 		}
 	}
 	v.tell(answers...)
+}
+
+// excludeDrained keeps terminating pods excluded after they have left the EndpointSlices. The last
+// pods of a service get traffic until then, so they would otherwise look like a loss and be retained.
+func (v *view) excludeDrained(a registry.Answer) registry.Answer {
+	excluded := map[netip.AddrPort]bool{}
+	for _, address := range a.Excluded {
+		excluded[address] = true
+	}
+	draining := map[netip.AddrPort]bool{}
+	for _, address := range v.draining[a.Service] {
+		draining[address] = true
+	}
+	for _, e := range a.Endpoints {
+		if !excluded[e.Address] { // a ready pod
+			delete(v.draining, a.Service)
+			return a
+		}
+		draining[e.Address] = true
+	}
+	v.draining[a.Service] = slices.Collect(maps.Keys(draining))
+	a.Excluded = append(a.Excluded, v.draining[a.Service]...)
+	return a
 }
 
 // excluded returns the addresses of a service's terminating pods, or its node ports on nodes that

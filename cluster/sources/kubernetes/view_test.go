@@ -248,6 +248,30 @@ func TestExcluded(t *testing.T) {
 	}
 }
 
+func TestLastPodStaysExcludedWhenItIsGone(t *testing.T) {
+	t.Parallel()
+	var last registry.Answer
+	spec := &fsmpb.SourceSpec{Services: []*fsmpb.SourceService{{Name: "web", Service: "shop/web"}}}
+	k := known{view: newView(spec, func(answers ...registry.Answer) { last = answers[0] })}
+	ending := slice("a", ":80", "10.9.0.1 ending")
+	ending.Endpoints[0].Conditions.Terminating = new(true)
+	for i, step := range []struct {
+		slice        *discoveryv1.EndpointSlice
+		wantExcluded bool
+	}{
+		{ending, true},
+		{slice("a", ""), true},
+		{slice("a", ":80", "10.9.0.2 starting"), true},
+		{slice("a", ":80", "10.9.0.1 ready"), false},
+		{slice("a", ""), false},
+	} {
+		k.list(k.slices["shop"], step.slice)
+		if (len(last.Excluded) > 0) != step.wantExcluded {
+			t.Errorf("step %d: %v are excluded", i, last.Excluded)
+		}
+	}
+}
+
 func TestNames(t *testing.T) {
 	t.Parallel()
 	for text, right := range map[string]bool{"web": true, "shop/web": true, "../nodes": false, "shop/web/1": false, "shop/": false, "Web": false, "web) or (a": false} {
