@@ -57,6 +57,8 @@ type Kind struct {
 	Parse func(answer []byte, placed registry.Endpoint) ([]Instance, error)
 	// Query has parameters for every request. Empty ones are omitted.
 	Query url.Values
+	// Causes maps texts in the server's error responses to explanations. The responses are not shown.
+	Causes map[string]string
 	// Health is set if the list does not include health checks. It reads the state of one instance's
 	// checks, using get to request a path.
 	Health func(get func(path string) ([]byte, error), service string, x Instance) (Health, error)
@@ -287,8 +289,7 @@ func (r *Registry) request(ctx context.Context, path string, query url.Values) (
 	defer resp.Body.Close()
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the status is enough without it
-		return nil, now, &StatusError{Code: resp.StatusCode, Status: resp.Status, Body: string(body)}
+		return nil, now, r.statusError(resp)
 	case resp.Header.Get("X-"+r.kind.Name+"-Results-Filtered-By-ACLs") == "true":
 		return nil, now, errors.New("the token does not have permission to read all instances")
 	}
@@ -296,6 +297,18 @@ func (r *Registry) request(ctx context.Context, path string, query url.Values) (
 	now.index, _ = strconv.ParseUint(resp.Header.Get("X-"+r.kind.Name+"-Index"), 10, 64) // without one, no query blocks
 	raw, err = io.ReadAll(resp.Body)
 	return raw, now, registry.Steady(err)
+}
+
+// statusError describes a response with a status other than 200, and its cause if that is known.
+func (r *Registry) statusError(resp *http.Response) error {
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody)) // the status is enough without it
+	err := &StatusError{Code: resp.StatusCode, Status: resp.Status, Body: string(body)}
+	for text, cause := range r.kind.Causes {
+		if strings.Contains(err.Body, text) {
+			return fmt.Errorf("%w: %s", err, cause)
+		}
+	}
+	return err
 }
 
 // StatusError is a response with a status other than 200.

@@ -15,6 +15,10 @@ func Open(t registry.Target) (registry.Registry, error) {
 	return blocking.Open(t, blocking.Kind{
 		Name: "Consul", Path: "/v1/health/service/", MaxWaiting: 150, Parse: parse,
 		Query: url.Values{"dc": {t.Spec.GetDatacenter()}, "ns": {t.Spec.GetNamespace()}},
+		Causes: map[string]string{
+			"No path to datacenter":     "the datacenter is unknown or unreachable",
+			"Consul Enterprise feature": "namespaces require Consul Enterprise",
+		},
 	})
 }
 

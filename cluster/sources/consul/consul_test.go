@@ -254,3 +254,17 @@ func TestManyServices(t *testing.T) {
 		})
 	}
 }
+
+func TestUnknownDatacenter(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/health/service/other" {
+			http.Error(w, "No path to datacenter", http.StatusInternalServerError)
+			return
+		}
+		_, _ = io.WriteString(w, "[]")
+	}))
+	t.Cleanup(server.Close)
+	found := registrytest.Follow(t, consul.Open, &fsmpb.SourceSpec{Address: server.URL, Services: services("other", "web")}, nil)
+	found.Until("web", "query Consul: the server returned 500 Internal Server Error: the datacenter is unknown or unreachable")
+}
