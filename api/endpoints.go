@@ -211,8 +211,11 @@ func (s *Server) deleteEndpoints(c *call) (*answer, error) {
 		return nil, err
 	}
 	out := wire.Deleted{Index: r.GetIndex()}
-	warnings, back := c.emptiedBy(s.since(c, r), command.Tenant, command.Service)
-	if warnings != nil {
+	after := s.since(c, r)
+	if row, _ := after.Endpoints(command.Tenant, command.Service); fsm.HasEndpoints(row.GetBody()) {
+		return &answer{body: out}, nil // sources still supply the service
+	}
+	if warnings, back := c.emptiedBy(after, command.Tenant, command.Service); warnings != nil {
 		out.Warnings, out.RollbackTo = &warnings, back
 	}
 	return &answer{body: out}, nil

@@ -106,7 +106,10 @@ func TestSources(t *testing.T) {
 	if got := parts(); got != "=10.0.0.1:81 inventory=10.0.0.1:80 aside " {
 		t.Errorf("parts %s", got)
 	}
-	r.delete(service).is(200)
+	r.withFleet().change(eds("web", "web"))
+	if d := decoded[wire.Deleted](r.delete(service), 200); d.Warnings != nil {
+		t.Errorf("the source still supplies the service, but the warnings are %v", *d.Warnings)
+	}
 	r.post(service+"/rollback", "").refused(wire.CodeHasSource)
 	r.post(service+"/rollback?part=instead", `{"to":1}`).is(200)
 	if got := parts(); got != "=10.0.0.1:79 inventory=10.0.0.1:80 aside " {
