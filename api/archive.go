@@ -174,7 +174,7 @@ func reporting[T any](kind string, ask func(Archive, context.Context, string, wi
 			return nil, err
 		}
 		if s.deps.Archive == nil {
-			return nil, refuse(wire.CodeArchiveDisabled, "reports require the archive, but this node has no database")
+			return nil, refuse(wire.CodeArchiveDisabled, "reports require the archive, but this control plane node has no database")
 		}
 		p, err := c.page("report of " + kind)
 		if err != nil {

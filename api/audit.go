@@ -52,7 +52,7 @@ func audit(s *Server, c *call, st *fsm.State) (any, error) {
 		}
 	}
 	if s.deps.Archive == nil {
-		return nil, refuse(wire.CodeArchiveDisabled, "the audit log requires the archive, but this node has no database")
+		return nil, refuse(wire.CodeArchiveDisabled, "the audit log requires the archive, but this control plane node has no database")
 	}
 	switch q.Outcome {
 	case "", wire.OutcomeApplied, wire.OutcomeRefused:

@@ -178,7 +178,7 @@ func (c *call) checkBundleFleet(b *bundle) error {
 	case b.change == nil:
 		return nil
 	case b.fleet == "":
-		return refuseParameter("fleet", "is required unless the body has only endpoints and secrets")
+		return refuseParameter("fleet", "a fleet is required unless the request body contains only endpoints and secrets")
 	case !c.principal.Has(viewer, b.tenant, b.fleet):
 		return errNoFleet(b.tenant, b.fleet)
 	case !c.has(b.fleet):

@@ -89,7 +89,7 @@ func (s *Server) member(c *call, node string) error {
 			return nil
 		}
 	}
-	return refuse(wire.CodeNodeNotFound, "the cluster has no node %q", node)
+	return refuse(wire.CodeNodeNotFound, "the control plane cluster has no node %q", node)
 }
 
 func (s *Server) transferLeader(c *call) (*answer, error) {
@@ -156,8 +156,8 @@ func (s *Server) strandedWithout(ctx context.Context, node string) *[]wire.Field
 	if stranded == 0 {
 		return nil
 	}
-	return &[]wire.FieldError{{Detail: fmt.Sprintf("some proxies have no other node in their bootstrap (%d in total, including %q in tenant %q); "+
-		"give them a new bootstrap, preferably with a DNS name that resolves to all nodes",
+	return &[]wire.FieldError{{Detail: fmt.Sprintf("some proxies have no other control plane node in their bootstrap (%d in total, including %q in tenant %q); "+
+		"give these proxies a new bootstrap, preferably with a DNS name that resolves to all nodes",
 		stranded, example.GetId(), example.GetTenant())}}
 }
 

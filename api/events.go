@@ -140,7 +140,7 @@ func (s *Server) subscribe(c *call, tenant string) (*stream.Stream, error) {
 	reader, err := s.hub.Open(tenant, s.caller(c))
 	switch {
 	case errors.Is(err, feed.ErrFull):
-		return nil, refuse(wire.CodeTooManyStreams, "this node has reached its limit of %d event streams; try another node", s.cfg.EventStreams)
+		return nil, refuse(wire.CodeTooManyStreams, "this control plane node has reached its limit of %d event streams; try another node", s.cfg.EventStreams)
 	case errors.Is(err, feed.ErrShare):
 		return nil, refuse(wire.CodeTooManyStreams, "%s has reached the per-client limit of event streams on this node; try another node", c.principal.ID)
 	case err != nil:

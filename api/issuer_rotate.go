@@ -101,7 +101,7 @@ func (s *Server) rotationOf(c *call, st *fsm.State) (out rotation, err error) {
 	var in wire.KeyRotation
 	d := decodeBody(raw, &in)
 	if in.EAB == nil {
-		d.Fail(wire.CodeInvalid, "eab", "a value is required with the query parameter issuer")
+		d.Fail(wire.CodeInvalid, "eab", "a value is required when the \"issuer\" query parameter is set")
 	} else if d.externalAccount(in.EAB); in.EAB.Key == "" {
 		d.Fail(wire.CodeInvalid, "eab.key", "a value is required")
 	}
@@ -165,7 +165,7 @@ func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmp
 		bound := issuer.GetSpec().GetEabKid() != ""
 		if err == nil {
 			if bound {
-				used += fmt.Sprintf(" The binding of issuer %q has been used; replace it too if it is single-use.", issuer.Name)
+				used += fmt.Sprintf(" The external account binding of issuer %q has been used; if the binding is single-use, replace it too.", issuer.Name)
 			}
 			continue
 		}
@@ -173,9 +173,9 @@ func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmp
 		advice := "Fix or delete the issuer."
 		switch {
 		case bound && in.force:
-			advice = "If its external account binding is single-use, set a new one (ecpctl issuers put --eab-kid)."
+			advice = "If the issuer's external account binding is single-use, set a new one (ecpctl issuers put --eab-kid)."
 		case bound:
-			advice = "If its external account binding is single-use, pass a new one (--eab-kid and --eab-key-file)."
+			advice = "If the issuer's external account binding is single-use, pass a new one (--eab-kid and --eab-key-file)."
 		}
 		if !in.force {
 			return nil, refuse(wire.CodeRegistrationFailed,
@@ -233,7 +233,7 @@ func (s *Server) closeAccounts(ctx context.Context, st *fsm.State, old *fsmpb.Ac
 		closed[directory] = true
 		if err := s.deps.CloseAccount(ctx, issuer.GetSpec(), old); err != nil {
 			failed = append(failed, wire.FieldError{Detail: fmt.Sprintf(
-				"%s did not deactivate the old account (%v). Until its authorisations for your domains expire, "+
+				"%s did not deactivate the old account (%v). Until that account's authorisations for your domains expire, "+
 					"anyone with the old key can obtain certificates from this CA: "+
 					"ask the CA to deactivate the account with the key thumbprint %s", directory, err, old.GetThumbprint())})
 		}

@@ -184,11 +184,11 @@ func (s *Server) rollbackSecret(c *call) (*answer, error) {
 	}
 	x := p.GetSecret()
 	if !c.mayGive(x) {
-		return nil, refuse(wire.CodeSecretTaken, "version %d was also available to other fleets: rolling back to it requires the operator role for all of them", p.GetNumber())
+		return nil, refuse(wire.CodeSecretTaken, "version %d of the secret was also available to other fleets: rolling back to it requires the operator role for all of those fleets", p.GetNumber())
 	}
 	plain, err := s.deps.Secrets.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed())
 	if err != nil {
-		return nil, refuse(wire.CodeKeyMissing, "version %d is encrypted with key %s, and this node cannot decrypt it: store the secret again", p.GetNumber(), x.GetKeyId())
+		return nil, refuse(wire.CodeKeyMissing, "version %d is encrypted with key %s, and this control plane node cannot decrypt it: store the secret again", p.GetNumber(), x.GetKeyId())
 	}
 	command := s.sealed(x.GetTenant(), x.GetName(), plain)
 	command.Info, command.Fleets, command.Within = x.GetInfo(), x.GetFleets(), c.fleets()

@@ -217,7 +217,7 @@ func TestWhoSeesThePast(t *testing.T) {
 	}
 	r.put(path+"?fleets=edge,mesh", secretOf("both"), root...).is(201)
 	if w := decoded[wire.SecretWritten](r.put(path+"?fleets=mesh", secretOf("mesh"), root...), 200); w.RollbackTo != 1 ||
-		details(w.Warnings) != "fleet edge references the secret but is not allowed to use it: its proxies will lose the secret when they restart" {
+		details(w.Warnings) != "fleet edge references the secret but is not allowed to use it: the fleet's proxies will lose the secret when they restart" {
 		t.Errorf("taken from edge: %+v", w)
 	}
 	r.get(path+"/history", ann...).refused(wire.CodeSecretNotFound)

@@ -41,11 +41,11 @@ func problemOf(err error) *wire.Problem {
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return refuse(wire.CodeTimeout, "the request timed out on the node")
+		return refuse(wire.CodeTimeout, "the request timed out on the control plane node")
 	case errors.Is(err, context.Canceled):
 		return refuse(wire.CodeUnavailable, "the request was cancelled")
 	}
-	return refuse(wire.CodeInternal, "internal error; search the node's log for the request ID")
+	return refuse(wire.CodeInternal, "internal error; search the control plane node's log for the request ID")
 }
 
 // retryAfter returns after how many seconds a client should retry a refused request, ""

@@ -127,7 +127,7 @@ func (s *Server) reports(ctx context.Context, tenant string, rows ...*fsmpb.Prox
 	}
 	answers, failed := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Streams{Streams: q}})
 	for node, err := range failed {
-		s.log.Debug("node did not report its streams", "node", node, "error", err)
+		s.log.Debug("control plane node did not report its xDS streams", "node", node, "error", err)
 	}
 	for _, a := range answers {
 		for _, r := range a.GetStreams().GetStreams() {

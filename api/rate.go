@@ -46,7 +46,7 @@ func (l *limits) allow(caller string) bool {
 }
 
 func errTooManyRequests() error {
-	return refuse(wire.CodeTooManyRequests, "rate limit exceeded on this node; retry in a second")
+	return refuse(wire.CodeTooManyRequests, "rate limit exceeded on this control plane node; retry in a second")
 }
 
 // addressOf returns the IP address of the client. If the connection is from a configured proxy, the

@@ -14,7 +14,7 @@ func TestAddingAClusterNamesTheRolledBackRoute(t *testing.T) {
 	t.Parallel()
 	const (
 		unknown = "route: unknown weighted cluster 'api'"
-		restore = "To restore it, run: ecpctl get resources --fleet edge --revision 2%s -o json | ecpctl apply -f - --fleet edge --force"
+		restore = "To restore the resource, run: ecpctl get resources --fleet edge --revision 2%s -o json | ecpctl apply -f - --fleet edge --force"
 	)
 	routed, api := listener("in", `,"needs":"api"`), cluster("api", "")
 	for name, c := range map[string]struct {

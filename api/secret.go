@@ -27,7 +27,7 @@ func sealing(f func(s *Server, c *call) (*answer, error)) handler {
 }
 
 func errSecretsDisabled() error {
-	return refuse(wire.CodeSecretsDisabled, "secrets are disabled because this node has no encryption key; see --secrets-key-file")
+	return refuse(wire.CodeSecretsDisabled, "secrets are disabled because this control plane node has no encryption key; see --secrets-key-file")
 }
 
 func secretJSON(x *fsmpb.Secret) wire.Secret {
@@ -227,7 +227,7 @@ func (c *call) barredBy(st *fsm.State, command *fsmpb.PutSecret) (warnings []wir
 	for _, fleet := range barred[:min(len(barred), maxNamed)] {
 		detail := fmt.Sprintf("fleet %s references the secret but is not allowed to use it", fleet)
 		if slices.ContainsFunc(past, func(p *fsmpb.Past) bool { return fsm.Serves(p.GetSecret(), fleet) }) {
-			detail += ": its proxies will lose the secret when they restart"
+			detail += ": the fleet's proxies will lose the secret when they restart"
 		}
 		warnings = append(warnings, wire.FieldError{Detail: detail})
 	}

@@ -108,7 +108,7 @@ func notStaged(err error) error {
 	case errors.Is(err, fsm.ErrNotSnapshot), errors.Is(err, fsm.ErrDamaged), errors.Is(err, fsm.ErrNewerSnapshot):
 		return refuse(wire.CodeInvalidSnapshot, "%v", err)
 	case errors.Is(err, syscall.ENOSPC):
-		return refuse(wire.CodeStorageFull, "this node does not have enough disk space for the backup")
+		return refuse(wire.CodeStorageFull, "this control plane node does not have enough disk space for the backup")
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return refuse(wire.CodeRequestTimeout, "timed out reading the request body")
 	}

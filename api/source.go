@@ -166,7 +166,7 @@ func (s *Server) trySource(c *call, command *fsmpb.PutSource) (*answer, error) {
 	found := s.askLeader(c.ctx, maxTried, &fsmpb.SourceQuery{Tenant: command.Tenant, Ask: command.Spec})
 	switch {
 	case found == nil:
-		return nil, refuse(wire.CodeUnavailable, "cannot test the source: only the leader queries sources, and it is not responding")
+		return nil, refuse(wire.CodeUnavailable, "cannot test the source: only the leader queries sources, and the leader is not responding")
 	case found.GetFailure() != "":
 		return nil, refuseAll([]wire.FieldError{{Path: command.Spec.GetKind(), Detail: found.GetFailure(), Code: wire.CodeInvalid}})
 	}

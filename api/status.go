@@ -113,7 +113,7 @@ func (w *watch) sleep(ctx context.Context, look time.Duration) error {
 		case <-over:
 			return nil
 		case <-w.s.draining:
-			return refuse(wire.CodeUnavailable, "the node is shutting down; try another node")
+			return refuse(wire.CodeUnavailable, "the control plane node is shutting down; try another node")
 		case <-ctx.Done():
 			return ctx.Err()
 		}

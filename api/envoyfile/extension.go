@@ -53,7 +53,7 @@ func Untyped(message, name string, inCluster bool) string {
 	if begin == "" {
 		return "" // Envoy finds a few by their name
 	}
-	return "Envoy looks up extensions by type, not by name: add its @type"
+	return "Envoy looks up extensions by type, not by name: add the extension's @type"
 }
 
 const (

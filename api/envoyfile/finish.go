@@ -95,7 +95,7 @@ func (i *Importer) connectAll() (fleet, live []message) {
 		case t == TypeEndpoints, t == TypeSecret:
 			live = append(live, m)
 		case redacted(m.body):
-			i.remark("%s is not imported because the dump redacts part of it: import the file that defines it, or apply it manually", what(m.body))
+			i.remark("%s is not imported because the dump redacts part of it: import the original configuration file, or apply the resource manually", what(m.body))
 		default:
 			i.connect(m.body)
 			fleet = append(fleet, m)
@@ -122,7 +122,7 @@ func (i *Importer) withoutStaying(fleet []message, staying map[string]bool) []me
 			i.remark("cluster %q is imported but must also stay in the bootstrap file: make future changes in both places", name)
 			return false
 		case staying[name] && !i.options.Bootstrap:
-			i.remark("cluster %q must stay in each Envoy's bootstrap file; --bootstrap FILE writes it there", name)
+			i.remark("cluster %q must stay in each Envoy's bootstrap file; use --bootstrap FILE to write a bootstrap file that includes the cluster", name)
 		case !staying[name] && !slices.Contains(i.servers, name):
 			return false
 		}

@@ -167,7 +167,7 @@ func (i *Importer) readBootstrap(b object) {
 		}
 	}
 	if len(rest) > 0 && !i.options.Bootstrap {
-		i.remark("%s: these settings belong in each Envoy's bootstrap file; --bootstrap FILE writes one that includes them",
+		i.remark("%s: these settings belong in each Envoy's bootstrap file; use --bootstrap FILE to write a bootstrap file that includes them",
 			strings.Join(rest, ", "))
 	}
 	if b.object("node").object("metadata").field("tenant") != nil {
@@ -183,7 +183,7 @@ func (i *Importer) remarkMore(dynamic any) {
 		}
 	})
 	if len(i.servers) > 0 {
-		i.remark("Envoy also loads resources from the xDS server in cluster %q: import Envoy's /config_dump?include_eds to include them", i.servers[0])
+		i.remark("Envoy also loads resources from the xDS server in cluster %q: import Envoy's /config_dump?include_eds to include those resources", i.servers[0])
 	}
 }
 

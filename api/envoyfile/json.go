@@ -155,7 +155,7 @@ func (p jsonPrefix) diagnosePunctuation(text []byte, at int) (int, string) {
 	case p.inKey:
 		return at, "expected a key in double quotes"
 	case strings.IndexByte(`"}]`, previous) >= 0, strings.IndexByte(":,[", previous) < 0 && p.last < at-1:
-		return at, "expected a comma before this, or a closing bracket"
+		return at, "expected a comma or a closing bracket before this position"
 	}
 	return at, "expected a value: a string in double quotes, a number, true, false, null, an object or an array"
 }

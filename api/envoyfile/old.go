@@ -189,7 +189,7 @@ var oldFields = map[string]map[string]oldField{
 // removedFields has advice to append to the remark about a removed field.
 var removedFields = map[string]string{
 	"max_request_time":   "; use request_timeout in the HTTP connection manager",
-	"rate_limit_service": " from the bootstrap; each rate limit filter needs its own",
+	"rate_limit_service": " from the bootstrap; each rate limit filter needs its own rate_limit_service",
 }
 
 const remoteAddress = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"

@@ -28,7 +28,7 @@ var retiredFields = map[string]map[string]string{
 
 	"envoy.config.endpoint.v3.ClusterLoadAssignment.Policy": {"drop_overload": "use drop_overloads"},
 	"envoy.config.listener.v3.Listener": {
-		"bugfix_reverse_write_filter_order": "remove it and check the order of the filters: write filters always run last to first",
+		"bugfix_reverse_write_filter_order": "remove it and check the order of the filters: write filters always run in reverse order",
 	},
 	"envoy.config.listener.v3.UdpListenerConfig": {
 		"config":            useQUICOptions,
@@ -49,10 +49,10 @@ var retiredFields = map[string]map[string]string{
 		"disabled": "a per-route entry without rbac disables the filter; to keep the filter enabled, remove the whole entry",
 	},
 	connectionManager: {
-		"bugfix_reverse_encode_order": "remove it and check the order of http_filters: responses always pass them last to first",
+		"bugfix_reverse_encode_order": "remove it and check the order of http_filters: responses always pass through the filters in reverse order",
 	},
 	"envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy": {
-		"deprecated_v1": "use cluster, with one filter chain and its filter_chain_match for each route",
+		"deprecated_v1": "replace each route with a filter chain that has its own filter_chain_match and tcp_proxy cluster",
 	},
 	"envoy.extensions.transport_sockets.tls.v3.CommonTlsContext":   {"deprecated_v1": "use alpn_protocols"},
 	"envoy.extensions.transport_sockets.tls.v3.PrivateKeyProvider": {"config": useTypedConfig},

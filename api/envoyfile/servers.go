@@ -60,7 +60,7 @@ func (t *translator) requireV3(message string, o object) {
 				"all requests are allowed unchecked; upgrade the server first", t.at.Resource, server)
 		case service.api == rateLimitAPI && !isTrue(o.field("failure_mode_deny")):
 			t.note("warning: %s: rate limiting fails open (no failure_mode_deny): if server %q implements only the v2 API, "+
-				"no request is limited; upgrade the server first", t.at.Resource, server)
+				"no requests are rate limited; upgrade the server first", t.at.Resource, server)
 		}
 	}
 }

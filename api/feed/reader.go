@@ -15,7 +15,9 @@ type Gone struct {
 }
 
 // Error implements error.
-func (g *Gone) Error() string { return fmt.Sprintf("the oldest event in memory is %d", g.Oldest) }
+func (g *Gone) Error() string {
+	return fmt.Sprintf("the requested events are no longer available: the oldest event in memory is number %d", g.Oldest)
+}
 
 // EpochChanged is the error when the next events belong to another epoch.
 type EpochChanged struct{ Epoch string }

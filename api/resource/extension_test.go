@@ -47,7 +47,7 @@ func TestExtensionsNeedAType(t *testing.T) {
 			at + "route_config.virtual_hosts[0].routes[0].route.retry_policy.retry_host_predicate[0].typed_config.@type", "retry.host.previous_hosts.v3.PreviousHostsPredicate",
 		},
 	} {
-		line := "add its @type"
+		line := "add the extension's @type"
 		if want[1] != "" {
 			line = `add "@type": type.googleapis.com/envoy.extensions.` + want[1]
 		}

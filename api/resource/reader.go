@@ -106,7 +106,7 @@ func (r *reader) message(m protoreflect.Message, v value, depth int) bool {
 // fields reads the members of an object into the fields of a message, except those in passed.
 func (r *reader) fields(m protoreflect.Message, v value, depth int, passed ...string) {
 	if !v.of.holds(m) && !v.of.stopped {
-		r.ps.end(r.at.String(), wire.CodeBodyTooLarge, "decoding this input needs more memory than is allowed for its size")
+		r.ps.end(r.at.String(), wire.CodeBodyTooLarge, "decoding this input would exceed the memory limit for an input of this size")
 		v.of.stopped = true
 	}
 	above := len(r.chosen)
@@ -338,7 +338,7 @@ func (r *reader) free(v value) *structpb.Value {
 	}
 	x, err := strconv.ParseFloat(string(v.raw()), 64)
 	if err != nil {
-		r.fail(wire.CodeInvalidResource, "%s is too large for a number", r.ps.shown(v))
+		r.fail(wire.CodeInvalidResource, "the number %s is too large", r.ps.shown(v))
 	}
 	return structpb.NewNumberValue(x)
 }

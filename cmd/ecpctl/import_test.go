@@ -14,7 +14,7 @@ func TestImportAppliesWhatIsInABootstrap(t *testing.T) {
 	in := "stats_sinks: []\nstatic_resources: {clusters: [{name: web}, {name: api}]}\n"
 	ecpctl(t, s.url, in, "import", "-f", "-", "--fleet", "edge", "-m", "why").exits(exitDone).
 		prints("fleet edge: revision 13, 1 change\n").
-		complains("stats_sinks: these settings belong in each Envoy's bootstrap file; --bootstrap FILE writes one that includes them\n")
+		complains("stats_sinks: these settings belong in each Envoy's bootstrap file; use --bootstrap FILE to write a bootstrap file that includes them\n")
 	if set := changeSetOf(t, s); strings.Join(set.Names, " ") != "web api" || set.Message != "why" {
 		t.Errorf("sent %s, %+v", set.Names, set.ChangeSet)
 	}

@@ -26,7 +26,7 @@ func TestRefusalsSpeakOfCommands(t *testing.T) {
 	admin, bound := token("--role", "admin"), token("--role", "operator", "--fleet", "edge")
 	ecpctl(t, s, quickstart(t), "--token", admin, "apply", "-f", "-", "--fleet", "edge").exits(exitDone)
 	for _, c := range []struct{ token, line, want string }{
-		{bound, "endpoints put shop 10.0.0.1:80", `forbidden: no cluster in your fleets uses service "shop": apply a cluster that uses it first`},
+		{bound, "endpoints put shop 10.0.0.1:80", `forbidden: no cluster in your fleets uses service "shop": first apply a cluster that uses the service`},
 		{bound, "history", `forbidden: "ecpctl history" needs the role viewer for the whole tenant default; name a fleet with --fleet` + "\n"},
 		{bound, "backup " + filepath.Join(t.TempDir(), "x"), `forbidden: "ecpctl backup" needs the role admin for the whole cluster, to get a snapshot` + "\n"},
 		{token("--role", "viewer"), "endpoints put shop 10.0.0.1:80", `forbidden: "ecpctl endpoints put" needs the role operator in tenant default` + "\n"},

@@ -159,7 +159,7 @@ func (a *Authenticator) verify(token string) (*verified, error) {
 		return nil, err
 	}
 	if time.Until(v.principal.Expires) > MaxTokenLife+ClockSkew {
-		return nil, fmt.Errorf("its remaining lifetime exceeds %d days", MaxTokenLife/24/time.Hour)
+		return nil, fmt.Errorf("the remaining lifetime exceeds the limit of %d days", MaxTokenLife/24/time.Hour)
 	}
 	v.principal.Name = names.displayName(claims)
 	groups, g, err := read(claims)

@@ -86,14 +86,14 @@ func (b *budget) acquire(ctx context.Context, bytes int64) (release func(), err 
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return nil, problem.New(wire.CodeUnavailable, "the node is busy with other large requests; try again")
+	return nil, problem.New(wire.CodeUnavailable, "the control plane node is busy with other large requests; try again")
 }
 
 // reserve waits for the memory to decode text. It rejects a text with too many values.
 func (b *Body) reserve(ctx context.Context, text []byte) (release func(), err error) {
 	values := envoyfile.Values(text)
 	if values > wire.MaxBodyValues {
-		return nil, problem.New(wire.CodeBodyTooLarge, "the request body must not contain more than %d values", wire.MaxBodyValues)
+		return nil, problem.New(wire.CodeBodyTooLarge, "the request body must not contain more than %d JSON or YAML values", wire.MaxBodyValues)
 	}
 	pool := b.budgets.decoded
 	if values <= fewValues {

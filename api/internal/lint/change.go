@@ -67,7 +67,7 @@ func (c *Change) reusedAddresses(before, after *fsm.Revision) (out []wire.FieldE
 				out = append(out, wire.FieldError{
 					Path: fmt.Sprintf("upsert[%d]", i),
 					Detail: fmt.Sprintf("listener %q: listener %q currently binds %s, and Envoy rejects two listeners on one address. "+
-						"Rename %[2]q in this change too, or first move it to a free address in a separate change", res.GetName(), owner, bind),
+						"Rename %[2]q in this change too, or first move that listener to a free address in a separate change", res.GetName(), owner, bind),
 				})
 			}
 		}

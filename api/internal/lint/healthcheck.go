@@ -13,7 +13,7 @@ import (
 )
 
 const removedHostAdvice = "has health_checks, so Envoy keeps sending traffic to a removed endpoint for as long as " +
-	"it passes them; to stop the traffic on removal, set ignore_health_on_host_removal: true"
+	"the endpoint passes its health checks; to stop the traffic on removal, set ignore_health_on_host_removal: true"
 
 // keepsRemovedHosts reports whether a resource is an EDS cluster in which active health checks
 // override the removal of an endpoint.

@@ -47,7 +47,7 @@ func rolledBackRoutes(st *fsm.State, current *fsm.Revision, edits []edit) (out [
 			}
 			seen[key] = true
 			detail := fmt.Sprintf("%s %q of revision %d was rolled back because cluster %q did not exist, "+
-				"and adding the cluster does not restore it. %s",
+				"and adding the cluster does not undo the rollback. %s",
 				fsm.ShortType(key.typeURL), key.name, b.failed.Info.GetRevision(), missing[i], b.advice(res, missing))
 			if out = append(out, wire.FieldError{Path: added[missing[i]], Detail: detail}); len(out) == maxNotices {
 				return out
@@ -109,14 +109,14 @@ func (b rollback) advice(res *fsmpb.Resource, missing []string) string {
 	var intro, only string
 	for _, later := range fsm.Diff(b.reverted, b.current) {
 		if later.GetTypeUrl() == res.GetTypeUrl() && later.GetName() == res.GetName() {
-			return "It has changed since then, so add the lost route to its current version. To see the route, run: " + diff
+			return "The resource has changed since then, so add the lost route to its current version. To see the route, run: " + diff
 		}
 		if _, conflicts := b.failed.Resource(later.GetTypeUrl(), later.GetName()); conflicts {
 			only = fmt.Sprintf(" --type %s %s", fsm.ShortType(res.GetTypeUrl()), wire.ShellWord(res.GetName()))
 		}
 	}
 	if only != "" && len(b.reverted.Info.GetChanged()) > 1 {
-		intro = fmt.Sprintf("Other resources were rolled back with it (see %s). ", diff)
+		intro = fmt.Sprintf("Other resources were rolled back at the same time (see %s). ", diff)
 	}
 	var absent []string
 	for _, name := range missing {
@@ -125,8 +125,8 @@ func (b rollback) advice(res *fsmpb.Resource, missing []string) string {
 		}
 	}
 	if absent != nil {
-		intro += fmt.Sprintf("It also needs clusters that are still not in the fleet: %s. ", strings.Join(absent, ", "))
+		intro += fmt.Sprintf("The resource also needs clusters that are still not in the fleet: %s. ", strings.Join(absent, ", "))
 	}
-	return fmt.Sprintf("%sTo restore it, run: ecpctl get resources %s --revision %d%s -o json | ecpctl apply -f - %[2]s --force",
+	return fmt.Sprintf("%sTo restore the resource, run: ecpctl get resources %s --revision %d%s -o json | ecpctl apply -f - %[2]s --force",
 		intro, scope, info.GetRevision(), only)
 }

@@ -40,7 +40,7 @@ func shadowedRoutes(ctx context.Context, before *fsm.Revision, edits []edit) (ou
 		}
 		for _, s := range newShadows(ctx, old, e.res) {
 			detail := fmt.Sprintf("%s of virtual host %q is unreachable, because %s matches all of its requests first; "+
-				"move it before that route, or remove it", s.table.describe(s.route), s.table.host, s.table.describe(s.by))
+				"move the unreachable route up, or remove it", s.table.describe(s.route), s.table.host, s.table.describe(s.by))
 			out = append(out, wire.FieldError{Path: fmt.Sprintf("%s%s[%d]", e.path, s.table.path, s.route), Detail: detail})
 			if len(out) == maxNotices {
 				return out

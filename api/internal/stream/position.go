@@ -66,7 +66,7 @@ func (s Start) Check(state *fsm.State, tenant string) error {
 		last = state.TenantSeq(tenant)
 	}
 	if !s.ByIndex && s.Position.Number > last {
-		return problem.New(wire.CodeEpochChanged, "there is no event %s (the latest is %d): the stream position belongs to another epoch or tenant", s.Position, last)
+		return problem.New(wire.CodeEpochChanged, "there is no event %s (the latest is event %d): the stream position belongs to another epoch or tenant", s.Position, last)
 	}
 	return nil
 }

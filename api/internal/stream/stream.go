@@ -169,7 +169,7 @@ func (st *Stream) live(ctx context.Context, out sink) error {
 }
 
 func errStopping() error {
-	return problem.New(wire.CodeUnavailable, "the node is shutting down; resume on another node")
+	return problem.New(wire.CodeUnavailable, "the control plane node is shutting down; resume on another node")
 }
 
 // batch sends the next events. It returns a channel that is closed when there may be more, and
@@ -325,7 +325,7 @@ func numberOf(ev wire.Event) uint64 {
 }
 
 func errEventsGone(oldest uint64) *wire.Problem {
-	p := problem.New(wire.CodeEventsGone, "the requested events are no longer available; the oldest is %d: start with since=%d", oldest, oldest-1)
+	p := problem.New(wire.CodeEventsGone, "the requested events are no longer available; the oldest is event %d: start with since=%d", oldest, oldest-1)
 	p.Oldest = oldest
 	return p
 }

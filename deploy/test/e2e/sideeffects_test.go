@@ -79,7 +79,7 @@ load_assignment:
   cluster_name: api
   endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}}]}]
 `, startUpstream(t, "backend")))
-	_, command, _ := strings.Cut(out, "To restore it, run: ecpctl ")
+	_, command, _ := strings.Cut(out, "To restore the resource, run: ecpctl ")
 	command, _, _ = strings.Cut(command, "\n")
 	export, restore, piped := strings.Cut(command, " | ecpctl ")
 	if !piped || !strings.Contains(out, `notice: stdin:1: route "edge" of revision 2 was rolled back`) {
