@@ -126,7 +126,7 @@ func (s *session) moveCursor(ctx context.Context, tx pgx.Tx, b *batch) error {
 	if term != int64(s.term) {
 		return s.superseded(term)
 	}
-	return fmt.Errorf("the archive cursor is at an unexpected position, %d", seq)
+	return fmt.Errorf("the archive cursor is at event %d, but event %d was expected", seq, b.from)
 }
 
 func (s *session) copyBatch(ctx context.Context, tx pgx.Tx, b *batch) error {

@@ -54,7 +54,7 @@ func (s *session) endCursorHolder(ctx context.Context) error {
 }
 
 func (s *session) superseded(term int64) error {
-	return fmt.Errorf("%w: its Raft term is %d, and this node's is %d", errSuperseded, term, s.term)
+	return fmt.Errorf("%w: that leader's Raft term is %d, and this node's term is %d", errSuperseded, term, s.term)
 }
 
 // tryClaim claims the cursor. The first claim of an epoch makes its rows.

@@ -203,7 +203,7 @@ func (s *session) maintainDays(ctx context.Context, now time.Time) error {
 		return fmt.Errorf("create partitions of proxy_metrics: %w", err)
 	}
 	if made > 0 {
-		s.log.Info("archive: partitions of proxy_metrics created", "days", made)
+		s.log.Info("archive: created partitions of the proxy_metrics table", "days", made)
 	}
 	if s.cfg.MetricsRetention <= 0 {
 		return nil

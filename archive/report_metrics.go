@@ -55,7 +55,7 @@ func (a *Archive) Metrics(ctx context.Context, tenant string, query wire.ReportQ
 	}
 	q.Since, q.Until = last.Since, last.Until
 	if q.Until.Sub(q.Since) > (maxIntervals+1)*length {
-		return nil, fsm.Refusal(fsm.CodeInvalid, "cursor: was issued for a different interval")
+		return nil, fsm.Refusal(fsm.CodeInvalid, "cursor: must come from a report with the same interval")
 	}
 	out := newReport[wire.ReportedMetric](q)
 	err = a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
@@ -112,7 +112,7 @@ func labelsJSON(text string) (string, error) {
 			break
 		}
 		if !ok || name == "" {
-			return "", fsm.Refusal(fsm.CodeInvalid, "labels: %.80q is not in the form NAME=VALUE", pair)
+			return "", fsm.Refusal(fsm.CodeInvalid, "labels: must have the form NAME=VALUE, got %.80q", pair)
 		}
 		labels[clean(name)] = clean(value)
 	}

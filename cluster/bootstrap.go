@@ -124,7 +124,7 @@ func (b *bootstrapper) mayCreate() error {
 	if b.n.cfg.NoNewCluster == "" {
 		return nil
 	}
-	return fmt.Errorf("create a new cluster: %s", b.n.cfg.NoNewCluster)
+	return fmt.Errorf("cannot create a new cluster: %s", b.n.cfg.NoNewCluster)
 }
 
 // onlyJoins reports whether this node never creates a cluster.
@@ -362,7 +362,7 @@ func askPromise(ctx context.Context, peers *peers, m *clusterpb.Seed, p *cluster
 		return "", err
 	}
 	if reply.Info.GetServerId() != m.ServerId && reply.Refusal == "" {
-		return "the node at that address is " + reply.Info.GetServerId(), nil
+		return "the address belongs to a different node, " + reply.Info.GetServerId(), nil
 	}
 	return reply.Refusal, nil
 }
@@ -454,10 +454,11 @@ func (b *bootstrapper) checkPromise(self string, p *clusterpb.Promise) error {
 		slices.Sort(want)
 		slices.Sort(names)
 		if !slices.Equal(want, names) {
-			return fmt.Errorf("the node's initial members are %s: %w", strings.Join(want, ", "), errRefused)
+			return fmt.Errorf("the proposed members differ from the node's --initial-members (%s): %w", strings.Join(want, ", "), errRefused)
 		}
 	case len(names) != cfg.BootstrapExpect:
-		return fmt.Errorf("the node expects %d nodes: %w", cfg.BootstrapExpect, errRefused)
+		return fmt.Errorf("%d members were proposed, but the node has --bootstrap-expect=%d: %w",
+			len(names), cfg.BootstrapExpect, errRefused)
 	}
 	return nil
 }

@@ -218,7 +218,7 @@ func (c *Config) Validate() []error {
 	var wrong []error
 	mistake := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
 	if !nodeIDs.MatchString(c.NodeID) {
-		mistake("node-id: %q must be 1 to 63 letters, digits, '-', '.' or '_', with a letter or digit at both ends", c.NodeID)
+		mistake("node-id: must be 1 to 63 letters, digits, '-', '.' or '_', with a letter or digit at both ends, got %q", c.NodeID)
 	}
 	if c.DataDir == "" {
 		mistake("data-dir: must not be empty")
@@ -230,10 +230,10 @@ func (c *Config) Validate() []error {
 		mistake("advertise: %q is not a name or address that other nodes can reach", c.Advertise)
 	}
 	if len(c.Zone) > 63 {
-		mistake("zone: the name is longer than 63 bytes")
+		mistake("zone: must be at most 63 bytes long")
 	}
 	if slices.ContainsFunc(c.GossipKeys, func(key []byte) bool { return len(key) != gossip.KeyBytes }) {
-		mistake("gossip-key-file: each key must have %d bytes", gossip.KeyBytes)
+		mistake("gossip-key-file: each key must be %d bytes long", gossip.KeyBytes)
 	}
 	for _, t := range []struct {
 		setting string
@@ -245,7 +245,7 @@ func (c *Config) Validate() []error {
 		{"forget-after", c.ForgetAfter},
 	} {
 		if t.is < 0 {
-			mistake("%s: %s must not be negative", t.setting, t.is)
+			mistake("%s: must not be negative, got %s", t.setting, t.is)
 		}
 	}
 	return append(wrong, c.validateBootstrap()...)
@@ -256,7 +256,7 @@ func (c *Config) validateBootstrap() []error {
 	var wrong []error
 	mistake := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
 	if c.BootstrapExpect < 0 {
-		mistake("bootstrap-expect: %d must not be negative", c.BootstrapExpect)
+		mistake("bootstrap-expect: must not be negative, got %d", c.BootstrapExpect)
 	}
 	if n := len(c.InitialMembers); n > 0 && c.BootstrapExpect > 0 && n != c.BootstrapExpect {
 		mistake("bootstrap-expect: %d nodes are expected, but --initial-members names %d", c.BootstrapExpect, n)
@@ -265,13 +265,13 @@ func (c *Config) validateBootstrap() []error {
 		mistake("join: required so that the %d nodes of a new cluster can find each other", c.BootstrapExpect)
 	}
 	if len(c.Join) == 0 && c.BootstrapExpect == 1 && c.NonVoter {
-		mistake("voter: the only node of a cluster must vote")
+		mistake("voter: the node of a single-node cluster must be a voter")
 	}
 	if c.Restore == "" && c.FromCluster != "" {
 		mistake("from-cluster: requires --restore")
 	}
 	if c.Restore != "" && c.BootstrapExpect == 0 && len(c.InitialMembers) == 0 {
-		mistake("restore: this node is configured to join a cluster, not to bootstrap one")
+		mistake("restore: applies only when bootstrapping a cluster, but this node is configured to join one")
 	}
 	return wrong
 }

@@ -74,7 +74,7 @@ func (n *Node) watchReserve(rt *runtime, s *shortage) {
 	if rt.stores.Short() && time.Since(s.filled) >= refillEvery {
 		s.filled = time.Now()
 		if err := rt.stores.Refill(); err != nil {
-			n.log.Error("cannot reserve disk space for the Raft log again", "error", err)
+			n.log.Error("cannot replenish the disk space reserved for the Raft log", "error", err)
 		}
 	}
 	short := rt.stores.Short()

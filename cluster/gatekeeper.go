@@ -21,7 +21,7 @@ func (n *Node) Admit(h *clusterpb.Hello) string {
 	foreign := n.foreign(h.Source, h.ClusterId, h.Recoveries)
 	switch {
 	case h.Target != "" && h.Target != self:
-		return fmt.Sprintf("this is %s, not %s", self, h.Target)
+		return fmt.Sprintf("the connection reached node %s, not %s", self, h.Target)
 	case h.Kind == clusterpb.Hello_RPC && h.Target == "":
 		return "" // a probe, which nodes of other clusters may send too
 	case h.Kind != clusterpb.Hello_RPC && h.Kind != clusterpb.Hello_RAFT:

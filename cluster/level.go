@@ -50,7 +50,7 @@ func (n *Node) Finalize(ctx context.Context, by string) (result *fsmpb.Result, e
 	err = n.onLeader(ctx, func(ctx context.Context, c clusterpb.PeerClient) (*clusterpb.Outcome, error) {
 		reply, err := c.Finalize(ctx, &clusterpb.FinalizeRequest{By: by})
 		if status.Code(err) == codes.Unimplemented {
-			return outcomeOf(fsm.Refusal(fsm.CodeLevelUnsupported, "the leader, node %s, runs a binary that supports no feature level above %d", n.LeaderID(), fsm.BaseLevel)), nil
+			return outcomeOf(fsm.Refusal(fsm.CodeLevelUnsupported, "the leader, node %s, runs a binary that supports feature levels only up to %d", n.LeaderID(), fsm.BaseLevel)), nil
 		}
 		result = reply.GetResult()
 		return reply.GetOutcome(), err

@@ -64,7 +64,7 @@ func TestFinalize(t *testing.T) {
 		}
 		sites[3].up()
 		testkit.Until(t, "the older binary is refused", func() bool {
-			return strings.Contains(strings.Join(sites[3].node.Health().Reasons, " "), "the node's binary supports only 1")
+			return strings.Contains(strings.Join(sites[3].node.Health().Reasons, " "), "the node's binary supports levels only up to 1")
 		})
 	})
 }

@@ -221,7 +221,7 @@ func (k *machine) restored(state *fsm.State) {
 func (k *machine) tooNew(index uint64, e *fsmpb.Entry) bool {
 	level := fsm.EntryLevel(e)
 	if level > k.supports {
-		k.fail(fmt.Errorf("the log needs a newer binary: it uses feature level %d from index %d on, and this binary supports %d", level, index, k.supports))
+		k.fail(fmt.Errorf("the log needs a newer binary: it uses feature level %d starting at index %d, but this binary supports levels only up to %d", level, index, k.supports))
 	}
 	return level > k.supports
 }

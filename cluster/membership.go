@@ -219,7 +219,7 @@ func (m *membership) add(ctx context.Context, req *clusterpb.JoinRequest) error 
 		return fsm.Refusal(fsm.CodeUnavailable, "%s", why)
 	}
 	if level := m.n.State().FeatureLevel(); supportedLevel(req) < level {
-		return fsm.Refusal(fsm.CodeLevelUnsupported, "the cluster is at feature level %d, but the node's binary supports only %d: upgrade the node", level, supportedLevel(req))
+		return fsm.Refusal(fsm.CodeLevelUnsupported, "the cluster is at feature level %d, but the node's binary supports levels only up to %d: upgrade the node", level, supportedLevel(req))
 	}
 	if len(servers) >= maxServers {
 		return fsm.Refusal(fsm.CodeUnavailable, "the cluster already has the maximum of %d members", len(servers))

@@ -69,7 +69,7 @@ func newDescs() descs {
 		lastContact:  d("ecp_raft_last_contact_seconds", "Time since the last contact with the leader; 0 on the leader."),
 		writes:       d("ecp_raft_store_writes_total", "Writes to the Raft stores."),
 		writeSeconds: d("ecp_raft_store_write_seconds_total", "Time spent in writes to the Raft stores."),
-		full:         d("ecp_raft_store_full", "1 while the disk that holds the Raft log is full, not counting the space reserved for the log."),
+		full:         d("ecp_raft_store_full", "1 while the disk that holds the Raft log has no free space other than the space reserved for the log."),
 		nodes:        d("ecp_cluster_nodes", "Servers in the Raft configuration.", "role"),
 		gossip:       d("ecp_cluster_gossip_members", "Nodes that are alive according to gossip."),
 		peers:        d("ecp_peer_connections", "Open connections from other nodes, by security (plain or tls).", "security"),

@@ -56,7 +56,7 @@ func ParseVoters(texts []string) ([]Voter, error) {
 		id, address, ok := strings.Cut(text, "=")
 		host, port, err := net.SplitHostPort(address)
 		if !ok || id == "" || err != nil || host == "" {
-			return nil, fmt.Errorf("voter %q must have the form <node id>=<host>:<raft port>", text)
+			return nil, fmt.Errorf("a voter must have the form <node id>=<host>:<raft port>, got %q", text)
 		}
 		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 			return nil, fmt.Errorf("voter %q: %s is not a port", text, port)
@@ -110,10 +110,10 @@ func (r *Recovery) server(v Voter) (raft.Server, error) {
 	case id == r.Identity.NodeId:
 		id = r.ServerID()
 	case !strings.Contains(id, "/"):
-		return raft.Server{}, fmt.Errorf("this is another node: specify it as %s/<incarnation>; run doctor on that "+
+		return raft.Server{}, fmt.Errorf("a node other than the local one must be specified as %s/<incarnation>; run doctor on that "+
 			"node's data directory to see its incarnation id", id)
 	case nodeOf(id) == r.Identity.NodeId && id != r.ServerID():
-		return raft.Server{}, fmt.Errorf("this data directory belongs to %s", r.ServerID())
+		return raft.Server{}, fmt.Errorf("wrong incarnation id: this data directory belongs to %s", r.ServerID())
 	case !r.isMember(id):
 		return raft.Server{}, errors.New("the node is not a member of the cluster: it can join after the recovery")
 	}
@@ -140,7 +140,7 @@ func (r *Recovery) check() error {
 		r.Warnings = append(r.Warnings, r.ServerID()+" was no longer a member of the cluster: its data may be outdated")
 	}
 	if len(r.Voters)%2 == 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("%d voters need %d for a quorum; an odd number of voters is better", len(r.Voters), len(r.Voters)/2+1))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("with %d voters, a quorum requires %d of them; an odd number of voters is better", len(r.Voters), len(r.Voters)/2+1))
 	}
 	return nil
 }
@@ -161,8 +161,8 @@ func (r *Recovery) computeID(token string) error {
 	r.ID = hex.EncodeToString(sum.Sum(nil)[:8])
 	r.Token = seed + "-" + r.ID
 	if token != "" && (!given || want != r.ID) {
-		return fmt.Errorf("this node does not match recovery %s: the voters differ, or its data does not end at "+
-			"the same index and term (it ends at %d, term %d); a node whose data ends earlier cannot be a voter, "+
+		return fmt.Errorf("this node does not match recovery %s: the voters differ, or its Raft log does not end at "+
+			"the same index and term (it ends at index %d, term %d); a node with a shorter log cannot be a voter, "+
 			"so move its data directory aside and let it join", want, r.LastIndex, r.LastTerm)
 	}
 	return nil

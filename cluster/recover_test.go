@@ -310,7 +310,7 @@ func TestRecoverDryRunChangesNothing(t *testing.T) {
 			voter(d.lost[0]):          "must be among the voters",
 			"n1=a:1 " + id + "=b:1":   "listed twice",
 			"n1=a:1 n1=a:1":           "listed twice",
-			"n1=a:1 nonsense":         `voter "nonsense"`,
+			"n1=a:1 nonsense":         `<raft port>, got "nonsense"`,
 			"n1=a:1 n9/0011aa=host:1": "can join after the recovery",
 		} {
 			if _, err := planned(s, "", strings.Fields(text)...); err == nil || !strings.Contains(err.Error(), want) {

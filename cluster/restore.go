@@ -211,7 +211,7 @@ func (s *server) Stage(ctx context.Context, req *clusterpb.StageRequest) (*clust
 	rt := s.n.rt.Load()
 	sum, ok := checksumOf(req.GetSha256())
 	if rt == nil || !ok {
-		return outcomeReply(fsm.Refusal(fsm.CodeUnavailable, "the node is not running, or the checksum is invalid")), nil
+		return outcomeReply(fsm.Refusal(fsm.CodeUnavailable, "cannot copy the backup: the node is not running, or the checksum is invalid")), nil
 	}
 	if s.n.backups.has(sum) {
 		return outcomeReply(nil), nil
@@ -268,7 +268,7 @@ func (n *Node) loadInitialBackup() error {
 		return fmt.Errorf("restore %s: %w", n.cfg.Restore, err)
 	}
 	if reason := b.Untrusted(n.deps.Signer); reason != "" {
-		return fmt.Errorf("restore %s: %s; use --restore-unsigned to accept it", n.cfg.Restore, reason)
+		return fmt.Errorf("restore %s: %s; use --restore-unsigned to accept the backup", n.cfg.Restore, reason)
 	}
 	if from := b.Identity().GetClusterId(); n.cfg.FromCluster != "" && from != n.cfg.FromCluster {
 		return fmt.Errorf("restore %s: the backup is from cluster %q, not %q", n.cfg.Restore, from, n.cfg.FromCluster)

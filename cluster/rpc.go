@@ -61,7 +61,7 @@ func authorize(ctx context.Context, method string) error {
 // members are trusted: Raft itself has no protection from a member that lies.
 func checkCaller(ctx context.Context, id string) error {
 	if c := transport.CallerOf(ctx); !c.SpeaksFor(id) {
-		return status.Errorf(codes.PermissionDenied, "%s cannot act on behalf of %s", c.Node, id)
+		return status.Errorf(codes.PermissionDenied, "node %s cannot act on behalf of %s", c.Node, id)
 	}
 	return nil
 }
@@ -438,7 +438,7 @@ func (n *Node) query(ctx context.Context, rt *runtime, serverID string, q *fsmpb
 
 func (n *Node) answerQuery(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, error) {
 	if n.deps.Answerer == nil {
-		return nil, fsm.Refusal(fsm.CodeUnavailable, "this node does not answer queries")
+		return nil, fsm.Refusal(fsm.CodeUnavailable, "this node does not serve queries from other nodes")
 	}
 	a, err := n.deps.Answerer(ctx, q)
 	if err != nil {

@@ -140,7 +140,7 @@ func TestNodesProveWhoTheyAre(t *testing.T) {
 			"both are who they say":        {server: good("n1"), client: good("n2"), target: "n1/1"},
 			"whoever answers":              {server: good("n1"), client: good("n2")},
 			"plain while that is accepted": {server: a.node("n1", true, false), client: a.node("n2", false, false), target: "n1/1"},
-			"another node calls":           {server: good("n1"), client: good("n3"), byServer: true, reason: "n2/1 presented the certificate of node n3"},
+			"another node calls":           {server: good("n1"), client: good("n3"), byServer: true, reason: "n2/1 presented the certificate of a different node, n3"},
 			"a proxy calls":                {server: good("n1"), client: a.certify("spiffe://"+testDomain+"/tenant/t/fleet/f/proxy/n2", true, true), byServer: true, reason: "presented a proxy certificate"},
 			"another cluster calls":        {server: good("n1"), client: a.certify("spiffe://other/node/n2", true, true), byServer: true, reason: "trust domain"},
 			"another authority's node calls": {server: good("n1"), client: func() *transport.TLS {
@@ -152,7 +152,7 @@ func TestNodesProveWhoTheyAre(t *testing.T) {
 			"one with an old TLS":         {server: good("n1"), client: old, byServer: true, reason: "unsupported versions"},
 			"one without TLS":             {server: good("n1"), client: a.node("n2", false, false), byServer: true, reason: "does not use TLS"},
 			"TLS where there is none":     {client: good("n2"), byServer: true, reason: "this node does not"},
-			"another node answers":        {server: good("n3"), client: good("n2"), reason: "n1/1 presented the certificate of node n3"},
+			"another node answers":        {server: good("n3"), client: good("n2"), reason: "n1/1 presented the certificate of a different node, n3"},
 			"a proxy answers":             {server: a.certify("spiffe://"+testDomain+"/tenant/t/fleet/f", true, true), client: good("n2"), reason: "presented a proxy certificate"},
 			"another cluster answers":     {server: a.certify("spiffe://other/node/n1", true, true), client: good("n2"), reason: "trust domain"},
 			"another authority's answers": {server: newAuthority(t).node("n1", true, true), client: good("n2"), reason: "unknown authority"},

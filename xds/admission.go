@@ -162,7 +162,7 @@ func (b *budget) acquire(ctx context.Context, bytes int64) error {
 
 func (b *budget) exhausted() error {
 	return status.Errorf(codes.ResourceExhausted,
-		"too many large requests are in progress: this node accepts at most %d bytes of large requests "+
+		"too many large requests are in progress: this control plane node accepts at most %d bytes of large requests "+
 			"(over %d bytes each) at a time; retry later", b.size, int(largeRequest))
 }
 

@@ -83,7 +83,7 @@ func (s *Server) clientStatus(ctx context.Context, r *statusv3.ClientStatusReque
 	}
 	st := s.reporter.state.Load()
 	if st == nil {
-		return nil, status.Error(codes.Unavailable, "this node has not loaded the cluster state yet; retry later")
+		return nil, status.Error(codes.Unavailable, "this control plane node has not loaded the cluster state yet; retry later")
 	}
 	scope := Identity{Tenant: id.Tenant}
 	if c := connectionOf(ctx); c != nil {
@@ -140,7 +140,7 @@ func (s *Server) gatherConfig(ctx context.Context, scope Identity, ids []string)
 	defer cancel()
 	answers, failed := s.gather(ctx, q)
 	for node, err := range failed {
-		s.log.Warn("client status is incomplete: a node did not respond", "missing", node, "error", err)
+		s.log.Warn("client status is incomplete: a control plane node did not respond", "missing", node, "error", err)
 	}
 	byProxy, resources := map[string][]*fsmpb.StreamConfig{}, 0
 	for _, a := range answers {

@@ -182,7 +182,7 @@ func TestClientStatusIsBounded(t *testing.T) {
 		_, err = f.clients(&statusv3.ClientStatusRequest{Node: node("", "", "a\x00b")})
 		wantCode(t, err, codes.InvalidArgument, "tenant")
 		_, err = f.clients(&statusv3.ClientStatusRequest{NodeMatchers: make([]*matcherv3.NodeMatcher, maxMatchers+1)})
-		wantCode(t, err, codes.InvalidArgument, "matchers exceed the limit")
+		wantCode(t, err, codes.InvalidArgument, "too many matchers")
 	})
 }
 

@@ -250,7 +250,7 @@ func (b *balancer) move(n int, now time.Time) {
 
 // errMoved ends a stream so that an Envoy with several nodes in its bootstrap connects to the next one.
 func errMoved() error {
-	return status.Error(codes.Unavailable, "rebalancing: this node has more than its share of streams; reconnect to another node")
+	return status.Error(codes.Unavailable, "rebalancing: this control plane node has more than its share of streams; reconnect to another node")
 }
 
 // settled reports whether a proxy can be moved: its streams are not new, and nothing is in flight

@@ -68,7 +68,7 @@ var namePattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9._]{0,61}[a-z0-9])?$`)
 // identify returns which proxy a stream belongs to, from the encoded node in its first request.
 func (s *Server) identify(ctx context.Context, encoded []byte) (Identity, *nodeInfo, error) {
 	if len(encoded) > maxNode {
-		return Identity{}, nil, status.Errorf(codes.InvalidArgument, "node: the message size of %d bytes exceeds the limit of %d bytes", len(encoded), maxNode)
+		return Identity{}, nil, status.Errorf(codes.InvalidArgument, "the request's node field is %d bytes, which exceeds the limit of %d bytes", len(encoded), maxNode)
 	}
 	node := &corev3.Node{}
 	if err := proto.Unmarshal(encoded, node); err != nil {

@@ -25,7 +25,7 @@ type predicate func(*fsmpb.Proxy) bool
 // error says which matcher cannot be evaluated.
 func compile(ms []*matcherv3.NodeMatcher) (predicate, error) {
 	if len(ms) > maxMatchers {
-		return nil, fmt.Errorf("node_matchers: %d matchers exceed the limit of %d", len(ms), maxMatchers)
+		return nil, fmt.Errorf("node_matchers: too many matchers: got %d, but the limit is %d", len(ms), maxMatchers)
 	}
 	var options []predicate
 	for i, m := range ms {
@@ -102,7 +102,7 @@ func metadataOf(row *fsmpb.Proxy, path []string) metadatum {
 // so matchers for those are never true.
 func compileValue(m *matcherv3.ValueMatcher, depth int) (func(metadatum) bool, error) {
 	if depth > maxMatcherDepth {
-		return nil, fmt.Errorf("value: nested more than %d levels deep", maxMatcherDepth)
+		return nil, fmt.Errorf("value: must not be nested more than %d levels deep", maxMatcherDepth)
 	}
 	switch m := m.GetMatchPattern().(type) {
 	case *matcherv3.ValueMatcher_StringMatch:
@@ -149,7 +149,7 @@ func compileText(m *matcherv3.StringMatcher) (func(string) bool, error) {
 		return against(p.Contains, strings.Contains)
 	case *matcherv3.StringMatcher_SafeRegex:
 		if len(p.SafeRegex.GetRegex()) > maxPattern {
-			return nil, fmt.Errorf("safe_regex: longer than %d bytes", maxPattern)
+			return nil, fmt.Errorf("safe_regex: must not be longer than %d bytes", maxPattern)
 		}
 		re, err := regexp.Compile("^(?:" + p.SafeRegex.GetRegex() + ")$")
 		if err != nil {

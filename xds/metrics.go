@@ -47,10 +47,10 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Name: "ecp_xds_connections_waiting", Help: "New xDS connections queued because the limit on concurrent handshakes is reached.",
 		}),
 		fairShare: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "ecp_xds_fair_share", Help: "Number of xDS streams per node if they were evenly balanced.",
+			Name: "ecp_xds_fair_share", Help: "Number of xDS streams that each control plane node would have if streams were evenly balanced.",
 		}),
 		moved: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "ecp_xds_moved_total", Help: "xDS streams moved to other nodes for load balancing.",
+			Name: "ecp_xds_moved_total", Help: "xDS streams moved to other control plane nodes for load balancing.",
 		}),
 		pushes:     counter("ecp_xds_pushes_total", "xDS responses sent.", "type"),
 		pushBytes:  counter("ecp_xds_push_bytes_total", "Total size of the xDS responses sent, in bytes.", "type"),
@@ -92,10 +92,10 @@ func (s *Server) registerGauges() {
 	gauge("ecp_xds_stale",
 		"1 while this node serves possibly stale configuration because it has not reached a quorum since it started.",
 		func() float64 { return float64(min(s.stale.Load(), 1)) })
-	gauge("ecp_xds_secrets_unopened", "Secrets requested by proxies that this node cannot decrypt.",
+	gauge("ecp_xds_secrets_unopened", "Secrets that proxies have requested but that this node cannot decrypt.",
 		func() float64 { return float64(s.UndecryptableSecrets()) })
 	gauge("ecp_xds_plain_streams",
-		"xDS streams without a client certificate. When this is 0 on all nodes, you can require mTLS.",
+		"xDS streams without a client certificate. When this is 0 on all control plane nodes, you can require mTLS.",
 		func() float64 { return float64(s.plainStreams()) })
 	gauge("ecp_xds_lagging_streams",
 		"xDS streams with an overdue ACK or NACK. Each keeps its unacknowledged responses in memory.",

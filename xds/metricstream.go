@@ -56,7 +56,7 @@ func metricsDesc(s *Server) *grpc.ServiceDesc {
 // does not count as an xDS stream.
 func (s *Server) serveMetrics(rpc grpc.ServerStream) error {
 	if s.deps.Metrics == nil {
-		return status.Error(codes.Unimplemented, "proxy metrics collection is not enabled on this node")
+		return status.Error(codes.Unimplemented, "proxy metrics collection is not enabled on this control plane node")
 	}
 	if s.draining.Load() {
 		return errDraining()
@@ -120,7 +120,7 @@ func (s *Server) identifyMetrics(ctx context.Context, message []byte) (Identity,
 	}
 	st := s.reporter.state.Load()
 	if st == nil {
-		return Identity{}, status.Error(codes.Unavailable, "this node has not loaded the cluster state yet; retry later")
+		return Identity{}, status.Error(codes.Unavailable, "this control plane node has not loaded the cluster state yet; retry later")
 	}
 	if row, ok := st.Proxy(id.Tenant, id.Proxy); !ok || row.Fleet != id.Fleet {
 		return Identity{}, status.Errorf(codes.FailedPrecondition,

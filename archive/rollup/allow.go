@@ -30,7 +30,7 @@ const (
 func CheckAllow(patterns []string) error {
 	var wrong []error
 	if len(patterns) > maxAllowed {
-		wrong = append(wrong, fmt.Errorf("%d metric names exceed the limit of %d", len(patterns), maxAllowed))
+		wrong = append(wrong, fmt.Errorf("too many metric names: got %d, but the limit is %d", len(patterns), maxAllowed))
 	}
 	for _, p := range patterns {
 		if p == "" || len(p) > maxName || strings.ContainsFunc(p, func(r rune) bool { return r <= ' ' || r == 0x7f }) {

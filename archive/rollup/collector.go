@@ -188,7 +188,7 @@ type metrics struct {
 func newMetrics(registry prometheus.Registerer, c *Collector) *metrics {
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "ecp_proxy_metrics_dropped_total",
-		Help: "Proxy metrics dropped, by reason. Counts messages for too_large, samples for invalid and series, and rows for queue_full and database.",
+		Help: "Proxy metrics dropped, by reason. The unit depends on the reason: messages (too_large), samples (invalid, series) or rows (queue_full, database).",
 	}, []string{"reason"})
 	m := &metrics{
 		streams: prometheus.NewGauge(prometheus.GaugeOpts{

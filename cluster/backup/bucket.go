@@ -73,7 +73,7 @@ func newBucket(u *url.URL, creds *credentials.Credentials) (*bucket, error) {
 	if text := params.Get("path-style"); text != "" {
 		pathStyle, err := strconv.ParseBool(text)
 		if err != nil {
-			mistake("path-style: %q must be true or false", text)
+			mistake("path-style: must be true or false, got %q", text)
 		} else if pathStyle {
 			o.BucketLookup = minio.BucketLookupPath
 		} else {
@@ -83,7 +83,7 @@ func newBucket(u *url.URL, creds *credentials.Credentials) (*bucket, error) {
 	text := cmp.Or(params.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), publicEndpoint)
 	endpoint, err := url.Parse(text)
 	if err != nil || (endpoint.Scheme != "http" && endpoint.Scheme != "https") || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
-		mistake("endpoint: %q must have the form http[s]://HOST[:PORT]", text)
+		mistake("endpoint: must have the form http[s]://HOST[:PORT], got %q", text)
 	}
 	if len(wrong) > 0 {
 		return nil, errors.Join(wrong...)

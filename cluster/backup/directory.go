@@ -56,7 +56,7 @@ func (d *directory) Put(ctx context.Context, name string, size int64, r io.Reade
 	defer f.Close()
 	n, err := io.Copy(f, r)
 	if err == nil && n != size {
-		err = fmt.Errorf("got %d bytes instead of %d", n, size)
+		err = fmt.Errorf("copied %d bytes, but expected %d", n, size)
 	}
 	if err == nil {
 		err = f.Sync()

@@ -47,7 +47,7 @@ func ParseTarget(text string) (Target, error) {
 	switch scheme {
 	case "file":
 		if u.Host != "" || u.Path == "" || u.RawQuery != "" {
-			return nil, fmt.Errorf("%q must have the form file:///DIRECTORY", text)
+			return nil, fmt.Errorf("must have the form file:///DIRECTORY, got %q", text)
 		}
 		return &directory{path: u.Path}, nil
 	case "s3":

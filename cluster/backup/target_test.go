@@ -31,7 +31,8 @@ func TestParseTarget(t *testing.T) {
 		"s3://k:secret@bucket/a":    {"AWS_ACCESS_KEY_ID"},
 		"s3://bucket?endpoint=host": {"endpoint"},
 		"s3://b?endpont=x&path-style=maybe&endpoint=ftp://h&endpoint=y": {
-			"\"b\"", "unknown parameter \"endpont\"", "path-style: \"maybe\"", "endpoint: \"ftp://h\"",
+			"\"b\"", "unknown parameter \"endpont\"", "path-style: must be true or false, got \"maybe\"",
+			"endpoint: must have the form http[s]://HOST[:PORT], got \"ftp://h\"",
 		},
 	} {
 		_, err := ParseTarget(text)

@@ -32,7 +32,7 @@ func (t *term) tidy(ctx context.Context, found []Backup, good Backup) error {
 	if err := errors.Join(errs...); err != nil {
 		t.metrics.failures.Inc()
 		err = fmt.Errorf("cannot remove old backups: %w", causeOf(ctx, err))
-		t.log.Warn("cannot remove all old backups", "target", t.cfg.Target.String(), "error", err)
+		t.log.Warn("some old backups could not be removed", "target", t.cfg.Target.String(), "error", err)
 		return err
 	}
 	return nil

@@ -203,7 +203,8 @@ func readCompressed(from io.Reader) error {
 		return fmt.Errorf("decode the header of a push/pull message: %w", err)
 	}
 	if header.Nodes < 0 || header.Nodes > len(message) || header.UserStateLen != 0 {
-		return fmt.Errorf("a push/pull message of %d bytes declares %d members and %d bytes of user state", len(message), header.Nodes, header.UserStateLen)
+		return fmt.Errorf("invalid push/pull message: its size is %d bytes, and it declares %d members and %d bytes of user state",
+			len(message), header.Nodes, header.UserStateLen)
 	}
 	return nil
 }

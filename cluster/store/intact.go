@@ -50,7 +50,7 @@ func checkPages(path string) error {
 	}
 	return db.View(func(tx *bbolt.Tx) error {
 		if info.Size() < tx.Size() {
-			return fmt.Errorf("it is truncated: it has %d of %d bytes", info.Size(), tx.Size())
+			return fmt.Errorf("truncated to %d bytes, expected at least %d", info.Size(), tx.Size())
 		}
 		size := int64(db.Info().PageSize)
 		p := pages{file: file, size: size, count: uint64(tx.Size() / size), owned: map[uint64]bool{}}
@@ -59,7 +59,7 @@ func checkPages(path string) error {
 		}
 		for _, name := range []string{"logs", "conf"} { // raft-boltdb would create missing ones, empty
 			if tx.Bucket([]byte(name)) == nil {
-				return fmt.Errorf("its bucket %s is missing", name)
+				return fmt.Errorf("the BoltDB bucket %s is missing", name)
 			}
 		}
 		return nil
@@ -72,7 +72,7 @@ func guarded(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("it cannot be read: %v", r)
+			err = fmt.Errorf("BoltDB cannot read the file: %v", r)
 		}
 	}()
 	return do()

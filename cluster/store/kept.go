@@ -95,7 +95,7 @@ func readKept(dir, name string) *Kept {
 		err = errors.Join(checkMeta(k.Path, raw), json.Unmarshal(raw, &meta))
 	}
 	if err == nil && meta.ID != name {
-		err = fmt.Errorf("it has the wrong snapshot id %q", meta.ID)
+		err = fmt.Errorf("the snapshot id %q does not match the directory name", meta.ID)
 	}
 	if err != nil {
 		k.ID, k.Err = name, fmt.Errorf("%s: %w", snapshotMeta, err)
@@ -158,7 +158,8 @@ func (k *Kept) read() (*fsm.State, error) {
 		return nil, fmt.Errorf("%s: %w", snapshotBody, failure)
 	}
 	if st.Index() > k.Index {
-		return nil, fmt.Errorf("%s: it contains the state at index %d", snapshotBody, st.Index())
+		return nil, fmt.Errorf("%s: the state is at index %d, which is ahead of the snapshot's index, %d",
+			snapshotBody, st.Index(), k.Index)
 	}
 	return st, nil
 }

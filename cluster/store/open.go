@@ -150,7 +150,7 @@ func (s *Stores) openReserve(dir string, file keeper) (*reserve, error) {
 }
 
 // ErrInUse means that another process has the files open.
-var ErrInUse = errors.New("another process has it open")
+var ErrInUse = errors.New("another process has the file open")
 
 // openBolt opens a bolt file. Its freelist is a map and is not synced: that saves time in each
 // transaction.

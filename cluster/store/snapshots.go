@@ -188,7 +188,7 @@ func (s *Stores) DropSnapshotsBefore(index uint64) error {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
 	if len(all) == 0 || all[0].Index < index {
-		return fmt.Errorf("no snapshot at index %d or above", index)
+		return fmt.Errorf("cannot remove older snapshots: there is no snapshot at index %d or above", index)
 	}
 	var errs []error
 	for _, meta := range all[1:] {

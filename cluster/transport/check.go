@@ -32,7 +32,7 @@ func (t *Raft) check(command any) error {
 			return err
 		}
 		if req.SnapshotVersion != 1 || req.Size < 0 {
-			return fmt.Errorf("%w: snapshot version %d, size %d", errMalformed, req.SnapshotVersion, req.Size)
+			return fmt.Errorf("%w: invalid snapshot version (%d) or size (%d bytes)", errMalformed, req.SnapshotVersion, req.Size)
 		}
 		return checkConfiguration(req.Configuration)
 	}
@@ -48,7 +48,7 @@ func (t *Raft) checkHeader(h raft.RPCHeader, term uint64) error {
 		return nil
 	}
 	if own := (*f).CurrentTerm(); term > own && term-own > maxTermJump {
-		return fmt.Errorf("%w: term %d, own term %d", errMalformed, term, own)
+		return fmt.Errorf("%w: term %d is too far ahead of this node's term, %d", errMalformed, term, own)
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func checkEntries(req *raft.AppendEntriesRequest) error {
 				return err
 			}
 		default:
-			return fmt.Errorf("%w: entry of type %d", errMalformed, e.Type)
+			return fmt.Errorf("%w: unsupported log entry type %d", errMalformed, e.Type)
 		}
 	}
 	return nil
@@ -83,5 +83,5 @@ func checkConfiguration(data []byte) (err error) {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: a configuration without voters", errMalformed)
+	return fmt.Errorf("%w: the Raft configuration has no voters", errMalformed)
 }

@@ -50,11 +50,11 @@ func (t *TLS) prove(conn net.Conn, serverID string) (node string, err error) {
 	who, err := fsm.PrincipalOf(certs[0].URIs, t.TrustDomain)
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("%s failed to authenticate as a node: %w", serverID, err)
+		return "", fmt.Errorf("%s failed to authenticate as a control plane node: %w", serverID, err)
 	case who.Kind != fsm.KindNode:
-		return "", fmt.Errorf("%s presented a proxy certificate: %s", serverID, certs[0].URIs[0])
+		return "", fmt.Errorf("%s presented a proxy certificate instead of a control plane node certificate: %s", serverID, certs[0].URIs[0])
 	case !isOf(serverID, who.ID):
-		return "", fmt.Errorf("%s presented the certificate of node %s", serverID, who.ID)
+		return "", fmt.Errorf("%s presented the certificate of a different node, %s", serverID, who.ID)
 	}
 	return who.ID, nil
 }

@@ -85,7 +85,7 @@ func (s *Session) requestedKind(r *Request) (*content.Kind, error) {
 		return content.KindOf(r.TypeURL), nil
 	}
 	if r.TypeURL != "" && r.TypeURL != s.Only.URL {
-		return nil, status.Errorf(codes.InvalidArgument, "this service serves %s, not %s", s.Only.URL, r.TypeURL)
+		return nil, status.Errorf(codes.InvalidArgument, "type_url must be %s for this xDS service, got %s", s.Only.URL, r.TypeURL)
 	}
 	return s.Only, nil
 }
