@@ -121,8 +121,9 @@ func (a *app) certsCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "certs",
 		Short: "Revoke proxy mTLS certificates and list certificate expiry dates",
-		Long: `Revoke the mTLS client certificates that proxies use to connect to the nodes, and list certificate
-expiry dates. For automatically renewed listener certificates, see "ecpctl certificates".`,
+		Long: `Revoke the mTLS client certificates that proxies use to connect to the control plane, and list
+certificate expiry dates. For automatically renewed listener certificates, see
+"ecpctl certificates".`,
 		Example: `  ecpctl certs revoke --proxy edge-7 -m "stolen"
   ecpctl certs list
   ecpctl certs expiries`,

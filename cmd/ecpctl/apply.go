@@ -40,15 +40,15 @@ within the tenant and reach the proxies immediately. If any part is rejected, no
 
 Likely errors, such as a reference to an unknown name or a resource that no proxy requests, produce
 warnings. With --strict, any warning makes the command exit with code 1 and write nothing. Other
-advice, such as a change to endpoints that another fleet uses, produces notices. --fail-on-notice
-treats those in the same way.
+advice, such as a change to endpoints that another fleet uses, produces notices. With
+--fail-on-notice, any notice also makes the command fail and write nothing.
 
 The revision is rolled out to a few proxies first, and to the rest if it succeeds there; see
 "ecpctl rollout". With --wait, the command waits until all connected proxies have the revision. If a
 proxy rejects it (NACK), the command fails immediately with Envoy's error message.
 
 A rollback of the revision leaves the new endpoints and secrets live, and the command lists them.
-With --atomic, it also reverts them, except those that are new or that someone has changed since.
+With --atomic, the command reverts them too, unless they are new or someone has changed them since.
 Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run

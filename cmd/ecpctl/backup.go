@@ -20,15 +20,15 @@ func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up the cluster state to a file",
-		Long: `Download a consistent snapshot of the whole state from any node and verify its checksum. The file is
-only created once the download is complete. Secrets remain encrypted in the backup. An existing file
-is only overwritten with --force.`,
+		Long: `Download a consistent snapshot of the whole state from any control plane node and verify its
+checksum. The file is only created once the download is complete. Secrets remain encrypted in the
+backup. An existing file is only overwritten with --force.`,
 		Example: `  ecpctl backup monday.snapshot --verify
   ecpctl backup before.snapshot --min-index 4711`,
 		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().Uint64Var(&minIndex, "min-index", 0, "wait until the node has applied this Raft log index")
-	cmd.Flags().BoolVar(&verify, "verify", false, "upload the backup to a node to validate its contents")
+	cmd.Flags().Uint64Var(&minIndex, "min-index", 0, "wait until the control plane node has applied this Raft log index")
+	cmd.Flags().BoolVar(&verify, "verify", false, "upload the backup to the control plane to validate its contents")
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing file")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if _, err := os.Lstat(args[0]); err == nil && !force {
@@ -107,7 +107,7 @@ without a valid signature, because it may have been tampered with, unless you us
 	cmd.Flags().StringVar(&o.FromCluster, "from-cluster", "", "ID of the cluster that created the backup, if it is a different cluster")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "verify and describe the backup without restoring it")
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the restore")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "accept a backup that is not signed with one of the node's keys")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "accept a backup that is not signed with one of the control plane's keys")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if o.DryRun == yes {
 			return misuse("specify either --dry-run or --yes")

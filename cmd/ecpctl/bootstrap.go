@@ -32,8 +32,8 @@ func (a *app) bootstrapCommand() *cobra.Command {
 		Use:   "bootstrap PROXY --fleet FLEET [--xds HOST:PORT,...]",
 		Short: "Generate the bootstrap configuration for Envoy or a gRPC application",
 		Long: `Print the bootstrap configuration that connects an Envoy to a fleet. Without --xds, it lists the xDS
-addresses of all nodes, so that the proxy can fail over to another node. Only cluster administrators
-can look up these addresses.
+addresses of all control plane nodes, so that the proxy can fail over between them. Only cluster
+administrators can look up these addresses.
 
 With --merge, settings from an existing bootstrap are kept, such as the admin port, stats, tracing
 and the clusters that they refer to. Listeners and other clusters are dropped; use "ecpctl import"
@@ -60,7 +60,7 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 	}
 	flags := cmd.Flags()
 	addFleet(cmd, &o.Fleet, "fleet that the proxy joins")
-	flags.StringSliceVar(&o.XDS, "xds", nil, "xDS addresses of the nodes, as `HOST:PORT,...` (default: all nodes)")
+	flags.StringSliceVar(&o.XDS, "xds", nil, "xDS addresses of the control plane nodes, as `HOST:PORT,...` (default: all nodes)")
 	flags.StringVar(&o.Region, "region", "", "region of the proxy's locality")
 	flags.StringVar(&o.Zone, "zone", "", "zone of the proxy's locality")
 	flags.StringVar(&o.SubZone, "sub-zone", "", "sub-zone of the proxy's locality")
@@ -70,7 +70,7 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 	flags.BoolVar(&o.Services, "services", false, "use one stream per discovery service instead of ADS")
 	flags.DurationVar(&o.InitialFetchTimeout, "initial-fetch-timeout", 0,
 		"how long Envoy waits for its initial configuration before starting without it; 0 waits indefinitely")
-	flags.DurationVar(&o.MetricsInterval, "metrics-interval", 0, "how often Envoy sends its metrics to the nodes, such as 10s; 0 disables metrics")
+	flags.DurationVar(&o.MetricsInterval, "metrics-interval", 0, "how often Envoy sends its metrics to the control plane, such as 10s; 0 disables metrics")
 	flags.BoolVar(&grpc, "grpc", false, "generate a JSON bootstrap for a gRPC application")
 	flags.StringVar(&merge, "merge", "", "merge with the existing bootstrap in this `FILE`")
 	issue.register(flags)
@@ -223,7 +223,7 @@ func (i *issuing) register(flags *pflag.FlagSet) {
 	flags.Var((*lifetime)(&i.validFor), "valid-for", "lifetime of the certificate, such as 90d")
 	flags.StringVar(&i.cert, "cert", "", "`FILE` with the proxy's certificate; overrides --pki")
 	flags.StringVar(&i.key, "key", "", "`FILE` with the private key for --cert")
-	flags.StringVar(&i.nodes, "nodes-ca", "", "`FILE` with the CA certificate that verifies the nodes; used with --cert")
+	flags.StringVar(&i.nodes, "nodes-ca", "", "`FILE` with the CA certificate that verifies the control plane; used with --cert")
 	flags.StringVar(&i.trustDomain, "trust-domain", pki.DefaultTrustDomain, "SPIFFE trust domain of the cluster; used with --cert")
 }
 
@@ -233,7 +233,7 @@ func (i *issuing) material(o bootstrap.Options) (*bootstrap.Material, error) {
 		m, err := pki.ForProxy(i.pki, cmp.Or(o.Tenant, client.DefaultTenant), o.Fleet, o.Proxy, i.validFor)
 		if err != nil {
 			return nil, misuse("--pki: %w; no certificate was issued. Set --pki to the directory of the cluster's existing CAs "+
-				"(the nodes reject certificates from a new CA), or use --cert", err)
+				"(the control plane rejects certificates from a new CA), or use --cert", err)
 		}
 		return m, nil
 	}

@@ -23,9 +23,9 @@ like any other secret.
 
 The CA validates each domain with an HTTP-01 challenge on port 80. The proxies respond with a static
 route, which "ecpctl certificates route" adds to a fleet. If the issuer is configured for DNS-01,
-the nodes solve the challenge instead, which also allows wildcards such as *.example.com.
+the control plane solves the challenge instead, which also allows wildcards such as *.example.com.
 
-For the mTLS certificates that proxies use to connect to the nodes, see "ecpctl certs".`,
+For the mTLS certificates that proxies use to connect to the control plane, see "ecpctl certs".`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
   ecpctl certificates put shop --names shop.example.com,www.example.com
   ecpctl certificates route --fleet edge --apply
@@ -58,7 +58,7 @@ certificate is issued. An existing secret is kept until the certificate is issue
 	flags.StringSliceVar(&in.Names, "names", nil, "DNS names to include in the certificate")
 	flags.StringVar(&in.Issuer, "issuer", "", "issuer to order from (default: the tenant's only issuer)")
 	flags.StringVar(&in.Profile, "profile", "", "ACME profile offered by the CA, such as shortlived")
-	flags.StringSliceVar(&in.Fleets, "fleets", nil, "restrict the secret to these fleets immediately, or '*' for all (default: keep its fleets; all for a new secret)")
+	flags.StringSliceVar(&in.Fleets, "fleets", nil, "restrict the secret to these fleets immediately, or '*' for all (default: unchanged, or all fleets for a new secret)")
 	addCertificateWait(cmd, &wait)
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		old, err := c.GetCertificate(cmd.Context(), args[0])
@@ -149,7 +149,7 @@ func (a *app) awaitCertificate(ctx context.Context, c *client.Client, name strin
 	for {
 		now, err := c.GetCertificate(ctx, name)
 		if err != nil {
-			return nil, fmt.Errorf("wait for certificate %s: %w", name, err)
+			return nil, fmt.Errorf("waiting for certificate %s: %w", name, err)
 		}
 		s := now.Status
 		if s.State == wire.CertificateValid && s.Renews != nil && s.Detail == "" { // without a time, the order is under way
@@ -160,7 +160,7 @@ func (a *app) awaitCertificate(ctx context.Context, c *client.Client, name strin
 			told = s.Detail
 		}
 		if time.Now().After(until) {
-			return now, &exitError{code: exitWait, err: fmt.Errorf("certificate %s was not issued after %s; the nodes will keep trying", name, wait)}
+			return now, &exitError{code: exitWait, err: fmt.Errorf("certificate %s was not issued after %s; the control plane will keep trying", name, wait)}
 		}
 		select {
 		case <-time.After(pollEvery):

@@ -64,9 +64,10 @@ redirects there. The route requires Envoy 1.37 or later; with --apply, fleets wi
 get an equivalent Lua filter.
 
 With --apply, the route is added to a fleet as a normal revision, with all HTTP filters disabled for
-that route, so that no login applies to it. Where require_tls would hide the route, it is replaced
-by an equivalent redirect after the route. The command reports the obstacles that remain, such as
-domains that no plaintext listener serves. Run it again after you add virtual hosts or filters.`,
+that route, so that it needs no authentication. If require_tls would redirect the challenges, that
+setting is replaced by an equivalent redirect after the route. The command reports any remaining
+problems, such as domains that no plaintext listener serves. Run the command again after you add
+virtual hosts or filters.`,
 		Example: `  ecpctl certificates route
   ecpctl certificates route --fleet edge --apply --wait`,
 		Args: noArguments,

@@ -145,7 +145,7 @@ func (a *app) clusterRemove() *cobra.Command {
 	dry := false
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Permanently remove a node from the cluster",
+		Short: "Permanently remove a control plane node from the cluster",
 		Long: `Permanently remove a node from the cluster. Before you scale a cluster down, remove the nodes one at
 a time. The request is rejected if the remaining voters would not have a quorum. The removed node
 reports not ready and hands its xDS streams over to the other nodes. It cannot rejoin, even after a
@@ -187,7 +187,7 @@ func (a *app) clusterDrain() *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move a node's xDS streams to the other nodes",
+		Short: "Move a control plane node's xDS streams to the other nodes",
 		Long: `Make a node reject new xDS streams and move its existing streams to the other nodes at an even rate.
 The node reports not ready but still serves API requests. If it is the leader, another node takes
 over. The node keeps draining until it restarts or you run "ecpctl cluster undrain".`,
@@ -249,7 +249,7 @@ func awaitNoStreams(ctx context.Context, c *client.Client, node string) error {
 func (a *app) clusterUndrain() *cobra.Command {
 	return &cobra.Command{
 		Use:     "undrain NODE",
-		Short:   "Let a drained node accept xDS streams again",
+		Short:   "Let a drained control plane node accept xDS streams again",
 		Example: `  ecpctl cluster undrain cp-2`,
 		Args:    cobra.ExactArgs(1),
 		RunE: a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -375,7 +375,7 @@ func (a *app) clusterPromote() *cobra.Command {
 	return &cobra.Command{
 		Use:   "promote NODE",
 		Short: "Allow a demoted node to become a Raft voter again",
-		Long: `Undo "ecpctl cluster demote". The node becomes a voter when the cluster needs another one. The
+		Long: `Undo "ecpctl cluster demote". The node becomes a voter when the cluster needs another voter. The
 number of voters is odd and at most five.`,
 		Example: `  ecpctl cluster promote cp-3`,
 		Args:    cobra.ExactArgs(1),
@@ -394,9 +394,9 @@ func (a *app) clusterReadOnly() *cobra.Command {
 		Use:   "read-only",
 		Short: "Show or set the cluster's read-only mode",
 		Long: `In read-only mode, every node rejects changes to tenants, fleets, resources, endpoints and secrets,
-and the deletion of proxies. "on" prints the Raft log index at which the mode takes effect.
-Everything else keeps working: serving and tracking proxies, dry runs, the archive and membership
-changes. Without "on" or "off", the command shows the current mode.`,
+and the deletion of proxies. Everything else keeps working: serving and tracking proxies, dry runs,
+the archive and membership changes. The "on" subcommand prints the Raft log index at which the mode
+takes effect. Without "on" or "off", the command shows the current mode.`,
 		Example: `  ecpctl cluster read-only
   ecpctl cluster read-only on -m "moving the database"
   ecpctl cluster read-only off`,

@@ -70,9 +70,9 @@ resources are not affected.`,
 	}
 	cmd.Flags().StringArrayVar(&flags, "label", nil, labelHelp)
 	cmd.Flags().Uint32Var(&limit, "revision-history-limit", 0,
-		"number of revisions that the nodes keep in memory; 0 uses the default")
+		"number of revisions that the control plane keeps in memory; 0 uses the default")
 	cmd.Flags().StringVar(&strategy, "strategy", "", "rollout strategy: \"prove\", \"canary\", \"zones\" or \"now\" (default: \"prove\")")
-	cmd.Flags().BoolVar(&replace, "replace", false, "remove the labels and reset the settings that you omit")
+	cmd.Flags().BoolVar(&replace, "replace", false, "remove any labels and reset any settings that you do not specify")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		given, err := newLabels(flags)
 		if err != nil {

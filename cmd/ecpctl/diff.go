@@ -25,8 +25,9 @@ func (a *app) diffCommand() *cobra.Command {
 revision FROM with revision TO. TO defaults to the current revision, and FROM to the previous one.
 Revision 0 is the empty fleet.
 
-The viewer role is sufficient. For a secret, the command shows only whether it differs, and skips it
-unless you may write it. With --exit-code, it exits with code 5 if there is a difference.`,
+The viewer role is sufficient. For secrets, the command shows only whether they differ, and skips
+those that you may not write. With --exit-code, the command exits with code 5 if there is a
+difference.`,
 		Example: `  ecpctl diff --fleet edge -f edge/
   ecpctl diff --fleet edge -f edge/ --prune
   ecpctl diff --fleet edge

@@ -26,7 +26,7 @@ func (f *dnsFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&f.webhook.User, "dns-user", "", "user name for the webhook")
 	flags.StringVar(&f.passwordFile, "dns-password-file", "", "`FILE` with the password for --dns-user")
 	flags.StringVar(&f.wait, "dns-wait", "", "`TIME` for a record to propagate to all of the zone's name servers, at most 3m (default: 1m)")
-	flags.StringVar(&f.resolver, "dns-resolver", "", "`HOST` of the DNS server that resolves _acme-challenge CNAMEs (default: the nodes' resolver)")
+	flags.StringVar(&f.resolver, "dns-resolver", "", "`HOST` of the DNS server that resolves _acme-challenge CNAMEs (default: the control plane's resolver)")
 }
 
 // proof returns what the flags say, or the old one if there are none.

@@ -138,7 +138,7 @@ func (p *plan) checkType(typeURL string) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s is not a %s", others[0].origin.Position(), typeURL[strings.LastIndexByte(typeURL, '.')+1:])
+	return fmt.Errorf("%s is not a %s, the only type that this command accepts", others[0].origin.Position(), typeURL[strings.LastIndexByte(typeURL, '.')+1:])
 }
 
 // services returns the services whose endpoints clusters use, by cluster, where the names differ.

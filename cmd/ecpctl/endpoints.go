@@ -114,8 +114,8 @@ discovered ones, or --instead to override the source until you run "ecpctl endpo
 
 // addPart adds the flags that say what happens to what sources have found.
 func addPart(cmd *cobra.Command) func() string {
-	add := cmd.Flags().Bool("add", false, "serve these endpoints in addition to discovered ones")
-	instead := cmd.Flags().Bool("instead", false, "serve these endpoints instead of discovered ones")
+	add := cmd.Flags().Bool("add", false, "serve these endpoints in addition to those from service discovery")
+	instead := cmd.Flags().Bool("instead", false, "serve these endpoints instead of those from service discovery")
 	cmd.MarkFlagsMutuallyExclusive("add", "instead")
 	return func() string { return map[bool]string{*add: "add", *instead: "instead"}[true] }
 }
@@ -175,7 +175,7 @@ func newAssignment(service string, hostPorts []string) (json.RawMessage, error) 
 		}
 		number, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || number == 0 {
-			return nil, misuse("%q must have a port between 1 and 65535", at)
+			return nil, misuse("the port must be between 1 and 65535, got %q", at)
 		}
 		hosts = append(hosts, object{"endpoint": object{
 			"address": object{"socket_address": object{"address": host, "port_value": number}},

@@ -26,8 +26,8 @@ func (a *app) eventsCommand() *cobra.Command {
 (NACKs). With --follow, stream new events until interrupted. If a node closes the stream, the
 command resumes on the next node in --server without losing or repeating events.
 
-Without --follow, show the events after --since, or all events that the nodes retain, and exit. JSON
-output has one object per line; YAML output has one document per event.`,
+Without --follow, show the events after --since, or all events that the control plane retains, and
+exit. JSON output has one object per line; YAML output has one document per event.`,
 		Example: `  ecpctl events --follow
   ecpctl events --since 4711 --fleet edge
   ecpctl events --follow --kind proxy_rejected,proxy_recovered -o json
@@ -36,13 +36,13 @@ output has one object per line; YAML output has one document per event.`,
 	}
 	flags := cmd.Flags()
 	flags.BoolVarP(&follow, "follow", "f", false, "stream new events until interrupted")
-	flags.StringVar(&q.Since, "since", "", "show events after this sequence `NUMBER` (tenant_seq, or seq with --cluster)")
+	flags.StringVar(&q.Since, "since", "", "show events after this sequence `NUMBER` (an event's tenant_seq field, or its seq field with --cluster)")
 	flags.StringSliceVar(&q.Kinds, "kind", nil, "show only these kinds of events, such as revision_created or proxy_rejected")
 	addFleet(cmd, &q.Fleet, "show only events for this fleet")
 	flags.BoolVar(&q.Cluster, "cluster", false, "show cluster-level events instead of the tenant's events")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if _, err := strconv.ParseUint(q.Since, 10, 63); q.Since != "" && err != nil {
-			return misuse("--since %q is not an event sequence number", q.Since)
+			return misuse("--since must be an event sequence number, got %q", q.Since)
 		}
 		if q.Cluster && q.Fleet != "" {
 			return misuse("specify either --cluster or --fleet, not both: cluster-level events do not belong to a fleet")
@@ -63,7 +63,7 @@ func (a *app) events(ctx context.Context, c *client.Client, q client.EventQuery)
 	err := a.printEvents(c.Events(ctx, q))
 	gone, is := errors.AsType[*client.Error](err)
 	if all && is && gone.Code == wire.CodeEventsGone && gone.Oldest > 1 {
-		a.note("starting at event %d, the oldest that the nodes retain", gone.Oldest)
+		a.note("starting at event %d, the oldest that the control plane retains", gone.Oldest)
 		q.Since = strconv.FormatUint(gone.Oldest-1, 10)
 		err = a.printEvents(c.Events(ctx, q))
 	}

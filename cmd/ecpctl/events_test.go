@@ -40,7 +40,7 @@ func TestEvents(t *testing.T) {
 		prints("---\n", "fleet: edge", "kind: fleet_put")
 	ecpctl(t, s, "", "events", "--since", "9").exits(exitFailed).complains("epoch_changed")
 	ecpctl(t, s, "", "events", "--kind", "nonsense").exits(exitFailed).complains("--kind: ")
-	ecpctl(t, s, "", "events", "--since", "now").exits(exitUsage).complains("not an event sequence number")
+	ecpctl(t, s, "", "events", "--since", "now").exits(exitUsage).complains(`--since must be an event sequence number, got "now"`)
 	ecpctl(t, s, "", "events", "--cluster", "--fleet", "edge").exits(exitUsage)
 
 	ctx, interrupt := context.WithCancel(t.Context())

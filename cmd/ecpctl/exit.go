@@ -125,11 +125,11 @@ func summary(err error) string {
 
 func hintFor(err error) string {
 	if _, ok := errors.AsType[olderError](err); ok {
-		return "This cluster is older than ecpctl: upgrade the nodes first."
+		return "The control plane is older than ecpctl: upgrade the nodes first."
 	}
 	switch client.CodeOf(err) {
 	case wire.CodeUnauthenticated:
-		return "Provide a token with --token or ECP_TOKEN. To create the first token, run JWT_SECRET=... ecpctl token create with the nodes' JWT secret."
+		return "Provide a token with --token or ECP_TOKEN. To create the first token, run JWT_SECRET=... ecpctl token create with the control plane's JWT secret."
 	case wire.CodeWouldEmpty, wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeInUse, wire.CodeUnsignedSnapshot:
 		return "If this is intended, run the command again with --force."
 	case wire.CodeRejectedBefore:
@@ -143,13 +143,13 @@ func hintFor(err error) string {
 	_, foreign := errors.AsType[x509.HostnameError](err)
 	switch {
 	case unknown:
-		return "Specify the CA certificate that verifies the nodes with --ca or ECP_CA."
+		return "Specify the CA certificate that verifies the control plane with --ca or ECP_CA."
 	case foreign:
 		return "Use an address listed in the node's certificate, or issue a certificate for this address with envoy-control-plane ca issue --host."
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return "Check the current state (\"ecpctl get\", \"ecpctl history\") before you retry."
 	case isDial(err):
-		return "Specify the node addresses with --server or ECP_SERVER."
+		return "Specify the control plane addresses with --server or ECP_SERVER."
 	default:
 		return ""
 	}

@@ -21,8 +21,8 @@ func (a *app) historyCommand() *cobra.Command {
 		Use:   "history",
 		Short: "Show past changes and proxy events, newest first",
 		Long: `Show the tenant's events from the Postgres archive. If no archive is configured or it is
-unreachable, show the recent events that the nodes keep in memory, and report the time since which
-no events are missing.`,
+unreachable, show the recent events that the control plane keeps in memory, and report how far
+back that history is complete.`,
 		Example: `  ecpctl history --fleet edge
   ecpctl history --kind revision_created --by alice --since tuesday
   ecpctl history --since 2026-11-01 --until 2026-12-01 --limit 0 -o json`,
@@ -72,7 +72,7 @@ func (a *app) history(ctx context.Context, c *client.Client, q client.HistoryQue
 		if out.CompleteSince != nil { // older nodes do not say it
 			since = ", complete since " + instant(*out.CompleteSince)
 		}
-		a.note("%s: showing only the events that the nodes keep in memory%s", why, since)
+		a.note("%s: showing only the events that the control plane keeps in memory%s", why, since)
 	}
 	out.Items, out.Next = events, next
 	a.noteOlder(len(events), next)

@@ -23,7 +23,7 @@ func TestHistoryWhileTheArchiveIsDown(t *testing.T) {
 		}
 		reply(w, http.StatusOK, page)
 	})
-	const said = "the archive is unreachable: showing only the events that the nodes keep in memory, complete since 2026-12-15T10:00:00Z"
+	const said = "the archive is unreachable: showing only the events that the control plane keeps in memory, complete since 2026-12-15T10:00:00Z"
 	ecpctl(t, c.url, "", "history").exits(exitDone).prints("fleet_put").complains(said)
 	ecpctl(t, c.url, "", "history", "--by", "alice", "--limit", "0").exits(exitDone).prints("alice", "token:alice").complains(said)
 	r := ecpctl(t, c.url, "", "history", "--limit", "0", "-o", "json").exits(exitDone).complains(said)

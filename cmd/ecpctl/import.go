@@ -38,8 +38,9 @@ importing overwrites any with the same names. Afterwards, use "ecpctl get resour
 configuration for version control.
 
 The command names each gRPC server that must now implement the v3 API, and warns if a filter would
-let requests through unchecked until it does. It writes nothing if a setting has no v3 equivalent,
-if RE2 rejects a regular expression or, with --bootstrap, if the new bootstrap would be invalid.
+let requests through unchecked until the server does. Nothing is written if a setting has no v3
+equivalent, if RE2 rejects a regular expression or, with --bootstrap, if the new bootstrap would be
+invalid.
 
 With --bootstrap, the command also writes a bootstrap that connects the Envoy to the fleet and keeps
 its admin port, stats, tracing and the clusters that they refer to. Stop the old Envoy before you
@@ -64,7 +65,7 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 	cmd.Flags().StringVar(&m.out, "bootstrap", "", "also write the proxy's new bootstrap to this `FILE`")
 	cmd.Flags().StringVar(&m.id, "id", "", "proxy `ID` for --bootstrap (default: the imported node.id, or else the bootstrap's file name)")
 	cmd.Flags().StringVar(&m.pki, "pki", "", "`DIRECTORY` of the CA that issues an mTLS certificate for --bootstrap (default: connect without TLS)")
-	cmd.Flags().StringSliceVar(&m.xds, "xds", nil, "xDS addresses of the nodes for --bootstrap, as `HOST:PORT,...` (default: all nodes)")
+	cmd.Flags().StringSliceVar(&m.xds, "xds", nil, "xDS addresses of the control plane nodes for --bootstrap, as `HOST:PORT,...` (default: all nodes)")
 	cmd.Flags().BoolVar(&f.strict, "strict", false, "treat warnings, such as a filter that fails open, as errors and write nothing")
 	a.runApply(cmd, f)
 	apply := cmd.RunE
@@ -172,7 +173,7 @@ func (a *app) prepareBootstrap(ctx context.Context, fleet string, m *moving) (er
 		return misuse("%w", err)
 	}
 	if bytes.Contains(text, []byte("[redacted]")) || bytes.Contains(text, []byte("W3JlZGFjdGVkXQ==")) { // as text, as bytes
-		a.advise([]wire.FieldError{{Path: m.out, Detail: "the dump redacts some values in the bootstrap: fill them in before you start Envoy"}})
+		a.advise([]wire.FieldError{{Path: m.out, Detail: "the config dump redacts some values in the bootstrap: fill them in before you start Envoy"}})
 	}
 	m.options = o
 	return nil

@@ -42,7 +42,7 @@ func instantFlag(name, text string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, misuse("--%s %q is neither a time like 2026-12-15, 2026-12-15T10:00:00Z or tuesday, nor a duration like 8d or 2h", name, text)
+		return at, misuse("--%s must be a time (2026-12-15, 2026-12-15T10:00:00Z, tuesday) or a duration (8d, 2h), got %q", name, text)
 	}
 	return at, nil
 }

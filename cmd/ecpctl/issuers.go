@@ -19,10 +19,10 @@ func (a *app) issuersCommand() *cobra.Command {
 		Use:   "issuers",
 		Short: "Manage ACME certificate authorities, such as Let's Encrypt",
 		Long: `An issuer is an ACME certificate authority (CA) from which "ecpctl certificates" orders and renews
-certificates. The CA must be allowed by the nodes' --acme-directories setting.
+certificates. The CA must be allowed by the control plane's --acme-directories setting.
 
 All issuers in a tenant share one ACME account key, which is stored encrypted and never leaves the
-nodes.`,
+control plane.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
   ecpctl issuers list`,
 	}, a.issuersPut(), a.issuersList(), a.issuersDelete(), a.issuersRotate())
@@ -40,9 +40,9 @@ func (a *app) issuersPut() *cobra.Command {
 reissues the issuer's certificates; any other change retries those that are failing.
 
 The CA validates each domain with a challenge. By default, the proxies solve HTTP-01 challenges.
-With --dns-server or --dns-webhook, the nodes solve DNS-01 challenges, which wildcard certificates
-require. The nodes only connect to servers within their --source-networks. Any --dns-* flag replaces
-all of the issuer's DNS settings.`,
+With --dns-server or --dns-webhook, the control plane solves DNS-01 challenges, which wildcard
+certificates require. It only connects to servers within its --source-networks. Any --dns-* flag
+replaces all of the issuer's DNS settings.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
   ecpctl issuers put trial --directory https://acme-staging-v02.api.letsencrypt.org/directory --accept-terms
   ecpctl issuers put own --directory https://ca.example.com/acme/acme/directory --directory-ca root.pem --accept-terms
@@ -51,10 +51,10 @@ all of the issuer's DNS settings.`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&in.Directory, "directory", "", "ACME directory `URL` (default: the first one that the nodes allow, usually Let's Encrypt)")
+	flags.StringVar(&in.Directory, "directory", "", "ACME directory `URL` (default: the first one that the control plane allows, usually Let's Encrypt)")
 	flags.StringVar(&in.Email, "email", "", "contact email address for the ACME account")
 	flags.BoolVar(&in.AcceptTerms, "accept-terms", false, "accept the CA's terms of service (required)")
-	flags.StringVar(&ca, "directory-ca", "", "PEM `FILE` with the CA certificates that verify the ACME server (default: the nodes' system trust store)")
+	flags.StringVar(&ca, "directory-ca", "", "PEM `FILE` with the CA certificates that verify the ACME server (default: the control plane's system trust store)")
 	binding.add(flags)
 	proof.add(flags)
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -171,14 +171,14 @@ the old key can no longer pass challenges. Every fleet with the old challenge ro
 with the new route. Existing certificates are not affected.
 
 If a CA does not register the new key, nothing changes, unless you use --force. If a CA accepts each
-external account binding only once, pass a new one with --eab-kid and --eab-key-file. If several CAs
-do, first store a new binding in each issuer with "ecpctl issuers put".`,
+external account binding only once, pass a new one with --eab-kid and --eab-key-file. If this is true
+of several CAs, first store a new binding in each issuer with "ecpctl issuers put".`,
 		Example: `  ecpctl issuers rotate
   ecpctl issuers rotate --force`,
 		Args: noArguments,
 	}
 	binding.add(cmd.Flags())
-	cmd.Flags().StringVar(&o.Issuer, "issuer", "", "issuer that the new binding is for (default: the only one that has a binding)")
+	cmd.Flags().StringVar(&o.Issuer, "issuer", "", "issuer that the new external account binding is for (default: the only one that has a binding)")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "rotate even if a CA does not register the new key; use this if the key was stolen")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) (err error) {
 		if o.EAB, err = binding.read(); err != nil {
@@ -221,7 +221,7 @@ func issuerToRebind(ctx context.Context, c *client.Client) (string, error) {
 		all = slices.DeleteFunc(all, func(x wire.Issuer) bool { return x.EAB == nil })
 	}
 	if len(all) != 1 {
-		return "", misuse(`--issuer is required: specify which issuer the binding is for (see "ecpctl issuers list")`)
+		return "", misuse(`--issuer is required: specify which issuer the external account binding is for (see "ecpctl issuers list")`)
 	}
 	return all[0].Name, nil
 }

@@ -72,7 +72,7 @@ func readKubeconfig(raw []byte, dir, context string) (out wire.Credential, ignor
 	}
 	if c.ProxyURL != "" {
 		ignored = append(ignored, "the kubeconfig's proxy-url is not used, because a proxy would bypass --source-networks; "+
-			"the nodes must be able to reach "+c.Server+" directly")
+			"the control plane must be able to reach "+c.Server+" directly")
 	}
 	if u.As != "" {
 		ignored = append(ignored, "the kubeconfig's impersonation (as) is not used; the source has the permissions of the credential itself")

@@ -109,14 +109,14 @@ func section(root *cobra.Command, heading string, commands ...*cobra.Command) []
 func (a *app) addGlobalFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.server, "server", cmp.Or(os.Getenv("ECP_SERVER"), defaultServer),
-		"node addresses, as `URL[,URL...]` (ECP_SERVER)")
+		"control plane node addresses, as `URL[,URL...]` (ECP_SERVER)")
 	flags.StringVar(&a.tenant, "tenant", cmp.Or(os.Getenv("ECP_TENANT"), client.DefaultTenant),
 		"tenant to operate on (ECP_TENANT)")
 	flags.StringVar(&a.token, "token", "", "bearer token (ECP_TOKEN)")
 	flags.StringVar(&a.tokenFile, "token-file", "", "`FILE` with the bearer token (ECP_TOKEN_FILE)")
-	flags.StringVar(&a.authorities, "ca", os.Getenv("ECP_CA"), "`FILE` with the CA certificates that verify the nodes (ECP_CA; default: the system trust store)")
+	flags.StringVar(&a.authorities, "ca", os.Getenv("ECP_CA"), "`FILE` with the CA certificates that verify the control plane (ECP_CA; default: the system trust store)")
 	flags.StringVarP(&a.output, "output", "o", "table", "output format: table, json or yaml")
-	flags.DurationVar(&a.timeout, "timeout", client.DefaultRetryFor, "how long to keep retrying if no node responds")
+	flags.DurationVar(&a.timeout, "timeout", client.DefaultRetryFor, "how long to keep retrying if no control plane node responds")
 	flags.BoolVar(&a.strong, "strong", false, "confirm reads with a quorum, so that they include all acknowledged writes")
 }
 
@@ -125,7 +125,7 @@ func (a *app) start() error {
 	switch a.output {
 	case "table", "json", "yaml":
 	default:
-		return misuse("--output is %q; it must be table, json or yaml", a.output)
+		return misuse("--output must be table, json or yaml, got %q", a.output)
 	}
 	if a.timeout <= 0 {
 		return misuse("--timeout must be positive")

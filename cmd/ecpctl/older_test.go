@@ -69,7 +69,7 @@ func TestCreateKeeps(t *testing.T) {
 // TestOlderNodes: ecpctl calls a cluster older only if it is. An empty name and a wrong URL also give unknown paths.
 func TestOlderNodes(t *testing.T) {
 	t.Parallel()
-	const hint = "This cluster is older than ecpctl: upgrade the nodes first."
+	const hint = "The control plane is older than ecpctl: upgrade the nodes first."
 	s := newCanned(t)
 	ecpctl(t, s.url+"/wrong", "", "whoami").exits(exitFailed).complains("unknown_path").keepsQuiet(hint)
 	s.on("GET /version", 200, wire.Version{Version: "v0"})

@@ -230,7 +230,7 @@ func parseLabels(flags []string) (map[string]string, error) {
 	for _, f := range flags {
 		name, value, ok := strings.Cut(f, "=")
 		if !ok || name == "" {
-			return nil, misuse("--label %q must have the form NAME=VALUE", f)
+			return nil, misuse("--label must have the form NAME=VALUE, got %q", f)
 		}
 		m[name] = value
 	}

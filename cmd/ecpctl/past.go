@@ -127,7 +127,7 @@ func (a *app) secretsHistory() *cobra.Command {
 		Short: "List previous versions of a secret, newest first",
 		Long: `List previous versions of a secret with their certificate fingerprints, but not their contents. A
 deleted secret has no history. The KEY column identifies each version's encryption key, which the
-nodes need in order to roll back to that version.`,
+control plane needs in order to roll back to that version.`,
 		Example: `  ecpctl secrets history edge-tls
   ecpctl secrets history edge-tls -o yaml`,
 		Args: cobra.ExactArgs(1),

@@ -34,7 +34,7 @@ show that proxy's xDS streams, a suggested fix for any problem, and the versions
 	cmd.Flags().StringVar(&q.Search, "search", "", "show only proxies whose ID, address, zone, build or label=value contains these `WORDS`")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if !slices.Contains([]string{"", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected}, q.Status) {
-			return misuse("--status is %q; it must be connected, disconnected or rejected", q.Status)
+			return misuse("--status must be connected, disconnected or rejected, got %q", q.Status)
 		}
 		if len(args) == 0 {
 			all, err := client.Collect(c.Proxies(cmd.Context(), q))
@@ -185,9 +185,9 @@ func (a *app) proxyRetryCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "retry PROXY",
 		Short: "Resend configuration that a proxy has rejected",
-		Long: `Resend the xDS responses that a proxy has rejected (NACK). Normally the nodes do not resend a
-rejected response until it changes. Use this command after fixing a cause outside the configuration,
-such as a port in use or a missing file.`,
+		Long: `Resend the xDS responses that a proxy has rejected (NACK). Normally the control plane does not
+resend a rejected response until it changes. Use this command after fixing a cause outside the
+configuration, such as a port in use or a missing file.`,
 		Example: `  ecpctl proxies retry edge-1
   ecpctl proxies retry edge-1 --type listener`,
 		Args: cobra.ExactArgs(1),
@@ -197,7 +197,7 @@ such as a port in use or a missing file.`,
 				return err
 			}
 			for _, m := range r.Missing {
-				a.note("warning: node %s is unreachable: %s", clean(m.Node), clean(m.Reason))
+				a.note("warning: control plane node %s is unreachable: %s", clean(m.Node), clean(m.Reason))
 			}
 			return a.show(r, func(t *table) { t.line("%s sent again", plural(r.Retried, "rejected response")) })
 		}),

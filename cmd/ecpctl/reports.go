@@ -249,7 +249,7 @@ and highest sample. Histograms show the average and percentiles. The report cove
 intervals by default, and at most 1,500.
 
 Proxies only send metrics if their bootstrap enables it (ecpctl bootstrap --metrics-interval). The
-nodes store the metrics selected by their --proxy-metrics setting.`,
+control plane stores the metrics selected by its --proxy-metrics setting.`,
 		Example: `  ecpctl reports metrics cluster.upstream_rq_xx --fleet edge --labels envoy.response_code_class=5
   ecpctl reports metrics http.downstream_rq_time --interval hour --since 24h
   ecpctl reports metrics server.memory_allocated --fleet edge --group proxy --limit 0 -o json`,

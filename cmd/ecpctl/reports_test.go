@@ -31,7 +31,7 @@ func TestReports(t *testing.T) {
 			if got := decode[wire.Report[json.RawMessage]](r); len(got.Items) != 2 || got.Next != "" {
 				t.Errorf("printed %s", r.out)
 			}
-			ecpctl(t, s, "", append(report, "--since", "soon")...).exits(exitUsage).complains("neither a time")
+			ecpctl(t, s, "", append(report, "--since", "soon")...).exits(exitUsage).complains("--since must be a time")
 		})
 	}
 }

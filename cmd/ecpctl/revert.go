@@ -227,7 +227,7 @@ func (a *app) sayLeftovers(all []leftover, err error) {
 		case l.State == leftoverOverwritten:
 			a.note("not reverted: %s %s, which a later write has changed", l.Type, name)
 		case l.RollbackTo > 0:
-			a.note("still live: %s %s, which no rollback of a revision reverts", l.Type, name)
+			a.note("still live: %s %s, which is not reverted when a revision is rolled back", l.Type, name)
 			a.wayBack(command, l.Name, l.RollbackTo)
 		default:
 			a.note("still live: %s %s, with no previous version to roll back to", l.Type, name)

@@ -16,7 +16,7 @@ func (a *app) rollbackCommand() *cobra.Command {
 		Short: "Roll back a fleet to an earlier revision",
 		Long: `Create a new revision with the contents of an earlier one. Use "ecpctl get revisions" or
 "ecpctl history" to list revisions, and --dry-run to preview the change. Revisions that are no
-longer in the nodes' memory are loaded from the archive.`,
+longer in the control plane's memory are loaded from the archive.`,
 		Example: `  ecpctl rollback --fleet edge --to 12 -m "13 breaks /login" --wait
   ecpctl rollback --fleet edge --to 12 --dry-run`,
 		Args: noArguments,

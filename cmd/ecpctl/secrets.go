@@ -121,11 +121,11 @@ service discovery source. It is only sent to that address, never to a proxy. It 
 	flags.StringVar(&key, "key", "", "PEM `FILE` with the private key")
 	flags.StringSliceVar(&fleets, "fleets", nil, "restrict the secret to these fleets; '*' allows all fleets for which you have the operator role")
 	flags.StringVar(&credential.file, "credential-file", "", "`FILE` with a token, or a PEM client certificate and key, for the --for server")
-	flags.StringVar(&credential.ca, "credential-ca", "", "PEM `FILE` with the CA certificates that verify the --for server (default: the nodes' system trust store)")
-	flags.StringVar(&credential.scheme, "credential-scheme", "", "HTTP authentication `SCHEME` for the token, such as Token; for Basic, the file contains USER:PASSWORD (default: Bearer, or the registry's own header)")
+	flags.StringVar(&credential.ca, "credential-ca", "", "PEM `FILE` with the CA certificates that verify the --for server (default: the control plane's system trust store)")
+	flags.StringVar(&credential.scheme, "credential-scheme", "", "HTTP authentication `SCHEME` for the token, such as Token; for Basic, the file contains USER:PASSWORD (default: Bearer, or the service registry's own header)")
 	flags.StringVar(&credential.serverName, "tls-server-name", "", "`NAME` to verify in the certificate of the --for server (default: its host)")
 	flags.StringVar(&credential.address, "for", "", "`URL` of the only server that the credential is sent to")
-	flags.StringVar(&credential.kubeconfig, "kubeconfig", "", "kubeconfig `FILE` with the cluster's address, its CA certificate, and a token or client certificate")
+	flags.StringVar(&credential.kubeconfig, "kubeconfig", "", "kubeconfig `FILE` with the Kubernetes cluster's address, its CA certificate, and a token or client certificate")
 	flags.StringVar(&credential.context, "context", "", "kubeconfig context to use (default: the current context)")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if credential.given() {

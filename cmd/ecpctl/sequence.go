@@ -25,7 +25,7 @@ func errNotAtomic(err error) error {
 	case wire.CodeNotFinalized:
 		return errors.New(what + `but the upgrade is not finalized; run "ecpctl cluster finalize", or use --wait instead`)
 	default:
-		return olderError{errors.New(what + "which these nodes cannot do; use --wait instead")}
+		return olderError{errors.New(what + "which this control plane version cannot do; use --wait instead")}
 	}
 }
 

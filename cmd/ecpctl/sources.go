@@ -23,7 +23,7 @@ func (a *app) sourcesCommand() *cobra.Command {
 an argument, list the tenant's sources. With a name, show the source's services. If the control plane
 retains endpoints that the source no longer reports, the output explains why.
 
-The registry's network must be allowed by the nodes' --source-networks setting.`,
+The registry's network must be allowed by the control plane's --source-networks setting.`,
 		Example: `  ecpctl sources
   ecpctl sources consul-eu
   ecpctl sources apply -f sources/ --dry-run`,

@@ -52,7 +52,7 @@ func newest[T any](
 // noteOlder says that a list has left out older entries, which are behind next.
 func (a *app) noteOlder(shown int, next string) {
 	if next != "" {
-		a.note("showing the newest %d; use --limit 0 to show all", shown)
+		a.note("showing the newest %d entries; use --limit 0 to show all", shown)
 	}
 }
 

@@ -50,9 +50,9 @@ func (a *app) tokenCreate() *cobra.Command {
 		Short: "Create a token",
 		Long: `Create and print a token for the REST API. There are two kinds of token:
 
-If the nodes' JWT secret is available (--secret-file, JWT_SECRET_FILE or JWT_SECRET), ecpctl signs
-an HS256 JWT locally, without contacting a node. This is how you create the first admin token. If
-the nodes set JWT_ISSUER or JWT_AUDIENCE, set them here too. To revoke a signed token, pass the
+If the control plane's JWT secret is available (--secret-file, JWT_SECRET_FILE or JWT_SECRET),
+ecpctl signs an HS256 JWT offline. This is how you create the first admin token. If the control
+plane sets JWT_ISSUER or JWT_AUDIENCE, set them here too. To revoke a signed token, pass the
 token itself or its ID from the audit log to the revoke command.
 
 Without the secret, the cluster issues the token. You can revoke it by name, or replace it by
@@ -72,7 +72,7 @@ admin token is valid for all tenants unless --tenant, ECP_TENANT or --fleet is s
 	g.ttl = time.Hour
 	flags.Var((*lifetime)(&g.ttl), "ttl", "lifetime of the token, such as 8h or 30d; 0 means until revoked")
 	flags.BoolVar(&g.allTenants, "all-tenants", false, "make the token valid for all tenants, regardless of its role")
-	flags.StringVar(&g.secretFile, "secret-file", "", "`FILE` with the nodes' JWT secret (JWT_SECRET_FILE; default: the value of JWT_SECRET)")
+	flags.StringVar(&g.secretFile, "secret-file", "", "`FILE` with the control plane's JWT secret (JWT_SECRET_FILE; default: the value of JWT_SECRET)")
 	flags.StringVar(&g.to, "to", "", "write the token to this `FILE`, readable only by its owner, instead of printing it")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.createToken(cmd.Context(), g, a.tenantGiven(cmd))
@@ -86,7 +86,7 @@ func (a *app) createToken(ctx context.Context, g *grant, bound bool) error {
 	case g.subject == "":
 		return misuse("--subject is required")
 	case !slices.Contains([]string{"viewer", "operator", roleAdmin}, g.role):
-		return misuse("--role is %q; it must be viewer, operator or admin", g.role)
+		return misuse("--role must be viewer, operator or admin, got %q", g.role)
 	case g.ttl < 0 || g.ttl > 0 && g.ttl < time.Second:
 		return misuse("--ttl must be at least 1s, or 0 for no expiry")
 	case g.allTenants && bound:
@@ -211,8 +211,8 @@ func (a *app) tokenRevoke() *cobra.Command {
 its ID from the CREDENTIAL column of "ecpctl audit". Requests and event streams that use the token
 are then rejected.
 
-Anyone who knows the nodes' JWT secret can sign new tokens, so rotate the secret if it has also
-leaked.`,
+Anyone who knows the control plane's JWT secret can sign new tokens, so rotate the secret if it has
+also leaked.`,
 		Example: `  ecpctl token revoke ci
   ecpctl token revoke sha256:5d41402abc4b2a76 -m "was in a log"`,
 		Args: cobra.ExactArgs(1),

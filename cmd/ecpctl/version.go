@@ -26,7 +26,7 @@ func (a *app) versionCommand() *cobra.Command {
   ecpctl version --client`,
 		Args: noArguments,
 	}
-	cmd.Flags().BoolVar(&clientOnly, "client", false, "show only the client version, without contacting a node")
+	cmd.Flags().BoolVar(&clientOnly, "client", false, "show only the client version, without contacting the control plane")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.version(cmd.Context(), clientOnly)
 	}

@@ -95,7 +95,7 @@ func (a *app) follow(
 		r, err := rolloutOf(ctx, c, fleet, revision)
 		switch {
 		case err != nil:
-			return 0, fmt.Errorf("watch the rollout of revision %d: %w", revision, err)
+			return 0, fmt.Errorf("watching the rollout of revision %d: %w", revision, err)
 		case r == nil:
 			return revision, nil
 		case r.SupersededBy > 0:
@@ -175,7 +175,7 @@ func (a *app) converge(
 		hold := min(max(time.Until(until), 0), maxHold)
 		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision, Wait: hold.Round(time.Millisecond)})
 		if err != nil {
-			return nil, fmt.Errorf("wait for revision %d: %w", revision, err)
+			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
 		}
 		if status.Proxies.Rejected > 0 || status.Converged || time.Until(until) <= 0 {
 			return status, a.sayStatus(status, wait)

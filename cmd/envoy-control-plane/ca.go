@@ -77,11 +77,11 @@ PREFIX.key. Nodes and Envoys reload the files when they change.`,
 			case dir == "" || out == "":
 				return usageError{errors.New("--dir and --out are required")}
 			case node != "" && (proxy.Fleet != "" || proxy.Proxy != ""):
-				return usageError{errors.New("--node cannot be combined with --fleet and --proxy")}
+				return usageError{errors.New("--node cannot be combined with --fleet or --proxy")}
 			case node != "":
 				who, authority = spiffe.Name{Node: node}, pki.Nodes
 			case proxy.Fleet == "" || proxy.Tenant == "":
-				return usageError{errors.New("either --node, or --tenant and --fleet are required")}
+				return usageError{errors.New("specify either --node, or both --tenant and --fleet")}
 			default:
 				authority = pki.Proxies
 			}

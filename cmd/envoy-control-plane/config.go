@@ -186,7 +186,7 @@ func (c *config) register(flags *pflag.FlagSet) {
 	flags.StringVar(&c.advertise, "advertise", "", "DNS name or IP address that other nodes use to reach this "+
 		"node (default: --bind if it is a specific address, otherwise the host name)")
 	flags.IntVar(&c.httpPort, "http-port", 8080, "port of the REST API")
-	flags.IntVar(&c.metricsPort, "metrics-port", 9090, "port of the Prometheus metrics")
+	flags.IntVar(&c.metricsPort, "metrics-port", 9090, "port that serves Prometheus metrics")
 	flags.IntVar(&c.xdsPort, "xds-port", 18000, "port of the xDS server (gRPC) that proxies connect to")
 	flags.IntVar(&c.raftPort, "raft-port", 7000, "port for Raft and RPCs between nodes")
 	flags.IntVar(&c.gossipPort, "gossip-port", 7946, "port for gossip between nodes (TCP and UDP)")
@@ -198,7 +198,7 @@ func (c *config) register(flags *pflag.FlagSet) {
 		"initial nodes; ignored once the node belongs to a cluster")
 	flags.StringVar(&c.fromCluster, "from-cluster", "", "id of the cluster that the --restore backup must come from (default: any)")
 	flags.BoolVar(&c.restoreUnsigned, "restore-unsigned", false, "accept a --restore backup that is not signed by a key in --secrets-key-file")
-	flags.StringVar(&c.vote, "voter", "true", "whether this node may vote: true, false, or initial (only if it is one of --initial-members)")
+	flags.StringVar(&c.vote, "voter", "true", "whether this node may be a Raft voter: true, false, or initial (true only if the node is in --initial-members)")
 	flags.Lookup("voter").NoOptDefVal = "true"
 	flags.StringVar(&c.zone, "zone", "", "failure domain of this node; the cluster spreads voters across zones")
 	flags.DurationVar(&c.staleAfter, "stale-after", 30*time.Second, "how long a starting node waits for quorum "+
@@ -223,7 +223,7 @@ func (c *config) register(flags *pflag.FlagSet) {
 	flags.StringVar(&c.backupTo, "backup-to", "", "where the leader stores backups: a directory, or s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true (default: no backups)")
 	flags.DurationVar(&c.backupEvery, "backup-every", time.Hour, "interval between backups")
 	flags.IntVar(&c.backupKeep, "backup-keep", 30, "number of most recent backups to keep; 0: all")
-	flags.DurationVar(&c.backupKeepFor, "backup-keep-for", 0, "also keep all backups younger than this")
+	flags.DurationVar(&c.backupKeepFor, "backup-keep-for", 0, "also keep all backups younger than this duration")
 	flags.DurationVar(&c.proxyGrace, "proxy-grace", 10*time.Second, "how long a proxy may have no xDS stream before it counts as disconnected")
 	flags.DurationVar(&c.proxyRetention, "proxy-retention", 7*24*time.Hour, "how long the record of a disconnected proxy is kept; 0: forever")
 	c.registerOutbound(flags)

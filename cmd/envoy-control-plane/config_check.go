@@ -54,7 +54,7 @@ func (c *config) readVote() []error {
 	}
 	var err error
 	if c.voter, err = strconv.ParseBool(c.vote); err != nil {
-		return []error{fmt.Errorf("--voter: %q must be true, false or initial", c.vote)}
+		return []error{fmt.Errorf("--voter: must be true, false or initial, got %q", c.vote)}
 	}
 	return nil
 }
@@ -74,40 +74,40 @@ func (c *config) check() []error {
 	wrong = append(wrong, c.checkBackups()...)
 	wrong = append(wrong, c.checkMetrics()...)
 	if c.archiveOverflow != "block" && c.archiveOverflow != "gap" {
-		mistake("--archive-overflow: %q must be block or gap", c.archiveOverflow)
+		mistake("--archive-overflow: must be block or gap, got %q", c.archiveOverflow)
 	}
 	if c.stateBudget < 1 {
-		mistake("--state-budget: %d must be at least 1 MiB", c.stateBudget)
+		mistake("--state-budget: must be at least 1 MiB, got %d", c.stateBudget)
 	}
 	if c.archiveRetention < 0 {
-		mistake("--archive-retention: %s must not be negative", c.archiveRetention)
+		mistake("--archive-retention: must not be negative, got %s", c.archiveRetention)
 	}
 	if c.archiveReplayWindow <= 0 {
-		mistake("--archive-replay-window: %s must be positive", c.archiveReplayWindow)
+		mistake("--archive-replay-window: must be positive, got %s", c.archiveReplayWindow)
 	}
 	if c.proxyGrace < 0 {
-		mistake("--proxy-grace: %s must not be negative", c.proxyGrace)
+		mistake("--proxy-grace: must not be negative, got %s", c.proxyGrace)
 	}
 	if c.proxyRetention < 0 {
-		mistake("--proxy-retention: %s must not be negative", c.proxyRetention)
+		mistake("--proxy-retention: must not be negative, got %s", c.proxyRetention)
 	}
 	if c.eventStreams <= 0 {
-		mistake("--event-streams: %d must be positive", c.eventStreams)
+		mistake("--event-streams: must be positive, got %d", c.eventStreams)
 	}
 	if c.stopTimeout <= 0 {
-		mistake("--stop-timeout: %s must be positive", c.stopTimeout)
+		mistake("--stop-timeout: must be positive, got %s", c.stopTimeout)
 	}
 	if c.drainTime <= 0 {
-		mistake("--drain-time: %s must be positive", c.drainTime)
+		mistake("--drain-time: must be positive, got %s", c.drainTime)
 	}
 	if c.xdsBalance != "on" && c.xdsBalance != "off" {
-		mistake("--xds-balance: %q must be on or off", c.xdsBalance)
+		mistake("--xds-balance: must be on or off, got %q", c.xdsBalance)
 	}
 	if !slices.Contains([]string{"debug", "info", "warn", "error"}, c.logLevel) {
-		mistake("--log-level: %q must be debug, info, warn or error", c.logLevel)
+		mistake("--log-level: must be debug, info, warn or error, got %q", c.logLevel)
 	}
 	if c.logFormat != "json" && c.logFormat != "text" {
-		mistake("--log-format: %q must be json or text", c.logFormat)
+		mistake("--log-format: must be json or text, got %q", c.logFormat)
 	}
 	if _, err := pgxpool.ParseConfig(c.databaseURL); c.databaseURL != "" && err != nil {
 		mistake("--database-url: %w", err)
@@ -119,7 +119,7 @@ func (c *config) check() []error {
 		mistake("--database-read-url: requires --database-url")
 	}
 	if c.callerRate < 0 {
-		mistake("--caller-rate: %d must not be negative", c.callerRate)
+		mistake("--caller-rate: must not be negative, got %d", c.callerRate)
 	}
 	if c.trusted, err = parseNetworks(c.trustedProxies); err != nil {
 		mistake("--trusted-proxies: %w", err)
@@ -128,7 +128,7 @@ func (c *config) check() []error {
 		mistake("--source-networks: %w", err)
 	}
 	if u, err := url.Parse(c.grafanaURL); c.grafanaURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
-		mistake("--grafana-url: %q is not an http:// or https:// URL", c.grafanaURL)
+		mistake("--grafana-url: must be an http:// or https:// URL, got %q", c.grafanaURL)
 	}
 	return append(wrong, c.checkReach()...)
 }
@@ -141,10 +141,10 @@ func (c *config) checkReach() []error {
 	wrong := slices.Clone(c.identity.weak)
 	if !c.identity.authenticates() && !c.insecure {
 		wrong = append(wrong, fmt.Errorf("--bind: %s is reachable from other hosts, but authentication is off; "+
-			"set JWT_SECRET, --jwt-secret-file or --jwks-url, or --insecure", c.bind))
+			"set JWT_SECRET, --jwt-secret-file or --jwks-url to turn it on, or use --insecure", c.bind))
 	}
 	if c.secretsKeyFile != "" && c.identity.proxies == nil && !c.insecureXDS {
-		wrong = append(wrong, fmt.Errorf("--secrets-key-file: %s is reachable from other hosts, and anyone who "+
+		wrong = append(wrong, fmt.Errorf("--secrets-key-file: the bind address %s is reachable from other hosts, and anyone who "+
 			"can reach port %d can read the proxies' secrets; set --xds-tls, or --insecure-xds if only proxies can "+
 			"reach the port", c.bind, c.xdsPort))
 	}
@@ -161,7 +161,7 @@ func (c *config) checkMetrics() []error {
 		mistake("--proxy-metrics-interval: %w", err)
 	}
 	if c.proxyMetricsRetention < 0 {
-		mistake("--proxy-metrics-retention: %s must not be negative", c.proxyMetricsRetention)
+		mistake("--proxy-metrics-retention: must not be negative, got %s", c.proxyMetricsRetention)
 	}
 	return wrong
 }
@@ -170,13 +170,13 @@ func (c *config) checkBackups() []error {
 	var wrong []error
 	mistake := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
 	if c.backupEvery < time.Second {
-		mistake("--backup-every: %s must be at least 1s", c.backupEvery)
+		mistake("--backup-every: must be at least 1s, got %s", c.backupEvery)
 	}
 	if c.backupKeep < 0 {
-		mistake("--backup-keep: %d must not be negative", c.backupKeep)
+		mistake("--backup-keep: must not be negative, got %d", c.backupKeep)
 	}
 	if c.backupKeepFor < 0 {
-		mistake("--backup-keep-for: %s must not be negative", c.backupKeepFor)
+		mistake("--backup-keep-for: must not be negative, got %s", c.backupKeepFor)
 	}
 	if c.backupKeep == 0 && c.backupKeepFor > 0 {
 		mistake("--backup-keep-for: has no effect, because --backup-keep 0 keeps all backups")
@@ -198,10 +198,10 @@ func (c *config) checkPorts() []error {
 		{"--gossip-port", c.gossipPort},
 	} {
 		if p.port < 1 || p.port > 65535 {
-			wrong = append(wrong, fmt.Errorf("%s: %d is not a port", p.flag, p.port))
+			wrong = append(wrong, fmt.Errorf("%s: must be between 1 and 65535, got %d", p.flag, p.port))
 		}
 		if other, ok := taken[p.port]; ok {
-			wrong = append(wrong, fmt.Errorf("%s: %d is the same as %s", p.flag, p.port, other))
+			wrong = append(wrong, fmt.Errorf("%s: port %d is already used by %s", p.flag, p.port, other))
 		}
 		taken[p.port] = p.flag
 	}

@@ -25,9 +25,9 @@ func configCommand() *cobra.Command {
 		Use:   "config",
 		Short: "Print a node's effective settings and the source of each",
 		Long: `Print a node's effective settings and the source of each: a flag, an environment
-variable, the --config file, or the default. config accepts the same flags and
-environment variables as serve, so use it in place of serve on the command line.
-It starts nothing, and hides passwords and the JWT secret.
+variable, the --config file, or the default. This command accepts the same flags
+and environment variables as "serve", so use it in place of "serve" on the command
+line. It starts nothing, and hides passwords and the JWT secret.
 
 Exit codes: 0 the settings are valid, 2 serve would reject them.`,
 		Example: `  envoy-control-plane config --bind 127.0.0.1
@@ -35,7 +35,7 @@ Exit codes: 0 the settings are valid, 2 serve would reject them.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if output != "table" && output != "json" {
-				return usageError{fmt.Errorf("-o: %q must be table or json", output)}
+				return usageError{fmt.Errorf("-o: must be table or json, got %q", output)}
 			}
 			wrong := c.load(cmd.Flags(), os.Getenv)
 			if wrong != nil {

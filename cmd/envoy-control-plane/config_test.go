@@ -115,11 +115,11 @@ func TestEveryMistakeIsNamed(t *testing.T) {
 		t.Fatal("no error")
 	}
 	for _, want := range []string{
-		"SERVER_PORT", "--archive-overflow", "--node-id", "--bind", "--xds-port: 70000", "--gossip-port: 7946 is the same as --raft-port",
+		"SERVER_PORT", "--archive-overflow", "--node-id", "--bind", "--xds-port: must be between 1 and 65535, got 70000", "--gossip-port: port 7946 is already used by --raft-port",
 		"--log-level", "--grafana-url", "--log-format", "--bootstrap-expect: 3 nodes are expected, but --initial-members names 2", "--join: required so that the 3 nodes", "--archive-replay-window", "--stop-timeout", "--stale-after", "--replace-after", "--forget-after", "--drain-time", "--xds-balance", "--event-streams",
 		"--proxy-metrics:", "--proxy-metrics-interval", "--proxy-metrics-retention",
 		"--jwt-secret-file", "--database-read-url", "--advertise", "--zone", "--from-cluster", "--secrets-key-file", "--proxy-grace", "--proxy-retention",
-		"--backup-to: bucket \"b\"", "unknown parameter \"style\"", "--backup-every", "--backup-keep: -1", "--backup-keep-for",
+		"--backup-to: bucket \"b\"", "unknown parameter \"style\"", "--backup-every", "--backup-keep: must not be negative, got -1", "--backup-keep-for",
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("the error does not name %s:\n%v", want, err)
@@ -168,7 +168,7 @@ func TestKeysOfSecrets(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "keys")
 	for text, want := range map[string]string{
 		base64.StdEncoding.EncodeToString(make([]byte, 32)) + "\n": "",
-		"c2hvcnQ=\n": "line 1: the key has 5 bytes, not 32", "\n": "no key",
+		"c2hvcnQ=\n": "line 1: the key must have 32 bytes, got 5", "\n": "no key",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -261,16 +261,16 @@ func TestCertificatesOfANode(t *testing.T) {
 	}
 	for want, more := range map[string][]string{
 		`the certificate was not issued for node "cp-1"`: {"--node-id", "cp-1"},
-		"the trust domain":                                  {"--trust-domain", "other"},
-		"was not issued for node":                           {"--peer-cert", at("edge.crt"), "--peer-key", at("edge.key")},
-		"private key does not match public key":             {"--peer-key", at("edge.key")},
-		"--xds-tls: requires":                               {"--xds-client-ca", ""},
-		"--peer-tls: \"yes\" must be":                       {"--peer-tls", "yes"},
-		"--xds-tls: \"dial\" must be":                       {"--xds-tls", "dial"},
-		"TLS of the REST API: requires":                     {"--http-key", ""},
-		"--gossip-key-file: line 1: a key must be 32 bytes": {"--gossip-key-file", at("cp-0.key")},
-		"--jwks-url: cannot be combined":                    {"--jwks-url", "http://x", "--jwks-file", "y"},
-		`--trusted-proxies: "x" is not an IP address or`:    {"--trusted-proxies", "x"},
+		"the trust domain":                                         {"--trust-domain", "other"},
+		"was not issued for node":                                  {"--peer-cert", at("edge.crt"), "--peer-key", at("edge.key")},
+		"private key does not match public key":                    {"--peer-key", at("edge.key")},
+		"--xds-tls: requires":                                      {"--xds-client-ca", ""},
+		`--peer-tls: must be off, accept, dial or only, got "yes"`: {"--peer-tls", "yes"},
+		`--xds-tls: must be off, accept or only, got "dial"`:       {"--xds-tls", "dial"},
+		"TLS of the REST API: requires":                            {"--http-key", ""},
+		"--gossip-key-file: line 1: a key must be 32 bytes":        {"--gossip-key-file", at("cp-0.key")},
+		"--jwks-url: cannot be combined":                           {"--jwks-url", "http://x", "--jwks-file", "y"},
+		`--trusted-proxies: "x" is not an IP address or`:           {"--trusted-proxies", "x"},
 	} {
 		if _, err := parse(t, nil, append(secure, more...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", more, err, want)

@@ -15,8 +15,8 @@ func devCommand() *cobra.Command {
 		Short: "Run a local development cluster, with Envoys and an archive",
 		Long: `Run a complete cluster on 127.0.0.1: nodes, Postgres for the archive, Envoys, a
 demo service and a sample fleet. Each node is a separate process, so you can kill
-one to see a failover. dev prints all addresses and some commands to try. Ctrl-C
-stops everything; the data in --dir is kept.`,
+one to see a failover. The command prints all addresses and some commands to try.
+Ctrl-C stops everything; the data in --dir is kept.`,
 		Example: `  envoy-control-plane dev
   envoy-control-plane dev --nodes 1 --postgres none --reset
   envoy-control-plane dev --port-offset 1000 --dir /tmp/other --envoys 2`,
@@ -34,7 +34,7 @@ stops everything; the data in --dir is kept.`,
 	flags.IntVar(&o.Nodes, "nodes", 3, "number of nodes")
 	flags.IntVar(&o.Envoys, "envoys", 1, "number of Envoys")
 	flags.StringVar(&o.Dir, "dir", ".dev", "directory for all data and logs")
-	flags.IntVar(&o.PortOffset, "port-offset", 0, "offset added to every port; the nodes use consecutive ports from there")
+	flags.IntVar(&o.PortOffset, "port-offset", 0, "offset added to every port number, to avoid conflicts with other programs")
 	flags.StringVar(&o.Postgres, "postgres", "auto", "Postgres for the archive: auto, none, or a database URL")
 	flags.BoolVar(&o.Reset, "reset", false, "delete the contents of --dir before starting")
 	cmd.AddCommand(&cobra.Command{

@@ -21,11 +21,11 @@ func doctorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the data directory of a stopped node for corruption",
-		Long: `Check the data directories of stopped nodes without modifying them. doctor shows
-the node's identity, the end of its Raft log, which snapshots are intact, the
+		Long: `Check the data directories of stopped nodes without modifying them. The output
+shows the node's identity, the end of its Raft log, which snapshots are intact, the
 cluster members, and any corruption together with advice on fixing it. Given
-several directories, it names the one with the newest data: run recover on that
-one after a permanent loss of quorum.
+several directories, the command names the one with the newest data: run "recover"
+on that one after a permanent loss of quorum.
 
 Exit codes: 0 intact, 1 corrupt or unreadable, 2 usage error.`,
 		Example: `  envoy-control-plane doctor --data-dir /var/lib/ecp
@@ -33,7 +33,7 @@ Exit codes: 0 intact, 1 corrupt or unreadable, 2 usage error.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if output != "table" && output != "json" {
-				return usageError{fmt.Errorf("-o: %q must be table or json", output)}
+				return usageError{fmt.Errorf("-o: must be table or json, got %q", output)}
 			}
 			out := examineAll(dirs)
 			var err error

@@ -62,8 +62,8 @@ func (i *identity) register(flags *pflag.FlagSet) {
 	flags.StringVar(&i.trustDomain, "trust-domain", pki.DefaultTrustDomain, "SPIFFE trust domain of the cluster; "+
 		"certificates from other trust domains are rejected")
 	flags.StringVar(&i.peerTLS, "peer-tls", tlsOff, "mTLS between nodes. off: plaintext; accept: also accept "+
-		"TLS; dial: also connect with TLS; only: reject plaintext. To switch a running cluster, do one rolling "+
-		"restart per step")
+		"TLS; dial: also connect with TLS; only: reject plaintext. To switch a running cluster, go through "+
+		"these modes in order, with one rolling restart for each")
 	flags.StringVar(&i.peerCert, "peer-cert", "", "certificate of this node, with the URI SAN spiffe://TRUST-DOMAIN/node/NODE-ID (default: none)")
 	flags.StringVar(&i.peerKey, "peer-key", "", "private key of --peer-cert")
 	flags.StringVar(&i.peerCA, "peer-ca", "", "CA bundle for verifying node certificates")
@@ -104,7 +104,7 @@ func (i *identity) read(nodeID string, getenv func(string) string) []error {
 
 func (i *identity) readPeer(nodeID string) []error {
 	if !slices.Contains([]string{tlsOff, tlsAccept, tlsDial, tlsOnly}, i.peerTLS) {
-		return []error{fmt.Errorf("--peer-tls: %q must be off, accept, dial or only", i.peerTLS)}
+		return []error{fmt.Errorf("--peer-tls: must be off, accept, dial or only, got %q", i.peerTLS)}
 	}
 	if i.peerTLS == tlsOff {
 		return nil
@@ -116,7 +116,7 @@ func (i *identity) readPeer(nodeID string) []error {
 
 func (i *identity) readProxies(nodeID string) []error {
 	if !slices.Contains([]string{tlsOff, tlsAccept, tlsOnly}, i.xdsTLS) {
-		return []error{fmt.Errorf("--xds-tls: %q must be off, accept or only", i.xdsTLS)}
+		return []error{fmt.Errorf("--xds-tls: must be off, accept or only, got %q", i.xdsTLS)}
 	}
 	if i.xdsTLS == tlsOff {
 		return nil

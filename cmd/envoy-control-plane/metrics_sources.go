@@ -21,8 +21,8 @@ func newSourceCollector(state func() *fsm.State) *sourceCollector {
 	}
 	return &sourceCollector{
 		state:     state,
-		present:   about("ecp_source_state", "1 for the current state of a source (starting, following, failing or held), 0 for the other states.", "state"),
-		endpoints: about("ecp_source_endpoints", "Endpoints that a source provides, across all its services."),
+		present:   about("ecp_source_state", "1 for the current state of a service discovery source (starting, following, failing or held), 0 for the other states.", "state"),
+		endpoints: about("ecp_source_endpoints", "Endpoints that a service discovery source provides, across all its services."),
 		held: about("ecp_source_held_endpoints", "Endpoints of a source's held services. A service is held while it "+
 			"keeps endpoints that the source no longer reports."),
 	}

@@ -55,7 +55,7 @@ func (p *provider) check() []error {
 	known := []string{"groups", "role", "tenant", "fleet", "name"}
 	for _, name := range slices.Sorted(maps.Keys(p.claims)) {
 		if !slices.Contains(known, name) || p.claims[name] == "" {
-			wrong = append(wrong, fmt.Errorf("--jwks-claims: %s=%s must map one of %s to a claim name", name, p.claims[name], strings.Join(known, ", ")))
+			wrong = append(wrong, fmt.Errorf("--jwks-claims: must be KEY=CLAIM, where KEY is one of %s; got %s=%s", strings.Join(known, ", "), name, p.claims[name]))
 		}
 	}
 	return wrong

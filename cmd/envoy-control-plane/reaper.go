@@ -93,10 +93,10 @@ func (r *reaper) drop(ctx context.Context, node string, start int64) {
 		DropNode: &fsmpb.DropNode{Node: node, ThroughStart: start},
 	}})
 	if err != nil {
-		r.log.Warn("cannot mark the streams of an unreachable node as closed yet", "lost", node, "error", err)
+		r.log.Warn("cannot mark the xDS streams of an unreachable node as closed yet", "lost", node, "error", err)
 		return
 	}
-	r.log.Warn("a node is unreachable: its streams are marked as closed", "lost", node)
+	r.log.Warn("a node is unreachable: its xDS streams are marked as closed", "lost", node)
 }
 
 // streamNodes returns the nodes that serve streams according to the state, each with

@@ -215,7 +215,7 @@ func (s *server) stop() {
 	s.group.stop(ctx, s.rollupPart)
 	if s.clusterPart != nil {
 		if err := s.cluster.Leave(ctx); err != nil {
-			s.log.Warn("the node did not leave gossip cleanly", "error", err)
+			s.log.Warn("the node did not leave the gossip pool cleanly", "error", err)
 		}
 	}
 	s.group.stop(ctx, s.clusterPart)

@@ -60,7 +60,7 @@ Checks that only Envoy makes, such as whether a port is free, happen during the 
 	flags.BoolVarP(&v.recursive, "recursive", "R", false, "read directories recursively")
 	flags.BoolVar(&v.strict, "strict", false, "also exit with code 1 if there is a warning")
 	flags.BoolVar(&v.failOnNotice, "fail-on-notice", false, "also exit with code 1 if there is a notice")
-	flags.StringVar(&v.fleet, "fleet", "default", "`NAME` of the fleet in messages")
+	flags.StringVar(&v.fleet, "fleet", "default", "fleet `NAME` to use in error and warning messages")
 	flags.StringSliceVar(&v.assumed.Endpoints, "assume-endpoints", nil,
 		"`SERVICES` whose endpoints exist in the cluster, or * for all")
 	flags.StringSliceVar(&v.assumed.Secrets, "assume-secrets", nil,

@@ -47,7 +47,7 @@ type Authority struct {
 // its certificate is there because the key is kept elsewhere.
 func Init(dir, trustDomain string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return fmt.Errorf("create the CA directory: %w", err)
+		return fmt.Errorf("cannot create the CA directory: %w", err)
 	}
 	for _, name := range []string{Nodes, Proxies} {
 		_, noKey := os.Stat(filepath.Join(dir, name+".key"))
@@ -56,7 +56,7 @@ func Init(dir, trustDomain string) error {
 			continue
 		}
 		if err := makeAuthority(dir, name, trustDomain); err != nil {
-			return fmt.Errorf("create the CA for %s: %w", name, err)
+			return fmt.Errorf("cannot create the CA for %s: %w", name, err)
 		}
 	}
 	return nil

@@ -94,7 +94,7 @@ func (c *cluster) check() error {
 		return errors.New("dev: --nodes must be at least 1, and --envoys must not be negative")
 	}
 	if _, err := os.Stat(c.ecpctl); err != nil {
-		return fmt.Errorf("dev: ecpctl is not in the directory of %s: install both programs from the package, or from a "+
+		return fmt.Errorf("dev: ecpctl is not in the same directory as %s: install both programs from the package, or from a "+
 			"clone with `go install ./cmd/...`", c.Bin)
 	}
 	if c.Envoys > 0 {

@@ -69,7 +69,7 @@ func makeKey(path string) error {
 	secret := make([]byte, 32)
 	_, _ = rand.Read(secret) // it never fails
 	if err := atomicfile.Write(path, []byte(base64.StdEncoding.EncodeToString(secret)+"\n"), 0o600); err != nil {
-		return fmt.Errorf("dev: write a key: %w", err)
+		return fmt.Errorf("dev: cannot write a key: %w", err)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (c *cluster) startNodes(ctx context.Context) error {
 			err = pair.Write(c.certificate(nodeID(i)))
 		}
 		if err != nil {
-			return fmt.Errorf("dev: issue a node certificate: %w", err)
+			return fmt.Errorf("dev: cannot issue a node certificate: %w", err)
 		}
 		node, err := launch.StartNode(c.options(i))
 		if err != nil {
@@ -156,14 +156,14 @@ func (c *cluster) applySample(ctx context.Context) error {
 	text = bytes.ReplaceAll(text, []byte(strconv.Itoa(listenerPort)), []byte(strconv.Itoa(c.port(listenerPort))))
 	c.say("applying the sample fleet %q ...", fleet)
 	if err := c.ecpctlWith(ctx, string(text), "apply", "-f", "-", "--fleet", fleet, "-m", "quickstart"); err != nil {
-		return fmt.Errorf("dev: apply the sample fleet: %w", err)
+		return fmt.Errorf("dev: cannot apply the sample fleet: %w", err)
 	}
 	change, err := examples.Canary()
 	if err == nil {
 		err = os.WriteFile(c.change(), change, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("dev: write the sample change: %w", err)
+		return fmt.Errorf("dev: cannot write the sample change: %w", err)
 	}
 	return nil
 }
@@ -194,7 +194,7 @@ func (c *cluster) startEnvoys(ctx context.Context) error {
 		}
 		material, err := pki.ForProxy(c.pki(), fsm.DefaultTenant, fleet, id, certificateLife)
 		if err != nil {
-			return fmt.Errorf("dev: issue an Envoy certificate: %w", err)
+			return fmt.Errorf("dev: cannot issue an Envoy certificate: %w", err)
 		}
 		path, err := bootstrap.Write(dir, options, *material)
 		if err != nil {

@@ -66,7 +66,7 @@ func (c *cluster) addServices(ctx context.Context) error {
 		launch.Loopback(c.port(inventoryPort)), discoveredService)
 	// --keep, because in the data of an earlier run the source may supply a service that is in use.
 	if err := c.ecpctlWith(ctx, source, "sources", "apply", "-f", "-", "--keep"); err != nil {
-		return fmt.Errorf("dev: add the inventory as a source: %w", err)
+		return fmt.Errorf("dev: cannot add the demo service discovery source: %w", err)
 	}
 	put := []string{"endpoints", "put", manualService}
 	for i := range upstreams {
@@ -78,7 +78,7 @@ func (c *cluster) addServices(ctx context.Context) error {
 		err = c.ecpctlWith(ctx, "", append(put, "--add")...)
 	}
 	if err != nil {
-		return fmt.Errorf("dev: write the sample endpoints: %w", err)
+		return fmt.Errorf("dev: cannot write the sample endpoints: %w", err)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func parseKey(line []byte) (*key, error) {
 		return nil, errors.New("not base64") // the decoder's error could contain a part of the key
 	}
 	if n != KeyBytes {
-		return nil, fmt.Errorf("the key has %d bytes, not %d", n, KeyBytes)
+		return nil, fmt.Errorf("the key must have %d bytes, got %d", KeyBytes, n)
 	}
 	return newKey(secret[:n])
 }

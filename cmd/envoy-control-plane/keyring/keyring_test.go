@@ -109,7 +109,7 @@ func TestParseNamesEveryMistake(t *testing.T) {
 	if err == nil {
 		t.Fatal("taken")
 	}
-	for _, want := range []string{"line 2: not base64", "line 3: the key has 3 bytes", "line 4: duplicate of a key on an earlier line"} {
+	for _, want := range []string{"line 2: not base64", "line 3: the key must have 32 bytes, got 3", "line 4: duplicate of a key on an earlier line"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in %q", want, err)
 		}
