@@ -217,6 +217,16 @@ END
   wait "${listed[@]}" || true
   listed=()
 fi
+if [ "$level" -ge 11 ]; then
+  ecpctl secrets put scoped --credential-file "$work/token" --credential-scheme Token --for http://127.0.0.1:1
+  ecpctl sources apply -f - <<END
+name: scoped
+consul: {address: "http://127.0.0.1:1", secret: scoped, datacenter: eu, namespace: shop}
+services: {scoped: {}}
+END
+  failing() { ecpctl sources scoped -o json | jq -e '.status.state == "failing"' >"$work/failing"; }
+  within 60 "the source has failed" failing
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
