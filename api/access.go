@@ -139,7 +139,7 @@ func (c *call) mayGrant(g *fsmpb.Grant, exists bool, old *fsmpb.Grant) error {
 	case !c.manages(g):
 		return refuse(wire.CodeForbidden, "granting this role requires the admin role for the same or a wider scope")
 	case exists && !c.manages(old):
-		return refuse(wire.CodeForbidden, "the name is already in use in a scope (fleet, tenant or cluster) that you do not administer")
+		return refuse(wire.CodeForbidden, "a token or role binding with this name already exists in a scope (fleet, tenant or cluster) that you do not administer")
 	}
 	return nil
 }

@@ -69,7 +69,10 @@ func (c *call) parseQuery() error {
 			return refuseParameter(name, "must be valid UTF-8 without NUL characters")
 		}
 		if !slices.Contains(c.route.Query, name) {
-			return refuseParameter(name, "unknown parameter; %s accepts %v", c.route.Operation, c.route.Query)
+			if len(c.route.Query) == 0 {
+				return refuseParameter(name, "unknown parameter; %s accepts no query parameters", c.route.Operation)
+			}
+			return refuseParameter(name, "unknown parameter; %s accepts: %s", c.route.Operation, strings.Join(c.route.Query, ", "))
 		}
 		if len(values) > 1 && !c.route.repeats(name) {
 			return refuseParameter(name, "must not be repeated")

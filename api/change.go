@@ -59,7 +59,7 @@ func (s *Server) rollbackFleet(c *call) (*answer, error) {
 // decodeRollback reads the body of a rollback.
 func decodeRollback(raw []byte, to *fsmpb.RollbackFleet) error {
 	if raw == nil {
-		return refuseAll([]wire.FieldError{{Detail: "a request body with the revision to roll back to is required", Code: wire.CodeInvalid}})
+		return refuseAll([]wire.FieldError{{Detail: "a request body is required: set \"to\" to the number of the revision to restore", Code: wire.CodeInvalid}})
 	}
 	var in wire.Rollback
 	d := decodeBody(raw, &in)

@@ -156,7 +156,7 @@ func (s *Server) strandedWithout(ctx context.Context, node string) *[]wire.Field
 	if stranded == 0 {
 		return nil
 	}
-	return &[]wire.FieldError{{Detail: fmt.Sprintf("some proxies have no other control plane node in their bootstrap (%d in total, including %q in tenant %q); "+
+	return &[]wire.FieldError{{Detail: fmt.Sprintf("the node being removed is the only control plane node in the bootstrap of some proxies (%d in total, including %q in tenant %q); "+
 		"give these proxies a new bootstrap, preferably with a DNS name that resolves to all nodes",
 		stranded, example.GetId(), example.GetTenant())}}
 }

@@ -110,6 +110,6 @@ func expiryNotices(c *fsmpb.Credential, now time.Time) []wire.FieldError {
 	if at.Before(now) {
 		verb = "expired"
 	}
-	return []wire.FieldError{{Detail: fmt.Sprintf("the credential %s at %s, after which its sources stop updating "+
-		"endpoints. It is not renewed automatically: replace it in time, or use a long-lived credential", verb, at.Format(time.RFC3339))}}
+	return []wire.FieldError{{Detail: fmt.Sprintf("the credential %s at %s, and sources with an expired credential stop updating "+
+		"endpoints. Credentials are not renewed automatically: replace them before they expire, or use a long-lived credential", verb, at.Format(time.RFC3339))}}
 }

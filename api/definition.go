@@ -52,7 +52,7 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 		spec.Kind, spec.Secret, spec.Ca = kind, secret, d.Text(kind+".ca", ca, maxCABytes)
 		if kind == kindKubernetes && address == fsm.InCluster {
 			if spec.Address = address; secret != "" || ca != "" {
-				d.Fail(wire.CodeInvalid, kind, "address %q uses the nodes' service account: remove secret and ca", address)
+				d.Fail(wire.CodeInvalid, kind, "address %q uses the control plane's own service account: remove the \"secret\" and \"ca\" fields", address)
 			}
 			return
 		}
@@ -112,7 +112,7 @@ func (d decoder) scope(spec *fsmpb.SourceSpec, in *wire.SourceServer) {
 	spec.Datacenter = d.Text(spec.Kind+".datacenter", in.Datacenter, maxTextBytes)
 	spec.Namespace = d.Text(spec.Kind+".namespace", in.Namespace, maxTextBytes)
 	if spec.Kind == kindNomad && in.Datacenter != "" {
-		d.Fail(wire.CodeInvalid, "nomad.datacenter", `only valid for Consul; give the services a filter such as 'Datacenter == "dc1"'`)
+		d.Fail(wire.CodeInvalid, "nomad.datacenter", `only valid for Consul; for Nomad, set a filter on each service, such as 'Datacenter == "dc1"'`)
 	}
 }
 
@@ -192,7 +192,7 @@ func (d decoder) sourceService(kind, name string, in wire.SourceService) *fsmpb.
 		{"filter", in.Filter != "", "consul nomad"},
 	} {
 		if f.given && !strings.Contains(f.kinds, kind) { // "" is in all
-			d.Fail(wire.CodeInvalid, decode.FieldPath(at, f.name), "only valid for sources of kind %s", strings.ReplaceAll(f.kinds, " ", ", "))
+			d.Fail(wire.CodeInvalid, decode.FieldPath(at, f.name), "only valid for these kinds of source: %s", strings.ReplaceAll(f.kinds, " ", ", "))
 		}
 	}
 	for field, text := range map[string]string{

@@ -123,7 +123,7 @@ func (s *Server) ownsService(c *call) error {
 		}
 	}
 	if !used {
-		return refuse(wire.CodeForbidden, "no cluster in your fleets uses service %q: first apply a cluster that uses the service, or ask someone with the operator role for the whole tenant", service)
+		return refuse(wire.CodeForbidden, "no cluster in your fleets uses service %q: first apply a cluster that uses the service, or ask someone with the operator role for the whole tenant to make this change", service)
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func (d decoder) issuer(in *wire.IssuerPut, allowed []string) *fsmpb.IssuerSpec 
 		Email:     d.Text("email", in.Email, maxEmailBytes), Ca: d.Text("ca", in.CA, maxCABytes),
 	}
 	if !fsm.AllowsDirectory(allowed, spec.Directory) {
-		d.Fail(wire.CodeInvalid, "directory", "this ACME directory is not allowed (allowed: %s); see --acme-directories", cmp.Or(strings.Join(allowed, ", "), "none"))
+		d.Fail(wire.CodeInvalid, "directory", "this ACME directory is not allowed (allowed: %s); to allow it, add it to the control plane's --acme-directories setting", cmp.Or(strings.Join(allowed, ", "), "none"))
 	}
 	if a, err := mail.ParseAddress(in.Email); in.Email != "" && (err != nil || a.Address != in.Email) {
 		d.Fail(wire.CodeInvalid, "email", "%.100q is not a valid email address", in.Email)
@@ -196,7 +196,7 @@ func (s *Server) sealAnew(tenant, name, path, password string, old interface {
 		}
 	}
 	if password == "" {
-		return nil, "", refuseAll([]wire.FieldError{{Path: path, Detail: "a value is required, because there is no stored value to reuse for these settings", Code: wire.CodeInvalid}})
+		return nil, "", refuseAll([]wire.FieldError{{Path: path, Detail: "a value is required; it can be omitted only if one is already stored and the related settings are unchanged", Code: wire.CodeInvalid}})
 	}
 	sealed, keyID = s.deps.Secrets.Seal(tenant, name, []byte(password))
 	return sealed, keyID, nil

@@ -165,7 +165,7 @@ func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmp
 		bound := issuer.GetSpec().GetEabKid() != ""
 		if err == nil {
 			if bound {
-				used += fmt.Sprintf(" The external account binding of issuer %q has been used; if the binding is single-use, replace it too.", issuer.Name)
+				used += fmt.Sprintf(" This attempt already used the external account binding of issuer %q; if that binding is single-use, replace it too.", issuer.Name)
 			}
 			continue
 		}

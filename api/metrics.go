@@ -43,7 +43,7 @@ func newMetrics(reg prometheus.Registerer, hub *feed.Hub) (*metrics, error) {
 		}),
 		cut: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "ecp_event_subscribers_cut_total",
-			Help: "Event streams closed by the node, by the error code sent to the client.",
+			Help: "Event streams that the node closed. The reason label is the error code sent to the client.",
 		}, []string{"reason"}),
 	}
 	if reg == nil {

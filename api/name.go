@@ -28,7 +28,7 @@ func checkOwnName(name string) string {
 	if ownName.MatchString(name) {
 		return ""
 	}
-	return fmt.Sprintf("%q does not match [a-z0-9]([-a-z0-9._]{0,61}[a-z0-9])?", name)
+	return fmt.Sprintf("%q must consist of 1 to 63 lowercase letters, digits, '-', '.' or '_', and must start and end with a letter or digit", name)
 }
 
 // checkFreeName returns what is wrong with the name of a resource, service or proxy, ""

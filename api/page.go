@@ -42,7 +42,7 @@ func (c *call) page(kind string) (page, error) {
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	of, after, found := strings.Cut(string(raw), "\x00")
 	if err != nil || !found || of != kind {
-		return p, refuse(wire.CodeInvalidCursor, "the pagination cursor does not belong to this list (%s)", kind)
+		return p, refuse(wire.CodeInvalidCursor, "the pagination cursor is not valid for this list (%s); use a cursor from a previous page of the same list", kind)
 	}
 	p.after = after
 	return p, nil

@@ -242,7 +242,7 @@ func TestWarningsAboutPorts(t *testing.T) {
 	at := func(name, path string) string {
 		return strings.ReplaceAll(listens(name, `"route_config":{}`), `"/`+name+`"`, `"/`+path+`"`)
 	}
-	const warning = `upsert[%d] listener %q: listener %q currently binds unix//%s, and Envoy rejects two listeners on one address. Rename %[3]q in this change too, or first move that listener to a free address in a separate change`
+	const warning = `upsert[%d] listener %q conflicts with listener %q, which currently binds unix//%s: Envoy rejects two listeners on one address. Rename %[3]q in this change too, or first move that listener to a free address in a separate change`
 	for name, c := range map[string]struct {
 		upsert []string
 		want   string

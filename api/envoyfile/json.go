@@ -117,7 +117,7 @@ func (p jsonPrefix) diagnose(text []byte, at int) (int, string) {
 	case p.inString && (at == len(text) || text[at] == '\n' || text[at] == '\r'):
 		return at, `the string is not closed: add the missing ", or write a line break as \n`
 	case p.inString && text[at] < ' ':
-		return at, `the string contains a control character: escape it, such as \t for a tab`
+		return at, `the string contains a control character: replace it with an escape sequence, such as \t for a tab`
 	case p.inString:
 		return at, `invalid escape sequence: write a backslash as \\`
 	case at == len(text) && len(p.open) > 0:

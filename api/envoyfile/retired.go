@@ -8,7 +8,7 @@ import (
 
 const (
 	useTypedConfig = "use typed_config with an @type"
-	moveToRoute    = "move it up one level, next to the route's match"
+	moveToRoute    = "move it from the route action to the route itself"
 	useQUICOptions = "use quic_options for QUIC, or remove it for plain UDP"
 )
 
@@ -17,7 +17,7 @@ const (
 var retiredFields = map[string]map[string]string{
 	"envoy.config.cluster.v3.Cluster": {"extension_protocol_options": "use typed_extension_protocol_options"},
 	"envoy.config.cluster.v3.Cluster.RingHashLbConfig": {
-		"deprecated_v1": "remove it; hash_function has no std::hash, so keys will map to different hosts",
+		"deprecated_v1": "remove it; Envoy no longer supports the std::hash function, so keys will map to different hosts",
 	},
 	"envoy.config.cluster.v3.LoadBalancingPolicy.Policy": {
 		"config":       "use typed_extension_config",
@@ -46,7 +46,7 @@ var retiredFields = map[string]map[string]string{
 		"response_headers_to_remove": "list the headers to keep in authorization_response.allowed_client_headers",
 	},
 	"envoy.extensions.filters.http.rbac.v3.RBACPerRoute": {
-		"disabled": "a per-route entry without rbac disables the filter; to keep the filter enabled, remove the whole entry",
+		"disabled": "to disable the filter for this route, keep the per-route entry but omit its rbac field; to keep the filter enabled, remove the whole entry",
 	},
 	connectionManager: {
 		"bugfix_reverse_encode_order": "remove it and check the order of http_filters: responses always pass through the filters in reverse order",

@@ -101,7 +101,7 @@ func (t *translator) nameServers(message string, o object) {
 	if message == apiConfigSource && strings.EqualFold(o.text("api_type"), "GRPC") && o.field("cluster_names") != nil {
 		names, _ := o.take("cluster_names")
 		putEach("grpc_services", envoyGRPC)(o, names)
-		t.translated("cluster_names is now grpc_services for api_type GRPC")
+		t.translated("cluster_names was replaced with grpc_services, which api_type GRPC requires")
 	}
 }
 

@@ -275,7 +275,7 @@ func (t *translator) giveType(message string, o object) {
 	}
 	if old, ok := o.take("config"); ok {
 		config, _ = old.(map[string]any)
-		t.translated("config is now typed_config, with its @type")
+		t.translated("config was replaced with typed_config, and the matching @type was added")
 	} else {
 		t.note("%s had no @type; added %s", name, of)
 	}
@@ -315,7 +315,7 @@ func (t *translator) rename(message string, o object) {
 			text := pattern.text("exact") + pattern.text("prefix") + pattern.text("suffix")
 			if key == "patterns" && text != strings.ToLower(text) && pattern.field("ignore_case") == nil {
 				pattern.set(true, "ignore_case")
-				t.translated("ext_authz header patterns with upper-case letters now have ignore_case")
+				t.translated("ignore_case was set on ext_authz header patterns that contain upper-case letters, so that they still match")
 			}
 		})
 	case "envoy.extensions.filters.http.grpc_stats.v3.FilterConfig":

@@ -102,7 +102,7 @@ func (d *Decoder) resource(it *item, ps *problems) *fsmpb.Resource {
 	mt, _ := d.types.known(it.typeURL)
 	if it.isBareExtension(mt.Descriptor()) {
 		ps.add(it.namePath, wire.CodeInvalidName,
-			`this is an extension's configuration: put it in the typed_config of a resource that has a name and "@type": %s`, fsm.TypeExtension)
+			`this is an extension's configuration, not a resource: put it in the typed_config field of a named resource whose @type is %s`, fsm.TypeExtension)
 		return nil
 	}
 	m, r := mt.New(), &reader{types: d.types, ps: ps, at: path{top: it.body}, inCluster: it.typeURL == fsm.TypeCluster}

@@ -66,7 +66,7 @@ func (c *Change) reusedAddresses(before, after *fsm.Revision) (out []wire.FieldE
 			if owner := owners[bind]; owner != "" && owner != res.GetName() {
 				out = append(out, wire.FieldError{
 					Path: fmt.Sprintf("upsert[%d]", i),
-					Detail: fmt.Sprintf("listener %q: listener %q currently binds %s, and Envoy rejects two listeners on one address. "+
+					Detail: fmt.Sprintf("listener %q conflicts with listener %q, which currently binds %s: Envoy rejects two listeners on one address. "+
 						"Rename %[2]q in this change too, or first move that listener to a free address in a separate change", res.GetName(), owner, bind),
 				})
 			}

@@ -21,7 +21,7 @@ func TestStrandedProxies(t *testing.T) {
 	c.startEnvoy(bootstrap.Options{Proxy: "new", Fleet: "edge", XDS: all, OwnAddresses: true})
 	c.startEnvoy(bootstrap.Options{Proxy: "dns", Fleet: "edge", XDS: all[:1]}) // by a name that leads to all nodes
 	testkit.Eventually(t, "all proxies are registered", func() error { return c.streams(3, "") })
-	for node, want := range map[string]string{"node-0": `no other control plane node in their bootstrap (1 in total, including "old"`, "node-1": ""} {
+	for node, want := range map[string]string{"node-0": `the only control plane node in the bootstrap of some proxies (1 in total, including "old"`, "node-1": ""} {
 		out := c.ecpctl(0, "", "cluster", "remove", node, "--dry-run")
 		if !strings.Contains(out, "would be removed") || strings.Contains(out, "warning") != (want != "") || !strings.Contains(out, want) {
 			t.Errorf("%s: %s", node, out)
