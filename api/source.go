@@ -151,7 +151,7 @@ func checkSource(st *fsm.State, c *fsmpb.PutSource) error {
 	secret, ok := st.Secret(c.Tenant, c.Spec.GetSecret())
 	if ok && c.Spec.GetSecret() != "" && secret.GetInfo().GetFor() != c.Spec.GetAddress() {
 		return refuseAll([]wire.FieldError{{
-			Path: c.Spec.GetKind() + ".secret", Code: wire.CodeInvalid, Detail: "the secret is not a credential for this source's address; run: ecpctl secrets put " + c.Spec.GetSecret() + " --for " + c.Spec.GetAddress(),
+			Path: c.Spec.GetKind() + ".secret", Code: wire.CodeInvalid, Detail: "the secret was not stored as a credential for this source's address; store it again with: ecpctl secrets put " + c.Spec.GetSecret() + " --for " + c.Spec.GetAddress(),
 		}})
 	}
 	return nil

@@ -157,6 +157,6 @@ func (s *Server) needLevel(c *call, command *fsmpb.Command) error {
 
 func notFinalized(need uint32, st *fsm.State) error {
 	return refuse(wire.CodeNotFinalized,
-		"this operation requires feature level %d, but the cluster is at level %d: finalise the upgrade (POST %s/finalize, ecpctl cluster finalize)",
+		"this operation requires feature level %d, but the cluster is at level %d: finalize the upgrade with POST %s/finalize or `ecpctl cluster finalize`",
 		need, st.FeatureLevel(), clusterPath)
 }

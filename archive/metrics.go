@@ -26,7 +26,7 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 	m := &metrics{
 		batches: counter("ecp_archive_batches_total", "Event batches that this node wrote to the archive."),
 		events:  counter("ecp_archive_events_total", "Events that this node wrote to the archive."),
-		errors:  counter("ecp_archive_errors_total", "Failures of this node's archive writer."),
+		errors:  counter("ecp_archive_errors_total", "Errors that this node encountered while writing to or maintaining the archive database."),
 		gaps:    counter("ecp_archive_gap_events_total", "Events dropped from the outbox before this node could archive them."),
 		droppedRefusals: counter("ecp_archive_refusals_dropped_total",
 			"Denied requests that this node did not write to the audit log because of overload or a database error."),

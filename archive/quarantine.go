@@ -53,7 +53,7 @@ func (s *session) storeAlone(ctx context.Context, b *batch, cause error) error {
 		return err
 	}
 	if err := s.probe(ctx, b.events[0]); err != nil {
-		return fmt.Errorf("cannot insert a test row to check whether Postgres rejects only event %d: %w", b.to, err)
+		return fmt.Errorf("event %d was rejected by Postgres, but inserting a test row also failed, so the event was not quarantined: %w", b.to, err)
 	}
 	err = s.write(ctx, b, func(ctx context.Context, tx pgx.Tx, b *batch) error {
 		return s.setAside(ctx, tx, b, reason)

@@ -330,7 +330,7 @@ func (n *Node) setVotingSelf(willing bool) error {
 	if willing && n.cfg.NonVoter {
 		return fsm.Refusal(fsm.CodeInvalid, "node %q is configured as a non-voter", n.cfg.NodeID)
 	}
-	n.log.Info("changing this node's eligibility to vote", "willing", willing)
+	n.log.Info("changing whether this node may be a Raft voter", "willing", willing)
 	n.demoted.Store(!willing)
 	return nil
 }

@@ -26,7 +26,7 @@ const (
 	maxBehind = 4
 )
 
-var errLogAhead = fsm.Refusal(fsm.CodeUnavailable, "the Raft log is growing faster than this node can take snapshots; nothing was written, try again")
+var errLogAhead = fsm.Refusal(fsm.CodeUnavailable, "the Raft log is growing faster than this node can take snapshots; nothing was written, so it is safe to retry")
 
 // compact keeps the log on disk small.
 func (n *Node) compact(ctx context.Context) error {

@@ -41,7 +41,7 @@ func (n *Node) watchStore(ctx context.Context) error {
 			quiet = now
 			rt.streams.Cut(quiet)
 			if quiet {
-				n.log.Error("a write to the Raft store is hanging; this node stops sending Raft traffic so that the other nodes can elect a leader", "hanging", hang)
+				n.log.Error("a write to the Raft store is hanging; suspending this node's outgoing Raft traffic so that the other nodes can elect a leader", "hanging", hang)
 			} else {
 				n.log.Info("the Raft store has recovered")
 			}
@@ -166,7 +166,7 @@ func (n *Node) renewSnapshot(ctx context.Context) error {
 			continue
 		}
 		tried = time.Now()
-		n.log.Error("a snapshot is unreadable, taking a new one; check the data directory with the doctor command once the node is stopped", "error", bad)
+		n.log.Error("a snapshot is unreadable, taking a new one; to check the data directory, stop the node and run `envoy-control-plane doctor --data-dir DIR`", "error", bad)
 		err := waitFuture(ctx, rt.raft.Snapshot())
 		if err == nil {
 			continue

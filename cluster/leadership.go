@@ -210,7 +210,7 @@ func (n *Node) watchLeader(ctx context.Context) error {
 			due = now.Add(transport.GiveWay)
 		default:
 			if err := rt.checkLeaderNow(); err != nil {
-				n.log.Warn("cannot trigger an early Raft check for a failed leader", "error", err)
+				n.log.Warn("the leader's heartbeat is overdue, but this node cannot make Raft check for a leader failure immediately", "error", err)
 			}
 			due = now.Add(n.cfg.Heartbeat)
 		}

@@ -200,7 +200,7 @@ func (it *item) virtualHost(own string, m protoreflect.Message, ps *problems) {
 		var ok bool
 		config, ok = strings.CutSuffix(it.name, "/"+own)
 		if (!ok || config == "" || own == "") && !ps.has(it.namePath) {
-			ps.add(it.namePath, wire.CodeInvalidName, "virtual host %q must be named <route config>/%s, not %q", own, own, it.name)
+			ps.add(it.namePath, wire.CodeInvalidName, "the wrapper of virtual host %q must be named <route configuration>/%s, not %q", own, own, it.name)
 		}
 	}
 	if it.aliases != nil {

@@ -106,7 +106,7 @@ func (r *reader) message(m protoreflect.Message, v value, depth int) bool {
 // fields reads the members of an object into the fields of a message, except those in passed.
 func (r *reader) fields(m protoreflect.Message, v value, depth int, passed ...string) {
 	if !v.of.holds(m) && !v.of.stopped {
-		r.ps.end(r.at.String(), wire.CodeBodyTooLarge, "decoding this input would exceed the memory limit for an input of this size")
+		r.ps.end(r.at.String(), wire.CodeBodyTooLarge, "decoding this input would use too much memory relative to its size")
 		v.of.stopped = true
 	}
 	above := len(r.chosen)

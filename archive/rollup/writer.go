@@ -79,7 +79,7 @@ type writer struct {
 func (w *writer) logChange(err error) {
 	switch {
 	case err != nil && !w.down && !errors.Is(err, errNoCluster):
-		w.log.Error("cannot write proxy metrics; rows are dropped once the queue is full", "error", err)
+		w.log.Error("cannot write proxy metrics to the database; rows will be dropped if the write queue fills up", "error", err)
 		w.down = true
 	case err == nil && w.down:
 		w.log.Info("resumed writing proxy metrics")

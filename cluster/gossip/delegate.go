@@ -92,7 +92,7 @@ func (w *logWriter) Write(p []byte) (int, error) {
 	line := string(bytes.TrimSpace(p))
 	now, last := time.Now().UnixNano(), w.last.Load()
 	if notDecrypted.MatchString(line) && now-last > int64(warnEvery) && w.last.CompareAndSwap(last, now) {
-		w.log.Warn("gossip: a message is not encrypted with this node's key (--gossip-key-file)", "line", line)
+		w.log.Warn("gossip: cannot decrypt a received message; check that all nodes have the same key in --gossip-key-file", "line", line)
 	} else {
 		w.log.Debug("gossip", "line", line)
 	}
