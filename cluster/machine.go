@@ -125,7 +125,7 @@ func (k *machine) report(index uint64, results []*fsmpb.Result) {
 	}
 }
 
-var errStops = errors.New("the node is shutting down with Raft log entries still unapplied")
+var errStops = errors.New("the node is shutting down before it has applied all Raft log entries")
 
 // backupsFor returns the states of the backups that an entry needs. If the node stops
 // first, it stops the machine: an entry must have the same result on every node.
@@ -183,7 +183,7 @@ func (k *machine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, *why
 	}
 	if k.ahead > 0 {
-		return nil, fmt.Errorf("cannot take a snapshot yet: the state is at index %d, and Raft has not reached that index", k.ahead)
+		return nil, fmt.Errorf("cannot take a snapshot yet: the state is already at index %d, and Raft is still replaying the log up to that index", k.ahead)
 	}
 	return &snapshot{state: k.state.Load(), metrics: k.metrics}, nil
 }

@@ -21,7 +21,7 @@ type metrics struct {
 func newMetrics() *metrics {
 	return &metrics{
 		applySeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "ecp_raft_apply_seconds", Help: "Time to apply a batch of entries and publish the state.",
+			Name: "ecp_raft_apply_seconds", Help: "Time to apply a batch of Raft log entries and make the result visible to readers.",
 			Buckets: prometheus.ExponentialBuckets(10e-6, 4, 10),
 		}),
 		snapshotSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -40,7 +40,7 @@ func newMetrics() *metrics {
 			Name: "ecp_cluster_proposals_total", Help: "Writes proposed on this node, by outcome.",
 		}, []string{"outcome"}),
 		changes: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "ecp_cluster_membership_changes_total", Help: "Raft configuration changes made by this node as leader.",
+			Name: "ecp_cluster_membership_changes_total", Help: "Raft membership changes that this node made while it was the leader, by type of change.",
 		}, []string{"change"}),
 		panics: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "ecp_fsm_panics_total", Help: "Commands in the Raft log that were rejected because applying them caused a panic.",
@@ -67,15 +67,15 @@ func newDescs() descs {
 		commit:       d("ecp_raft_commit_index", "Highest log index known to be committed."),
 		applied:      d("ecp_raft_applied_index", "Highest log index applied."),
 		lastContact:  d("ecp_raft_last_contact_seconds", "Time since the last contact with the leader; 0 on the leader."),
-		writes:       d("ecp_raft_store_writes_total", "Writes to the Raft stores."),
-		writeSeconds: d("ecp_raft_store_write_seconds_total", "Time spent in writes to the Raft stores."),
-		full:         d("ecp_raft_store_full", "1 while the disk that holds the Raft log has no free space other than the space reserved for the log."),
-		nodes:        d("ecp_cluster_nodes", "Servers in the Raft configuration.", "role"),
+		writes:       d("ecp_raft_store_writes_total", "Disk writes of Raft log entries and Raft metadata, such as the term and the vote."),
+		writeSeconds: d("ecp_raft_store_write_seconds_total", "Time spent writing Raft log entries and Raft metadata to disk."),
+		full:         d("ecp_raft_store_full", "1 while the disk that holds the Raft log is full, apart from the space that the node has reserved for the log."),
+		nodes:        d("ecp_cluster_nodes", "Nodes that are members of the Raft cluster, by role (voter or nonvoter).", "role"),
 		gossip:       d("ecp_cluster_gossip_members", "Nodes that are alive according to gossip."),
 		peers:        d("ecp_peer_connections", "Open connections from other nodes, by security (plain or tls).", "security"),
 		ready:        d("ecp_cluster_ready", "1 once the node has caught up with the cluster after starting."),
 		readOnly:     d("ecp_read_only", "1 while the cluster is read-only and rejects tenant writes."),
-		level:        d("ecp_feature_level", "Feature level of the replicated state."),
+		level:        d("ecp_feature_level", "Feature level of the cluster: the version of the replicated data format, which every node must support. After an upgrade, ecpctl cluster finalize raises it."),
 		skew:         d("ecp_cluster_clock_skew_seconds", "The leader's clock minus the median clock of the other nodes; 0 on followers."),
 	}
 }

@@ -84,7 +84,8 @@ func PlanRecovery(dir string, voters []Voter, token string) (*Recovery, error) {
 		return r, nil
 	}
 	if !e.Sound() {
-		return nil, fmt.Errorf("%s is corrupt (run doctor for details): recover from another surviving node, or from a backup", dir)
+		return nil, fmt.Errorf("%s is corrupt (run \"envoy-control-plane doctor --data-dir %s\" for details): "+
+			"recover from another surviving node, or from a backup", dir, dir)
 	}
 	if e.State.Identity().GetClusterId() == "" {
 		return nil, fmt.Errorf("%s contains no cluster data", dir)
@@ -110,12 +111,12 @@ func (r *Recovery) server(v Voter) (raft.Server, error) {
 	case id == r.Identity.NodeId:
 		id = r.ServerID()
 	case !strings.Contains(id, "/"):
-		return raft.Server{}, fmt.Errorf("a node other than the local one must be specified as %s/<incarnation>; run doctor on that "+
-			"node's data directory to see its incarnation id", id)
+		return raft.Server{}, fmt.Errorf("a node other than the local one must be specified as %s/<incarnation>; to see its "+
+			"incarnation id, run \"envoy-control-plane doctor\" on that node's data directory", id)
 	case nodeOf(id) == r.Identity.NodeId && id != r.ServerID():
 		return raft.Server{}, fmt.Errorf("wrong incarnation id: this data directory belongs to %s", r.ServerID())
 	case !r.isMember(id):
-		return raft.Server{}, errors.New("the node is not a member of the cluster: it can join after the recovery")
+		return raft.Server{}, errors.New("the node is not a member of the cluster: leave it out of --voters, and let it join after the recovery")
 	}
 	return raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: transport.Address(id, v.Address)}, nil
 }
@@ -137,7 +138,7 @@ func (r *Recovery) check() error {
 		return fmt.Errorf("the node that owns this directory, %s, must be among the voters", r.Identity.NodeId)
 	}
 	if !r.isMember(r.ServerID()) {
-		r.Warnings = append(r.Warnings, r.ServerID()+" was no longer a member of the cluster: its data may be outdated")
+		r.Warnings = append(r.Warnings, r.ServerID()+" is not a cluster member according to its own data directory, so its data may be outdated")
 	}
 	if len(r.Voters)%2 == 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("with %d voters, a quorum requires %d of them; an odd number of voters is better", len(r.Voters), len(r.Voters)/2+1))
@@ -161,9 +162,9 @@ func (r *Recovery) computeID(token string) error {
 	r.ID = hex.EncodeToString(sum.Sum(nil)[:8])
 	r.Token = seed + "-" + r.ID
 	if token != "" && (!given || want != r.ID) {
-		return fmt.Errorf("this node does not match recovery %s: the voters differ, or its Raft log does not end at "+
-			"the same index and term (it ends at index %d, term %d); a node with a shorter log cannot be a voter, "+
-			"so move its data directory aside and let it join", want, r.LastIndex, r.LastTerm)
+		return fmt.Errorf("this node does not match recovery %s: either the list of voters differs, or this node's "+
+			"Raft log (last index %d, term %d) does not end where the first recovered node's log did; a node with a "+
+			"shorter log cannot be a voter, so move its data directory aside and let it join as a new member", want, r.LastIndex, r.LastTerm)
 	}
 	return nil
 }
@@ -205,7 +206,7 @@ func (r *Recovery) decide(s *store.Stores, ident *identity) error {
 		return fmt.Errorf("last index: %w", err)
 	}
 	if index != r.Last || !slices.Equal(ident.get().Recoveries, r.Identity.Recoveries) || ident.get().Recovering != "" {
-		return fmt.Errorf("%s has changed since the recovery was planned", r.Dir)
+		return fmt.Errorf("the data directory %s has changed since the recovery was planned", r.Dir)
 	}
 	snapshot, err := store.Stage(r.Dir, raft.SnapshotMeta{
 		Index: r.LastIndex, Term: r.LastTerm,

@@ -126,8 +126,8 @@ func (n *Node) findBackup(ctx context.Context, sum checksum) *fsm.State {
 			continue
 		} else if time.Since(told) > logEvery {
 			told = time.Now()
-			n.log.Warn("the Raft log refers to a backup that no other node has sent yet; this node cannot apply further "+
-				"entries until it has the backup", "sha256", sum.String(), "error", err)
+			n.log.Warn("the Raft log refers to a backup that this node has not been able to fetch from its peers; "+
+				"it cannot apply further entries until it has the backup", "sha256", sum.String(), "error", err)
 		}
 		if !pause(ctx, fetchAgain) {
 			return nil
@@ -155,7 +155,7 @@ func (n *Node) fetchFromAny(ctx context.Context, sum checksum) error {
 	if rt == nil {
 		return errors.New("the node is starting")
 	}
-	errs := []error{errors.New("no other node has the backup")}
+	errs := []error{errors.New("none of the peers could provide the backup")}
 	for _, s := range rt.servers() {
 		if id := string(s.ID); id != n.ident.ServerID() {
 			err := n.fetch(ctx, rt, sum, id)
@@ -211,7 +211,7 @@ func (s *server) Stage(ctx context.Context, req *clusterpb.StageRequest) (*clust
 	rt := s.n.rt.Load()
 	sum, ok := checksumOf(req.GetSha256())
 	if rt == nil || !ok {
-		return outcomeReply(fsm.Refusal(fsm.CodeUnavailable, "cannot copy the backup: the node is not running, or the checksum is invalid")), nil
+		return outcomeReply(fsm.Refusal(fsm.CodeUnavailable, "cannot copy the backup: Raft is not running on this node, or the checksum in the request is malformed")), nil
 	}
 	if s.n.backups.has(sum) {
 		return outcomeReply(nil), nil

@@ -54,7 +54,7 @@ func authorize(ctx context.Context, method string) error {
 	case clusterpb.Peer_Probe_FullMethodName, clusterpb.Peer_Promise_FullMethodName, clusterpb.Peer_Join_FullMethodName:
 		return nil
 	}
-	return status.Errorf(codes.PermissionDenied, "%s is allowed only on a connection whose handshake names this server as the target", method)
+	return status.Errorf(codes.PermissionDenied, "%s is not allowed on this connection: the caller did not specify this node's server id in the handshake", method)
 }
 
 // checkCaller refuses a caller whose certificate is not that of the node for which it speaks. Beyond that,
@@ -195,7 +195,7 @@ func enqueue(ctx context.Context, rt *runtime, command []byte) (*proposal, error
 func refuseReserved(c *fsmpb.Command) error {
 	switch c.GetOp().(type) {
 	case *fsmpb.Command_RaiseLevel, *fsmpb.Command_InitCluster, *fsmpb.Command_RecordMembership:
-		return fsm.Refusal(fsm.CodeInvalid, "only the leader may issue this command; nothing was written")
+		return fsm.Refusal(fsm.CodeInvalid, "this command is internal to the leader and cannot be forwarded by another node; nothing was written")
 	}
 	return nil
 }

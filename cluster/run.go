@@ -45,8 +45,8 @@ func (n *Node) Run(ctx context.Context) error {
 var errRestart = errors.New("raft must be restarted")
 
 var (
-	errDiverged = fmt.Errorf("%w: a snapshot replaced a log that had diverged", errRestart)
-	errStuck    = fmt.Errorf("%w: a leadership transfer from an earlier term is stuck in progress", errRestart)
+	errDiverged = fmt.Errorf("%w: this node's log had diverged from the leader's and was replaced by a snapshot", errRestart)
+	errStuck    = fmt.Errorf("%w: a leadership transfer from an earlier term never finished", errRestart)
 )
 
 // runOnce runs until something ends it. The state in memory stays.
@@ -284,7 +284,7 @@ func (n *Node) shutdownRaft(rt *runtime) error {
 		// A second Shutdown does not close the transport.
 		return errors.Join(err, closed, rt.trans.Close())
 	case <-time.After(patience):
-		reason := fmt.Sprintf("raft has not stopped; a write to the store has been hanging for %s", rt.stores.Watch.Hanging())
+		reason := fmt.Sprintf("timed out waiting for Raft to stop; a write to the Raft store has been hanging for %s", rt.stores.Watch.Hanging())
 		n.failed.CompareAndSwap(nil, &reason)
 		return errors.Join(errors.New(reason), closed, rt.trans.Close())
 	}

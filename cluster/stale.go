@@ -29,7 +29,7 @@ func (n *Node) becomeStale(ctx context.Context) error {
 		return nil
 	}
 	if n.outdated.Load() != nil {
-		n.log.Error("not serving the state on disk: there is no quorum, and the cluster was recovered without this node's data")
+		n.log.Error("not serving the state on disk: there is no quorum, and this node's data is obsolete because the cluster was recovered from another node's data")
 		return nil
 	}
 	if err := n.machine.applyFromDisk(rt.stores); err != nil {
@@ -38,7 +38,7 @@ func (n *Node) becomeStale(ctx context.Context) error {
 	}
 	st := n.State()
 	if st.Identity().GetClusterId() == "" {
-		n.log.Warn("no quorum yet, and no state on disk")
+		n.log.Warn("no quorum yet, and there is no state on disk to serve in the meantime")
 		return nil
 	}
 	n.stale.Store(true)

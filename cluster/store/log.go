@@ -92,7 +92,7 @@ func (l *Log) read(index uint64, into *raft.Log) (commit uint64, err error) {
 		return 0, l.damage(index, err.Error())
 	}
 	if got.Index != index {
-		return 0, l.damage(index, fmt.Sprintf("the stored entry has the wrong index, %d", got.Index))
+		return 0, l.damage(index, fmt.Sprintf("the entry stored at this index claims to have index %d", got.Index))
 	}
 	if len(got.Extensions) < sumBytes {
 		return 0, l.damage(index, "it has no checksum")

@@ -23,7 +23,7 @@ const (
 	leafFlags, leafKeyStart, leafKeySize, leafValueSize = 0, 4, 8, 12
 )
 
-var errOutside = errors.New("an element lies outside its page")
+var errOutside = errors.New("a BoltDB page element extends beyond the end of its page")
 
 // pages checks what bolt relies on without a check of its own: each page has one owner, is
 // inside the file, and has its keys in order.

@@ -79,7 +79,7 @@ func (s *Stable) Set(key, value []byte) error {
 		return s.write(func() error { return s.store.Set(key, value) })
 	}
 	if !s.pending {
-		return errors.New("cannot store a vote: the candidate was set before the term")
+		return errors.New("cannot store a vote: Raft wrote the vote's candidate without first writing its term")
 	}
 	vote := binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(value)), s.term)
 	vote = append(vote, value...)

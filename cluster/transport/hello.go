@@ -35,7 +35,7 @@ func (e *RefusedError) Error() string {
 }
 
 var (
-	errNotPeer = errors.New("not a control plane node")
+	errNotPeer = errors.New("the remote end is not a control plane node")
 	errNoTLS   = errors.New("the peer uses TLS, but this node does not (--peer-tls)")
 )
 

@@ -143,7 +143,7 @@ func (m *Mux) exchangeHello(raw net.Conn) (*acceptedConn, error) {
 		return nil, err
 	}
 	if welcome.Refusal != "" {
-		return nil, fmt.Errorf("%s tried to connect to %s: %s", h.Source, h.Target, welcome.Refusal)
+		return nil, fmt.Errorf("refused a connection from %s to %s: %s", h.Source, h.Target, welcome.Refusal)
 	}
 	return g, raw.SetDeadline(time.Time{})
 }

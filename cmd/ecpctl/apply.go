@@ -47,8 +47,9 @@ The revision is rolled out to a few proxies first, and to the rest if it succeed
 "ecpctl rollout". With --wait, the command waits until all connected proxies have the revision. If a
 proxy rejects it (NACK), the command fails immediately with Envoy's error message.
 
-A rollback of the revision leaves the new endpoints and secrets live, and the command lists them.
-With --atomic, the command reverts them too, unless they are new or someone has changed them since.
+If the revision is rolled back, the endpoints and secrets that were applied with it stay in effect,
+and the command lists them. With --atomic, the command reverts them too, except for those that it
+created and those that someone has changed in the meantime.
 Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run
@@ -295,7 +296,7 @@ func addChangeFlags(cmd *cobra.Command, f *applyFlags) (expect *uint64) {
 	addFleet(cmd, &f.fleet, "fleet to change")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show the diff without changing anything")
 	flags.BoolVar(&f.force, "force", false, "allow a change that fails the safety checks or that a proxy has already rejected")
-	flags.StringVar(&f.strategy, "strategy", "", "rollout strategy: \"prove\", \"canary\", \"zones\" or \"now\" (default: the fleet's strategy)")
+	flags.StringVar(&f.strategy, "strategy", "", "rollout strategy: \"prove\" (one proxy per Envoy build first), \"canary\", \"zones\" or \"now\" (default: the fleet's strategy)")
 	flags.StringVarP(&f.message, "message", "m", "", "reason for the change, recorded in the history")
 	addWait(flags, &f.wait)
 	return flags.Uint64("expect-revision", 0, "fail unless the fleet is at this `REVISION`")

@@ -85,7 +85,7 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 		}
 		for _, name := range []string{"admin", "sotw", "services", "initial-fetch-timeout", "metrics-interval", "merge"} {
 			if grpc && cmd.Flags().Changed(name) {
-				return misuse("specify either --grpc or --%s, not both: the latter applies only to Envoy", name)
+				return misuse("specify either --grpc or --%s, not both: --%s applies only to Envoy", name, name)
 			}
 		}
 		if merge == "" && issue.out != "" && !grpc {
@@ -166,7 +166,7 @@ func (a *app) bootstrap(ctx context.Context, o bootstrap.Options, issue *issuing
 			return err
 		}
 		a.say("envoy -c %s", path)
-		a.note("to use a copy of the directory: cd DIRECTORY && envoy -c %s", bootstrap.Portable)
+		a.note("to use the directory elsewhere, copy it and run: cd DIRECTORY && envoy -c %s", bootstrap.Portable)
 		return nil
 	}
 	text, err := bootstrap.Envoy(o)
@@ -203,7 +203,7 @@ func (a *app) grpcBootstrap(o bootstrap.Options, issue *issuing) error {
 		return err
 	}
 	a.say("export GRPC_XDS_BOOTSTRAP=%s", path)
-	a.note("to use a copy of the directory: cd DIRECTORY && export GRPC_XDS_BOOTSTRAP=%s", bootstrap.PortableGRPC)
+	a.note("to use the directory elsewhere, copy it and run: cd DIRECTORY && export GRPC_XDS_BOOTSTRAP=%s", bootstrap.PortableGRPC)
 	return nil
 }
 

@@ -80,7 +80,7 @@ func (r *fleetRoutes) replaceRequireTLS(config *routeConfig, host fields, routes
 	}
 	// A prefix does not match CONNECT requests, so they would get past the redirect.
 	if slices.ContainsFunc(routes, func(route any) bool { return get(route, "match", "connect_matcher") != nil }) {
-		r.notice(config, host, "has require_tls: "+mode+", which redirects the CA to HTTPS before the challenge route; "+
+		r.notice(config, host, "has require_tls: "+mode+", which redirects the CA to HTTPS before the challenge route can match; "+
 			"serve its domains on port 443, or use DNS-01")
 		return routes
 	}
@@ -92,8 +92,8 @@ func (r *fleetRoutes) replaceRequireTLS(config *routeConfig, host fields, routes
 		headers = append(headers, unless("x-envoy-internal", "true"))
 	}
 	delete(host, "require_tls")
-	r.notice(config, host, "had require_tls: "+mode+", which would hide the challenge route; "+
-		"the route require-tls now redirects all other requests to HTTPS, and must stay before your own routes")
+	r.notice(config, host, "had require_tls: "+mode+", which would redirect challenges to HTTPS; it is replaced by "+
+		"a route named require-tls, which redirects all other requests and must stay ahead of your own routes")
 	redirect := fields{"name": "require-tls", "match": fields{"prefix": "", "headers": headers}, "redirect": fields{"https_redirect": true}}
 	return append([]any{redirect}, routes...)
 }

@@ -149,11 +149,11 @@ func (a *app) clusterRemove() *cobra.Command {
 		Long: `Permanently remove a node from the cluster. Before you scale a cluster down, remove the nodes one at
 a time. The request is rejected if the remaining voters would not have a quorum. The removed node
 reports not ready and hands its xDS streams over to the other nodes. It cannot rejoin, even after a
-restart, until its data directory is emptied. Do not remove a node that is only stopped temporarily
-or replaced under the same name.
+restart, until its data directory is emptied. Do not remove a node that is only stopped
+temporarily, or one that you are replacing with a node of the same name.
 
-The command warns about proxies whose bootstrap lists no other node. They keep their configuration
-but stop receiving updates.`,
+The command warns about proxies whose bootstrap lists only the node being removed. They keep their
+configuration but stop receiving updates.`,
 		Example: `  ecpctl cluster remove cp-0 --dry-run
   ecpctl cluster remove cp-4`,
 		Args: cobra.ExactArgs(1),
@@ -279,15 +279,15 @@ func (a *app) clusterDemote() *cobra.Command {
 		Short: "Demote nodes to Raft non-voters",
 		Long: `Demote nodes to Raft non-voters. Other nodes, if available, become voters in their place, and the
 demoted nodes keep serving. Voters change one at a time, and only while the remaining voters have a
-quorum. A node stays demoted until you run "ecpctl cluster promote" or it restarts, which reapplies
-its --voter flag. Unreachable non-voters are skipped. With --if-running, the command does nothing
-and exits with code 0 if no node is reachable.`,
+quorum. A node stays demoted until you run "ecpctl cluster promote" or the node restarts; after a
+restart, its --voter flag applies again. Unreachable non-voters are skipped. With --if-running, the
+command does nothing and exits with code 0 if no node is reachable.`,
 		Example: `  ecpctl cluster demote cp-3 cp-4 --wait
   ecpctl cluster demote cp-3 cp-4 --ignore-not-found --wait=1m`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	cmd.Flags().BoolVar(&d.ignoreMissing, "ignore-not-found", false, "skip nodes that are not in the cluster")
-	cmd.Flags().BoolVar(&d.ifRunning, "if-running", os.Getenv("ECP_IF_RUNNING") != "", "do nothing if no node is reachable (ECP_IF_RUNNING)")
+	cmd.Flags().BoolVar(&d.ifRunning, "if-running", os.Getenv("ECP_IF_RUNNING") != "", "do nothing if no node is reachable (also enabled by setting ECP_IF_RUNNING)")
 	cmd.Flags().DurationVar(&d.wait, "wait", 0, "wait until the nodes are non-voters; without a value, the timeout is "+defaultWait)
 	cmd.Flags().Lookup("wait").NoOptDefVal = defaultWait
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -394,9 +394,9 @@ func (a *app) clusterReadOnly() *cobra.Command {
 		Use:   "read-only",
 		Short: "Show or set the cluster's read-only mode",
 		Long: `In read-only mode, every node rejects changes to tenants, fleets, resources, endpoints and secrets,
-and the deletion of proxies. Everything else keeps working: serving and tracking proxies, dry runs,
-the archive and membership changes. The "on" subcommand prints the Raft log index at which the mode
-takes effect. Without "on" or "off", the command shows the current mode.`,
+and refuses to delete proxies. Everything else keeps working: serving and tracking proxies, dry
+runs, the archive and membership changes. The "on" subcommand prints the Raft log index at which the
+mode takes effect. Without "on" or "off", the command shows the current mode.`,
 		Example: `  ecpctl cluster read-only
   ecpctl cluster read-only on -m "moving the database"
   ecpctl cluster read-only off`,

@@ -242,7 +242,7 @@ func TestDoctorNamesDamage(t *testing.T) {
 		t.Errorf("%v\n%s", err, stdout)
 	}
 	_, stderr = p.run(1, "recover", "--data-dir", dir, "--voters", "n1=127.0.0.1:7000", "--yes")
-	says(t, stderr, "corrupt (run doctor")
+	says(t, stderr, `corrupt (run "envoy-control-plane doctor --data-dir `)
 	if now, err := os.ReadFile(path); err != nil || string(now) != string(damaged) {
 		t.Error("the damaged file was changed")
 	}
