@@ -104,7 +104,7 @@ func put(unchanged bool) string {
 	return "put"
 }
 
-const labelHelp = "label, as `NAME=VALUE`; repeatable; an empty value (\"\") removes all labels"
+const labelHelp = "label, as `NAME=VALUE`; repeatable; --label \"\" removes all labels"
 
 // newLabels returns the labels to set, nil to keep those that there are.
 func newLabels(flags []string) (map[string]string, error) {

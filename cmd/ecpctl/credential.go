@@ -32,7 +32,8 @@ func (a *app) putCredential(ctx context.Context, c *client.Client, args []string
 	}
 	w, err := c.PutCredential(ctx, args[0], in)
 	if f.serverName == "" && unknown(err, partServerName) { // it came from the kubeconfig
-		in.TLSServerName, ignored = "", append(ignored, "tls-server-name is not used until the nodes are upgraded")
+		in.TLSServerName, ignored = "", append(ignored, "the kubeconfig's tls-server-name was ignored, because the control plane "+
+			"does not support it yet; upgrade the nodes, then run this command again")
 		w, err = c.PutCredential(ctx, args[0], in)
 	}
 	if err != nil {
@@ -58,7 +59,8 @@ func (f credentialFlags) read() (out wire.Credential, ignored []string, err erro
 		out.TLSServerName = cmp.Or(f.serverName, out.TLSServerName)
 		return out, ignored, err
 	case f.file+f.cert == "" || f.address == "":
-		return out, nil, misuse("specify either --for with --credential-file or --cert and --key, or --kubeconfig alone")
+		return out, nil, misuse("specify --for and a credential (--credential-file, or --cert and --key), " +
+			"or specify only --kubeconfig")
 	}
 	out = wire.Credential{For: f.address, Scheme: f.scheme, TLSServerName: f.serverName}
 	read := func(flag, file string) string {

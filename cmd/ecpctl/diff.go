@@ -26,8 +26,8 @@ revision FROM with revision TO. TO defaults to the current revision, and FROM to
 Revision 0 is the empty fleet.
 
 The viewer role is sufficient. For secrets, the command shows only whether they differ, and skips
-those that you may not write. With --exit-code, the command exits with code 5 if there is a
-difference.`,
+those that you do not have permission to write. With --exit-code, the command exits with code 5 if
+there is a difference.`,
 		Example: `  ecpctl diff --fleet edge -f edge/
   ecpctl diff --fleet edge -f edge/ --prune
   ecpctl diff --fleet edge

@@ -19,13 +19,13 @@ type dnsFlags struct {
 }
 
 func (f *dnsFlags) add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.updates.Server, "dns-server", "", "solve DNS-01 challenges with RFC 2136 updates to this `HOST` (port 53 unless you specify one)")
+	flags.StringVar(&f.updates.Server, "dns-server", "", "solve DNS-01 challenges by sending RFC 2136 updates to this `HOST` (default port: 53)")
 	flags.StringVar(&f.keyFile, "dns-key-file", "", "`FILE` with the TSIG key that signs the updates, in tsig-keygen format")
 	flags.StringVar(&f.updates.Zone, "dns-zone", "", "DNS zone to update (default: the zone reported by the server)")
 	flags.StringVar(&f.webhook.URL, "dns-webhook", "", "solve DNS-01 challenges with the webhook at this `URL` (compatible with lego's httpreq provider)")
 	flags.StringVar(&f.webhook.User, "dns-user", "", "user name for the webhook")
 	flags.StringVar(&f.passwordFile, "dns-password-file", "", "`FILE` with the password for --dns-user")
-	flags.StringVar(&f.wait, "dns-wait", "", "`TIME` for a record to propagate to all of the zone's name servers, at most 3m (default: 1m)")
+	flags.StringVar(&f.wait, "dns-wait", "", "`TIME` allowed for the challenge record to propagate to all of the zone's name servers, at most 3m (default: 1m)")
 	flags.StringVar(&f.resolver, "dns-resolver", "", "`HOST` of the DNS server that resolves _acme-challenge CNAMEs (default: the control plane's resolver)")
 }
 

@@ -175,7 +175,7 @@ func newAssignment(service string, hostPorts []string) (json.RawMessage, error) 
 		}
 		number, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || number == 0 {
-			return nil, misuse("the port must be between 1 and 65535, got %q", at)
+			return nil, misuse("invalid address %q: the port must be between 1 and 65535", at)
 		}
 		hosts = append(hosts, object{"endpoint": object{
 			"address": object{"socket_address": object{"address": host, "port_value": number}},

@@ -39,7 +39,7 @@ exit. JSON output has one object per line; YAML output has one document per even
 	flags.StringVar(&q.Since, "since", "", "show events after this sequence `NUMBER` (an event's tenant_seq field, or its seq field with --cluster)")
 	flags.StringSliceVar(&q.Kinds, "kind", nil, "show only these kinds of events, such as revision_created or proxy_rejected")
 	addFleet(cmd, &q.Fleet, "show only events for this fleet")
-	flags.BoolVar(&q.Cluster, "cluster", false, "show cluster-level events instead of the tenant's events")
+	flags.BoolVar(&q.Cluster, "cluster", false, "show events of the control plane cluster, such as leader changes, instead of the tenant's events")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if _, err := strconv.ParseUint(q.Since, 10, 63); q.Since != "" && err != nil {
 			return misuse("--since must be an event sequence number, got %q", q.Since)

@@ -129,13 +129,13 @@ func hintFor(err error) string {
 	}
 	switch client.CodeOf(err) {
 	case wire.CodeUnauthenticated:
-		return "Provide a token with --token or ECP_TOKEN. To create the first token, run JWT_SECRET=... ecpctl token create with the control plane's JWT secret."
+		return `Provide a token with --token or ECP_TOKEN. To create the first token, set JWT_SECRET to the control plane's JWT secret and run "ecpctl token create".`
 	case wire.CodeWouldEmpty, wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeInUse, wire.CodeUnsignedSnapshot:
 		return "If this is intended, run the command again with --force."
 	case wire.CodeRejectedBefore:
 		return `To retry the rejected change, run the command again with --force.`
 	case wire.CodeTokenNotFound:
-		return `If this is the ID of a signed token (CREDENTIAL in "ecpctl audit"), run the command again with --signed.`
+		return `If this is the ID of a signed token (from the CREDENTIAL column of "ecpctl audit"), run the command again with --signed.`
 	case wire.CodeReadOnly:
 		return `To allow writes again, run "ecpctl cluster read-only off".`
 	}
@@ -143,11 +143,11 @@ func hintFor(err error) string {
 	_, foreign := errors.AsType[x509.HostnameError](err)
 	switch {
 	case unknown:
-		return "Specify the CA certificate that verifies the control plane with --ca or ECP_CA."
+		return "Use --ca or ECP_CA to specify the CA that issued the control plane's certificate."
 	case foreign:
-		return "Use an address listed in the node's certificate, or issue a certificate for this address with envoy-control-plane ca issue --host."
+		return `Use an address listed in the node's certificate, or issue a certificate for this address with "envoy-control-plane ca issue --host".`
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return "Check the current state (\"ecpctl get\", \"ecpctl history\") before you retry."
+		return `Check the current state with "ecpctl get" or "ecpctl history" before you retry.`
 	case isDial(err):
 		return "Specify the control plane addresses with --server or ECP_SERVER."
 	default:

@@ -37,10 +37,10 @@ private keys, which /config_dump redacts. Endpoints and secrets are shared withi
 importing overwrites any with the same names. Afterwards, use "ecpctl get resources" to export the
 configuration for version control.
 
-The command names each gRPC server that must now implement the v3 API, and warns if a filter would
-let requests through unchecked until the server does. Nothing is written if a setting has no v3
-equivalent, if RE2 rejects a regular expression or, with --bootstrap, if the new bootstrap would be
-invalid.
+After a conversion from v2, the gRPC servers that Envoy calls must implement the v3 API. The command
+lists these servers, and warns if a filter would let requests through unchecked until its server is
+upgraded. Nothing is written if a setting has no v3 equivalent, if RE2 rejects a regular expression
+or, with --bootstrap, if the new bootstrap would be invalid.
 
 With --bootstrap, the command also writes a bootstrap that connects the Envoy to the fleet and keeps
 its admin port, stats, tracing and the clusters that they refer to. Stop the old Envoy before you
@@ -151,7 +151,7 @@ func (a *app) prepareBootstrap(ctx context.Context, fleet string, m *moving) (er
 	name := strings.TrimSuffix(filepath.Base(m.out), filepath.Ext(m.out))
 	o := bootstrap.Options{Proxy: cmp.Or(m.id, known, name), Fleet: fleet, XDS: m.xds, Own: m.found.Bootstrap, Sources: m.found.Sources}
 	if before, _ := node["cluster"].(string); before != "" && before != fleet {
-		a.note("node.cluster changed from %q to the fleet name, which may affect tracing and rate limiting", clean(before))
+		a.note("the new bootstrap changes node.cluster from %q to the fleet name, which may affect tracing and rate limiting", clean(before))
 	}
 	if a.tenant != client.DefaultTenant {
 		o.Tenant = a.tenant
@@ -173,7 +173,7 @@ func (a *app) prepareBootstrap(ctx context.Context, fleet string, m *moving) (er
 		return misuse("%w", err)
 	}
 	if bytes.Contains(text, []byte("[redacted]")) || bytes.Contains(text, []byte("W3JlZGFjdGVkXQ==")) { // as text, as bytes
-		a.advise([]wire.FieldError{{Path: m.out, Detail: "the config dump redacts some values in the bootstrap: fill them in before you start Envoy"}})
+		a.advise([]wire.FieldError{{Path: m.out, Detail: "some values in the bootstrap were redacted in the config dump: fill them in before you start Envoy"}})
 	}
 	m.options = o
 	return nil

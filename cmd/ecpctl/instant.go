@@ -10,7 +10,7 @@ import (
 
 // Help texts of the flags that instantFlag reads.
 const (
-	sinceUsage = "start `TIME`: 2026-12-15, 2026-12-15T10:00:00Z, tuesday, or an age such as 8d or 2h; days start at midnight UTC"
+	sinceUsage = "start `TIME`, such as 2026-12-15, 2026-12-15T10:00:00Z, tuesday, or 8d (8 days ago); days start at midnight UTC"
 	untilUsage = "end `TIME` (exclusive), in the same formats as --since"
 )
 

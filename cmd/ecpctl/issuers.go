@@ -36,13 +36,13 @@ func (a *app) issuersPut() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put NAME --accept-terms",
 		Short: "Create or update an issuer",
-		Long: `Create or update an issuer. Settings that you omit keep their current values. Changing the directory
-reissues the issuer's certificates; any other change retries those that are failing.
+		Long: `Create or update an issuer. Settings that you omit keep their current values. Changing the ACME
+directory reissues the issuer's certificates; any other change retries those that are failing.
 
 The CA validates each domain with a challenge. By default, the proxies solve HTTP-01 challenges.
 With --dns-server or --dns-webhook, the control plane solves DNS-01 challenges, which wildcard
-certificates require. It only connects to servers within its --source-networks. Any --dns-* flag
-replaces all of the issuer's DNS settings.`,
+certificates require. The DNS server or webhook must be in a network allowed by the control plane's
+--source-networks setting. Passing any --dns-* flag replaces all of the issuer's DNS settings.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
   ecpctl issuers put trial --directory https://acme-staging-v02.api.letsencrypt.org/directory --accept-terms
   ecpctl issuers put own --directory https://ca.example.com/acme/acme/directory --directory-ca root.pem --accept-terms
@@ -167,12 +167,12 @@ func (a *app) issuersRotate() *cobra.Command {
 		Use:   "rotate",
 		Short: "Rotate the tenant's ACME account key",
 		Long: `Generate a new ACME account key, register it with each CA, and deactivate the old account, so that
-the old key can no longer pass challenges. Every fleet with the old challenge route gets a revision
-with the new route. Existing certificates are not affected.
+the old key can no longer pass challenges. The HTTP-01 challenge route depends on the key, so every
+fleet with that route gets a new revision that updates it. Existing certificates are not affected.
 
 If a CA does not register the new key, nothing changes, unless you use --force. If a CA accepts each
-external account binding only once, pass a new one with --eab-kid and --eab-key-file. If this is true
-of several CAs, first store a new binding in each issuer with "ecpctl issuers put".`,
+external account binding only once, pass a new one with --eab-kid and --eab-key-file. If several CAs
+need a new binding, first store one in each issuer with "ecpctl issuers put".`,
 		Example: `  ecpctl issuers rotate
   ecpctl issuers rotate --force`,
 		Args: noArguments,

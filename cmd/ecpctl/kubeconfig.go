@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"sigs.k8s.io/yaml"
@@ -75,7 +76,7 @@ func readKubeconfig(raw []byte, dir, context string) (out wire.Credential, ignor
 			"the control plane must be able to reach "+c.Server+" directly")
 	}
 	if u.As != "" {
-		ignored = append(ignored, "the kubeconfig's impersonation (as) is not used; the source has the permissions of the credential itself")
+		ignored = append(ignored, "the kubeconfig's impersonation setting (as) is ignored; service discovery uses the credential's own permissions")
 	}
 	return out, ignored, err
 }
@@ -111,7 +112,7 @@ func pickEntry(kind string, all []kubeconfigEntry, name string) (kubeconfigEntry
 		if e.Name == name {
 			return e, nil
 		}
-		names = append(names, e.Name)
+		names = append(names, strconv.Quote(e.Name))
 	}
-	return kubeconfigEntry{}, fmt.Errorf("has no %s %q; available: %q", kind, name, names)
+	return kubeconfigEntry{}, fmt.Errorf("has no %s %q; available: %s", kind, name, cmp.Or(strings.Join(names, ", "), "none"))
 }

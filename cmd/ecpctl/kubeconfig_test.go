@@ -71,7 +71,7 @@ func TestKubeconfig(t *testing.T) {
 		"unchecked": "insecure-skip-tls-verify",
 		"missing":   `no user "missing"`,
 		"lost":      "lost.crt",
-		"other":     `no context "other"; available: ["one" "files"`,
+		"other":     `no context "other"; available: "one", "files"`,
 	} {
 		if c, _, err := readKubeconfig([]byte(text), dir, use); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: it is %s, %v", use, c.For, err)

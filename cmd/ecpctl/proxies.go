@@ -31,7 +31,7 @@ show that proxy's xDS streams, a suggested fix for any problem, and the versions
 	}
 	addFleet(cmd, &q.Fleet, "show only proxies in this fleet")
 	cmd.Flags().StringVar(&q.Status, "status", "", "show only proxies with this status: connected, disconnected or rejected")
-	cmd.Flags().StringVar(&q.Search, "search", "", "show only proxies whose ID, address, zone, build or label=value contains these `WORDS`")
+	cmd.Flags().StringVar(&q.Search, "search", "", "show only proxies whose ID, address, zone, Envoy build or labels (as name=value) contain these `WORDS`")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if !slices.Contains([]string{"", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected}, q.Status) {
 			return misuse("--status must be connected, disconnected or rejected, got %q", q.Status)
@@ -134,8 +134,8 @@ func (a *app) proxyConfigCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "config PROXY",
 		Short: "Compare a proxy's desired and actual configuration to find drift",
-		Long: `Show the desired version, the version that the proxy has, and the status of each resource. With -o
-json or -o yaml, also print the resources themselves, except for secrets.`,
+		Long: `For each resource, show the desired version, the version that the proxy has, and the status. With
+-o json or -o yaml, also print the resources themselves, except for secrets.`,
 		Example: `  ecpctl proxies config edge-1
   ecpctl proxies config edge-1 -o yaml`,
 		Args: cobra.ExactArgs(1),

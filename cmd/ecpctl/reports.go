@@ -121,10 +121,10 @@ func (a *app) reportConvergence() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "convergence",
 		Short: "Show how long revisions took to reach their proxies, newest first",
-		Long: `For each revision, show the time from commit until 50%, 99% and all of the proxies had it, and the
-slowest proxies. Proxies that connected later are not counted. A revision whose author is
-"rollout" is an automatic rollback, and its message gives the reason. The report covers the last 30
-days by default, and at most 366 days.`,
+		Long: `For each revision, show how long it took after the commit to reach 50%, 99% and all of the proxies,
+and which proxies were slowest. Proxies that connected later are not counted. A revision whose
+author is "rollout" is an automatic rollback, and its message gives the reason. The report covers
+the last 30 days by default, and at most 366 days.`,
 		Example: `  ecpctl reports convergence --fleet edge
   ecpctl reports convergence --since 168h --limit 0 -o json`,
 		Args: noArguments,
@@ -244,8 +244,8 @@ func (a *app) reportMetrics() *cobra.Command {
 		Use:   "metrics NAME",
 		Short: "Show a proxy metric over time, newest first",
 		Long: `Show a metric per fleet, or per proxy (--group proxy), by minute, hour or day. Counters show the
-increase and the rate per second. Gauges show the average, summed over the proxies, and the lowest
-and highest sample. Histograms show the average and percentiles. The report covers the last 60
+increase and the rate per second. Gauges show the sum of the proxies' averages, and the lowest
+and highest samples. Histograms show the average and percentiles. The report covers the last 60
 intervals by default, and at most 1,500.
 
 Proxies only send metrics if their bootstrap enables it (ecpctl bootstrap --metrics-interval). The

@@ -225,9 +225,9 @@ func (a *app) sayLeftovers(all []leftover, err error) {
 		case l.State == leftoverReverted:
 			a.say("%s %s: back to %d", l.Type, name, l.RollbackTo)
 		case l.State == leftoverOverwritten:
-			a.note("not reverted: %s %s, which a later write has changed", l.Type, name)
+			a.note("not reverted: %s %s, because it has since been changed by another write", l.Type, name)
 		case l.RollbackTo > 0:
-			a.note("still live: %s %s, which is not reverted when a revision is rolled back", l.Type, name)
+			a.note("still live: %s %s, because rolling back a revision does not revert endpoints or secrets", l.Type, name)
 			a.wayBack(command, l.Name, l.RollbackTo)
 		default:
 			a.note("still live: %s %s, with no previous version to roll back to", l.Type, name)
@@ -235,6 +235,6 @@ func (a *app) sayLeftovers(all []leftover, err error) {
 		}
 	}
 	if err != nil {
-		a.note("warning: endpoints and secrets that were applied with the revision may still be live; cannot list them: %s", clean(summary(err)))
+		a.note("warning: endpoints and secrets that were applied with the revision may still be live, but they could not be listed: %s", clean(summary(err)))
 	}
 }

@@ -29,10 +29,10 @@ func (a *app) certsRevoke() *cobra.Command {
 		Long: `Close all connections that use a certificate, and reject new ones. With --proxy, revoke the
 certificate of the proxy's current or most recent connection. If the proxy has since been issued a
 newer certificate, revoke that one too, by its SHA-256 fingerprint or its file (PEM, or the
-certificate.yaml written by bootstrap --out).
+certificate.yaml written by ecpctl bootstrap --out).
 
-Revoking a certificate that a whole fleet shares disconnects the whole fleet. With --proxy, this
-requires --force.`,
+Revoking a certificate that a whole fleet shares disconnects the whole fleet. With --proxy,
+revoking a shared certificate requires --force.`,
 		Example: `  ecpctl certs revoke --proxy edge-7 -m "stolen"
   ecpctl certs revoke edge-7/certificate.yaml -m "stolen"`,
 		Args: cobra.MaximumNArgs(1),
@@ -43,7 +43,7 @@ requires --force.`,
 	flags.BoolVar(&force, "force", false, "with --proxy, revoke the certificate even if other proxies use it")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if (proxy == "") == (len(args) == 0) {
-			return misuse("specify either --proxy, or a certificate file or SHA-256 fingerprint")
+			return misuse("specify either --proxy or a certificate (as a file or a SHA-256 fingerprint)")
 		}
 		if proxy != "" {
 			return a.revokeProxy(cmd.Context(), c, proxy, message, force)

@@ -100,14 +100,14 @@ func (a *app) secretsPut() *cobra.Command {
 		Use:   "put {NAME --cert FILE --key FILE | -f FILE | NAME --credential-file FILE --for URL}",
 		Short: "Create or replace a secret",
 		Long: `Create or replace a secret. Specify a certificate and its matching private key as PEM files, or YAML
-or JSON files of Envoy Secrets with "@type" and "name".
+or JSON files that contain Envoy Secret resources, each with "@type" and "name" fields.
 
 Without --fleets, an existing secret keeps its allowed fleets, and a new secret is available to all
 fleets for which you have the operator role.
 
-With --for, the secret is a credential that the control plane uses for another server, such as a
-service discovery source. It is only sent to that address, never to a proxy. It consists of a token
-(--credential-file), a client certificate (--cert and --key), or both.`,
+With --for, the secret is a credential that the control plane uses to authenticate to another
+server, such as a service discovery source. It is only sent to that server, never to a proxy. It
+consists of a token (--credential-file), a client certificate (--cert and --key), or both.`,
 		Example: `  ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem
   ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem --fleets edge
   ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem --fleets '*'
@@ -122,7 +122,7 @@ service discovery source. It is only sent to that address, never to a proxy. It 
 	flags.StringSliceVar(&fleets, "fleets", nil, "restrict the secret to these fleets; '*' allows all fleets for which you have the operator role")
 	flags.StringVar(&credential.file, "credential-file", "", "`FILE` with a token, or a PEM client certificate and key, for the --for server")
 	flags.StringVar(&credential.ca, "credential-ca", "", "PEM `FILE` with the CA certificates that verify the --for server (default: the control plane's system trust store)")
-	flags.StringVar(&credential.scheme, "credential-scheme", "", "HTTP authentication `SCHEME` for the token, such as Token; for Basic, the file contains USER:PASSWORD (default: Bearer, or the service registry's own header)")
+	flags.StringVar(&credential.scheme, "credential-scheme", "", "HTTP authentication `SCHEME` for the token, such as Token or Basic; with Basic, --credential-file must contain USER:PASSWORD (default: Bearer, or the service registry's own header)")
 	flags.StringVar(&credential.serverName, "tls-server-name", "", "`NAME` to verify in the certificate of the --for server (default: its host)")
 	flags.StringVar(&credential.address, "for", "", "`URL` of the only server that the credential is sent to")
 	flags.StringVar(&credential.kubeconfig, "kubeconfig", "", "kubeconfig `FILE` with the Kubernetes cluster's address, its CA certificate, and a token or client certificate")
@@ -152,7 +152,7 @@ func (a *app) secretsPlan(files, args []string, cert, key string) (*plan, error)
 		return a.planOfType(envoyfile.TypeSecret, files)
 	}
 	if len(args) != 1 || cert == "" || key == "" {
-		return nil, misuse("specify a name with --cert and --key, or -f")
+		return nil, misuse("specify either -f or a name with --cert and --key")
 	}
 	chain, err1 := os.ReadFile(cert)
 	private, err2 := os.ReadFile(key)

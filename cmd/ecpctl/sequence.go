@@ -23,7 +23,7 @@ func errNotAtomic(err error) error {
 	case wire.CodeBodyTooLarge:
 		return errors.New(what + "but the input exceeds the request limit; split it, or use --wait instead")
 	case wire.CodeNotFinalized:
-		return errors.New(what + `but the upgrade is not finalized; run "ecpctl cluster finalize", or use --wait instead`)
+		return errors.New(what + `but the control plane upgrade is not finalized; run "ecpctl cluster finalize", or use --wait instead`)
 	default:
 		return olderError{errors.New(what + "which this control plane version cannot do; use --wait instead")}
 	}

@@ -121,8 +121,8 @@ plane queries the sources and shows which endpoints would be added, removed and 
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "query the sources without storing anything")
-	flags.BoolVar(&o.Keep, "keep", false, "keep the endpoints of removed services as manually managed endpoints")
-	flags.BoolVar(&o.Force, "force", false, "delete the endpoints of removed services even if an active revision uses them")
+	flags.BoolVar(&o.Keep, "keep", false, "if a service is removed from a source, keep its endpoints as manually managed endpoints")
+	flags.BoolVar(&o.Force, "force", false, "if a service is removed from a source, delete its endpoints even if an active revision uses them")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if len(files) == 0 {
 			return misuse("-f is required: specify a file, a directory, or - for standard input")

@@ -52,8 +52,8 @@ func (a *app) tokenCreate() *cobra.Command {
 
 If the control plane's JWT secret is available (--secret-file, JWT_SECRET_FILE or JWT_SECRET),
 ecpctl signs an HS256 JWT offline. This is how you create the first admin token. If the control
-plane sets JWT_ISSUER or JWT_AUDIENCE, set them here too. To revoke a signed token, pass the
-token itself or its ID from the audit log to the revoke command.
+plane sets JWT_ISSUER or JWT_AUDIENCE, set the same values for ecpctl. To revoke a signed token,
+pass the token itself or its ID from the audit log to the revoke subcommand.
 
 Without the secret, the cluster issues the token. You can revoke it by name, or replace it by
 creating another token with the same name. You must be an admin for the token's scope.
@@ -70,7 +70,7 @@ admin token is valid for all tenants unless --tenant, ECP_TENANT or --fleet is s
 	flags.StringVar(&g.role, "role", "", "role of the token: viewer, operator or admin")
 	addFleet(cmd, &g.fleet, "restrict the token to this fleet")
 	g.ttl = time.Hour
-	flags.Var((*lifetime)(&g.ttl), "ttl", "lifetime of the token, such as 8h or 30d; 0 means until revoked")
+	flags.Var((*lifetime)(&g.ttl), "ttl", "lifetime of the token, such as 8h or 30d; 0 means that it never expires")
 	flags.BoolVar(&g.allTenants, "all-tenants", false, "make the token valid for all tenants, regardless of its role")
 	flags.StringVar(&g.secretFile, "secret-file", "", "`FILE` with the control plane's JWT secret (JWT_SECRET_FILE; default: the value of JWT_SECRET)")
 	flags.StringVar(&g.to, "to", "", "write the token to this `FILE`, readable only by its owner, instead of printing it")
