@@ -41,7 +41,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Name: "ecp_xds_streams", Help: "Open xDS streams.",
 		}, []string{"protocol"}),
 		waiting: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "ecp_xds_streams_waiting", Help: "New xDS streams waiting for admission.",
+			Name: "ecp_xds_streams_waiting", Help: "New xDS streams queued by admission control, which this node has not started serving yet.",
 		}),
 		handshaking: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "ecp_xds_connections_waiting", Help: "New xDS connections queued because the limit on concurrent handshakes is reached.",

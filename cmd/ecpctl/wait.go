@@ -41,7 +41,7 @@ type waiting struct {
 }
 
 func addWait(flags *pflag.FlagSet, w *waiting) {
-	flags.Var(w, "wait", "wait until all proxies have the revision; set a `TIME` to limit the wait, or \"healthy\" to also wait until the revision is stable")
+	flags.Var(w, "wait", "wait until all proxies have the revision; use --wait=`TIME` to set a timeout, or --wait=healthy to also wait until the revision is stable")
 	flags.Lookup("wait").NoOptDefVal = waitVerdict
 }
 

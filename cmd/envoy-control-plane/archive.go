@@ -61,7 +61,7 @@ func (w *withoutArchive) Run(ctx context.Context) error {
 			ConfigureArchive: &fsmpb.ConfigureArchive{Settings: &fsmpb.ArchiveSettings{}},
 		}})
 		if err != nil {
-			w.log.Warn("cannot turn off the archive yet", "error", err)
+			w.log.Warn("cannot turn off the archive; this node will retry the next time it becomes leader", "error", err)
 			return nil
 		}
 		w.log.Info("the archive is turned off for the whole cluster")

@@ -208,11 +208,11 @@ func (c *config) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.replaceAfter, "replace-after", 5*time.Minute, "how long a voter may be unreachable "+
 		"before another node is promoted to replace it; 0: forever")
 	flags.DurationVar(&c.forgetAfter, "forget-after", 24*time.Hour, "how long a non-voter may be unreachable before it is removed from the cluster; 0: forever")
-	flags.StringVar(&c.databaseURL, "database-url", "", "Postgres URL of the archive; none: turn off the archive for the whole cluster (default: no archive on this node)")
+	flags.StringVar(&c.databaseURL, "database-url", "", "Postgres URL of the event archive, or none to turn off archiving for the whole cluster (default: no archive on this node)")
 	flags.StringVar(&c.databaseReadURL, "database-read-url", "", "Postgres URL for history and report queries, "+
 		"such as a read replica (default: --database-url)")
 	flags.StringVar(&c.archiveOverflow, "archive-overflow", "block", "what to do when too many events are "+
-		"waiting for Postgres; block: reject changes; gap: leave the oldest events out of the archive")
+		"waiting to be archived: block (reject changes) or gap (leave the oldest events out of the archive)")
 	flags.DurationVar(&c.archiveReplayWindow, "archive-replay-window", 15*time.Minute, "how long archived events stay in "+
 		"memory, so that they can be replayed if the database loses them")
 	flags.DurationVar(&c.archiveRetention, "archive-retention", 0, "how long the archive keeps events, counted "+
@@ -247,9 +247,9 @@ func (c *config) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.stopTimeout, "stop-timeout", 25*time.Second, "timeout for graceful shutdown after SIGTERM")
 	flags.DurationVar(&c.drainTime, "drain-time", 10*time.Second, "period over which a stopping node moves its "+
 		"xDS streams to other nodes; capped at half of the remaining --stop-timeout")
-	flags.StringVar(&c.xdsBalance, "xds-balance", "on", "on: move xDS streams to other nodes while this node has more than its share; off: do not rebalance")
-	flags.StringVar(&c.logLevel, "log-level", "info", "debug, info, warn or error")
-	flags.StringVar(&c.logFormat, "log-format", "", "json or text (default: json, text on a terminal)")
+	flags.StringVar(&c.xdsBalance, "xds-balance", "on", "whether to move xDS streams to other nodes while this node has more than its share: on or off")
+	flags.StringVar(&c.logLevel, "log-level", "info", "log level: debug, info, warn or error")
+	flags.StringVar(&c.logFormat, "log-format", "", "log format: json or text (default: text on a terminal, otherwise json)")
 	flags.Lookup("bootstrap-expect").DefValue = "0" // the texts have the defaults of these two
 	flags.Lookup("node-id").DefValue = ""
 	for _, s := range settings {
@@ -263,11 +263,11 @@ func (c *config) register(flags *pflag.FlagSet) {
 func (c *config) registerOutbound(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&c.acmeDirectories, "acme-directories", []string{wire.LetsEncrypt, wire.LetsEncryptStaging}, "directory URLs of the ACME "+
 		"certificate authorities that tenants may order certificates from")
-	flags.StringSliceVar(&c.sourceNetworks, "source-networks", nil, "networks in which the leader may connect "+
-		"to servers that tenants configure, such as service registries; CIDRs with an optional port: 10.0.0.0/8, "+
-		"192.168.1.5/32:8500 (default: none)")
-	flags.StringSliceVar(&c.inCluster.Tenants, "in-cluster-tenants", nil, "tenants whose Kubernetes sources may use "+
-		"this node's own service account, with address: in-cluster (default: none)")
+	flags.StringSliceVar(&c.sourceNetworks, "source-networks", nil, "networks that the leader may connect to on "+
+		"behalf of tenants, for example to reach a service registry; each is a CIDR with an optional port, such as "+
+		"10.0.0.0/8 or 192.168.1.5/32:8500 (default: none)")
+	flags.StringSliceVar(&c.inCluster.Tenants, "in-cluster-tenants", nil, "tenants whose Kubernetes service discovery "+
+		"sources may set \"address: in-cluster\" to use this node's own service account (default: none)")
 	flags.StringVar(&c.inCluster.Dir, "in-cluster-dir", "/var/run/secrets/kubernetes.io/serviceaccount",
 		"directory with the token and ca.crt of this node's Kubernetes service account")
 }

@@ -219,7 +219,7 @@ func (c *config) keepIdentity(file *configFile) (warnings []string) {
 	}
 	warn := func(name, old string) {
 		c.origins[name] = origin{source: fromFile}
-		warnings = append(warnings, fmt.Sprintf("config file: an earlier version read %[1]s as %[2]q instead of %[3]q, "+
+		warnings = append(warnings, fmt.Sprintf("config file: an earlier version of envoy-control-plane read %[1]s as %[2]q instead of %[3]q, "+
 			"and this node's data depends on the old value, so that value stays in effect; change the line to %[1]s: %[2]q",
 			name, old, file.values[name]))
 	}

@@ -267,7 +267,7 @@ func TestCertificatesOfANode(t *testing.T) {
 		"--xds-tls: requires":                                      {"--xds-client-ca", ""},
 		`--peer-tls: must be off, accept, dial or only, got "yes"`: {"--peer-tls", "yes"},
 		`--xds-tls: must be off, accept or only, got "dial"`:       {"--xds-tls", "dial"},
-		"TLS of the REST API: requires":                            {"--http-key", ""},
+		"TLS for the REST API: requires":                           {"--http-key", ""},
 		"--gossip-key-file: line 1: a key must be 32 bytes":        {"--gossip-key-file", at("cp-0.key")},
 		"--jwks-url: cannot be combined":                           {"--jwks-url", "http://x", "--jwks-file", "y"},
 		`--trusted-proxies: "x" is not an IP address or`:           {"--trusted-proxies", "x"},

@@ -18,8 +18,8 @@ demo service and a sample fleet. Each node is a separate process, so you can kil
 one to see a failover. The command prints all addresses and some commands to try.
 Ctrl-C stops everything; the data in --dir is kept.`,
 		Example: `  envoy-control-plane dev
-  envoy-control-plane dev --nodes 1 --postgres none --reset
-  envoy-control-plane dev --port-offset 1000 --dir /tmp/other --envoys 2`,
+  envoy-control-plane dev --nodes 1 --postgres none --reset  # one new node, no archive
+  envoy-control-plane dev --port-offset 1000 --dir /tmp/other --envoys 2  # a second cluster on this host`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			bin, err := os.Executable()

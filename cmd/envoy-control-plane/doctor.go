@@ -24,8 +24,8 @@ func doctorCommand() *cobra.Command {
 		Long: `Check the data directories of stopped nodes without modifying them. The output
 shows the node's identity, the end of its Raft log, which snapshots are intact, the
 cluster members, and any corruption together with advice on fixing it. Given
-several directories, the command names the one with the newest data: run "recover"
-on that one after a permanent loss of quorum.
+several directories, the command reports which one has the newest data. After a
+permanent loss of quorum, run "envoy-control-plane recover" on that directory.
 
 Exit codes: 0 intact, 1 corrupt or unreadable, 2 usage error.`,
 		Example: `  envoy-control-plane doctor --data-dir /var/lib/ecp

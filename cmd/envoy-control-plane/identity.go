@@ -61,8 +61,8 @@ const minSecretBytes = 32
 func (i *identity) register(flags *pflag.FlagSet) {
 	flags.StringVar(&i.trustDomain, "trust-domain", pki.DefaultTrustDomain, "SPIFFE trust domain of the cluster; "+
 		"certificates from other trust domains are rejected")
-	flags.StringVar(&i.peerTLS, "peer-tls", tlsOff, "mTLS between nodes. off: plaintext; accept: also accept "+
-		"TLS; dial: also connect with TLS; only: reject plaintext. To switch a running cluster, go through "+
+	flags.StringVar(&i.peerTLS, "peer-tls", tlsOff, "mTLS between nodes: off (plaintext only), accept (connect in "+
+		"plaintext, accept both), dial (connect with TLS, accept both) or only (TLS only). To switch a running cluster, go through "+
 		"these modes in order, with one rolling restart for each")
 	flags.StringVar(&i.peerCert, "peer-cert", "", "certificate of this node, with the URI SAN spiffe://TRUST-DOMAIN/node/NODE-ID (default: none)")
 	flags.StringVar(&i.peerKey, "peer-key", "", "private key of --peer-cert")
@@ -70,7 +70,7 @@ func (i *identity) register(flags *pflag.FlagSet) {
 	flags.StringVar(&i.gossipKeyFile, "gossip-key-file", "", "file with the keys that encrypt gossip, one per "+
 		"line, each 32 random bytes in base64; the first key encrypts, all keys decrypt (default: gossip is not "+
 		"encrypted)")
-	flags.StringVar(&i.xdsTLS, "xds-tls", tlsOff, "mTLS on --xds-port. off: plaintext; accept: accept both TLS and plaintext; only: reject plaintext")
+	flags.StringVar(&i.xdsTLS, "xds-tls", tlsOff, "mTLS on --xds-port: off (plaintext only), accept (both TLS and plaintext) or only (TLS only)")
 	flags.StringVar(&i.xdsCert, "xds-cert", "", "server certificate presented to proxies (default: --peer-cert)")
 	flags.StringVar(&i.xdsKey, "xds-key", "", "private key of --xds-cert (default: --peer-key)")
 	flags.StringVar(&i.xdsClientCA, "xds-client-ca", "", "CA bundle for verifying proxy certificates, whose URI "+
@@ -80,8 +80,8 @@ func (i *identity) register(flags *pflag.FlagSet) {
 	flags.StringVar(&i.jwtSecretFile, "jwt-secret-file", "", "file with the secrets that sign API tokens, one "+
 		"per line; alternatively, set JWT_SECRET to a single secret (default: no authentication)")
 	i.provider.register(flags)
-	flags.StringVar(&i.jwtIssuer, "jwt-issuer", "", "required issuer (iss) of signed tokens (default: any)")
-	flags.StringVar(&i.jwtAudience, "jwt-audience", "", "required audience (aud) of signed tokens (default: any)")
+	flags.StringVar(&i.jwtIssuer, "jwt-issuer", "", "required issuer (iss) of tokens signed with a JWT secret (default: any)")
+	flags.StringVar(&i.jwtAudience, "jwt-audience", "", "required audience (aud) of tokens signed with a JWT secret (default: any)")
 }
 
 // read reads all files and returns all mistakes; some may be nil.
@@ -131,7 +131,7 @@ func (i *identity) readHTTP() []error {
 		return nil
 	}
 	var err error
-	i.http, err = i.load("TLS of the REST API", "http", i.httpCert, i.httpKey, "", "")
+	i.http, err = i.load("TLS for the REST API", "http", i.httpCert, i.httpKey, "", "")
 	return []error{err}
 }
 

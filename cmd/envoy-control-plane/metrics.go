@@ -78,13 +78,14 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 		emptied: d("ecp_fleet_emptied_clusters", "Upstream clusters that a fleet uses and that have lost all their endpoints.",
 			"tenant", "fleet"),
 		expiring: d("ecp_expiring_certificates",
-			"Certificates that are overdue for renewal, among those of proxies and those stored in secrets, including service discovery credentials. "+
-				"A disconnected proxy counts if its certificate was overdue when it disconnected and has expired. "+
+			"Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. "+
+				"A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. "+
 				"Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.",
 			"tenant", "kind"),
-		bytes: d("ecp_state_bytes", "Memory used by the replicated state, by kind.", "kind"),
-		bound: d("ecp_state_bound_used_ratio", "Fraction of a state quota in use: by all tenants together "+
-			"(scope=cluster), or by the largest tenant (scope=tenant).", "kind", "scope"),
+		bytes: d("ecp_state_bytes", "Memory used by the data that Raft replicates, by kind: content (current configuration), "+
+			"history (old revisions), proxies (proxy records) or answers (responses stored for idempotency keys).", "kind"),
+		bound: d("ecp_state_bound_used_ratio", "Fraction of the memory quota (--state-budget) used by all tenants together "+
+			"(scope=cluster), or fraction of the per-tenant quota used by the largest tenant (scope=tenant).", "kind", "scope"),
 	}
 }
 
@@ -215,7 +216,7 @@ type certificateCollector struct {
 
 func newCertificateCollector(files map[string]*pki.Files) *certificateCollector {
 	return &certificateCollector{files: files, expires: prometheus.NewDesc(
-		"ecp_certificate_expiry_timestamp_seconds", "Expiry time of a certificate of this node, in seconds since the Unix epoch.", []string{"use"}, nil,
+		"ecp_certificate_expiry_timestamp_seconds", "Expiry time of each of this node's TLS certificates (peer, xds or http), in seconds since the Unix epoch.", []string{"use"}, nil,
 	)}
 }
 

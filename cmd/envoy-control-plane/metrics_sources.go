@@ -20,11 +20,12 @@ func newSourceCollector(state func() *fsm.State) *sourceCollector {
 		return prometheus.NewDesc(name, help, append([]string{"tenant", "source"}, more...), nil)
 	}
 	return &sourceCollector{
-		state:     state,
-		present:   about("ecp_source_state", "1 for the current state of a service discovery source (starting, following, failing or held), 0 for the other states.", "state"),
+		state: state,
+		present: about("ecp_source_state", "1 for the current state of a service discovery source, 0 for the other states. "+
+			"The states are starting, following (working normally), failing, and held (keeping endpoints that the source no longer reports).", "state"),
 		endpoints: about("ecp_source_endpoints", "Endpoints that a service discovery source provides, across all its services."),
-		held: about("ecp_source_held_endpoints", "Endpoints of a source's held services. A service is held while it "+
-			"keeps endpoints that the source no longer reports."),
+		held: about("ecp_source_held_endpoints", "Endpoints in the held services of a service discovery source. A service is held "+
+			"while the control plane keeps serving endpoints that the source no longer reports."),
 	}
 }
 

@@ -146,7 +146,7 @@ func TestExpiringCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const want = `# HELP ecp_expiring_certificates Certificates that are overdue for renewal, among those of proxies and those stored in secrets, including service discovery credentials. A disconnected proxy counts if its certificate was overdue when it disconnected and has expired. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.
+	const want = `# HELP ecp_expiring_certificates Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.
 # TYPE ecp_expiring_certificates gauge
 ecp_expiring_certificates{kind="proxy",tenant=""} 0
 ecp_expiring_certificates{kind="proxy",tenant="default"} 2

@@ -41,8 +41,8 @@ func (p *provider) register(flags *pflag.FlagSet) {
 	flags.StringVar(&p.audience, "jwks-audience", "", "required audience (aud) of the identity provider's tokens: "+
 		"the id under which this cluster is registered with the provider (default: --jwt-audience)")
 	flags.StringToStringVar(&p.claims, "jwks-claims", nil, "claim mapping for the identity provider's tokens, such "+
-		"as groups=roles,name=email; the keys are groups, role, tenant, fleet and name, which is the user name shown in "+
-		"history (default: sub for name, and the claim of the same name for the other keys)")
+		"as groups=roles,name=email; valid keys are groups, role, tenant, fleet and name; name is the user name shown in the "+
+		"history (default: name uses the sub claim, and every other key uses the claim of the same name)")
 }
 
 func (p *provider) exists() bool { return p.url != "" || p.file != "" }

@@ -84,7 +84,7 @@ func (r *reaper) forget(ctx context.Context, now time.Time) {
 		ForgetProxies: &fsmpb.ForgetProxies{ChangedBefore: before, Limit: forgetAtOnce},
 	}})
 	if err != nil {
-		r.log.Warn("cannot delete the records of disconnected proxies yet", "error", err)
+		r.log.Warn("cannot delete the records of disconnected proxies; will retry", "error", err)
 	}
 }
 
@@ -93,7 +93,7 @@ func (r *reaper) drop(ctx context.Context, node string, start int64) {
 		DropNode: &fsmpb.DropNode{Node: node, ThroughStart: start},
 	}})
 	if err != nil {
-		r.log.Warn("cannot mark the xDS streams of an unreachable node as closed yet", "lost", node, "error", err)
+		r.log.Warn("cannot mark the xDS streams of an unreachable node as closed; will retry", "lost", node, "error", err)
 		return
 	}
 	r.log.Warn("a node is unreachable: its xDS streams are marked as closed", "lost", node)

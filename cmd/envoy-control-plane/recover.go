@@ -29,10 +29,11 @@ run.
 
 Every entry in the surviving node's Raft log is treated as committed. Data that
 only the lost nodes had cannot be recovered. If several nodes survive, compare
-their data directories with the doctor command and choose the one with the newest
-data. The recovered cluster gets a new epoch (the id of its history) and rejects
-nodes with data from before the recovery: move their data directories aside. Nodes
-with empty data directories join the recovered cluster and become voters.
+their data directories with "envoy-control-plane doctor" and choose the one with
+the newest data. The recovered cluster gets a new epoch (an id that changes with
+each recovery) and rejects nodes with data from before the recovery, so move their
+data directories aside. Nodes with empty data directories join the recovered
+cluster and become voters.
 
 Specify each voter as <node id>=<host>:<raft port>. One voter, the surviving node
 itself, is enough. Another surviving node can also be a voter if its data ends at

@@ -100,7 +100,7 @@ func (s *server) run(ctx context.Context) error {
 		s.log.Warn("authentication is off: every client is an administrator")
 	}
 	for _, weak := range s.cfg.identity.weak {
-		s.log.Warn("this configuration would be rejected on a non-loopback address", "reason", weak)
+		s.log.Warn("insecure setting: the node would refuse to start if --bind were not a loopback address", "reason", weak)
 	}
 	if reason := s.cfg.certificateProblem(); reason != "" {
 		s.log.Warn("ecpctl and browsers will reject this node's certificate", "reason", reason)

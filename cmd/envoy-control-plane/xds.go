@@ -21,7 +21,7 @@ func (s *server) serveXDS(ctx context.Context, ln net.Listener) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	if !s.cluster.Ready() {
-		s.log.Warn("serving proxies from a state that may be stale", "index", index)
+		s.log.Warn("serving possibly stale configuration to proxies", "index", index)
 		s.xds.ServeStale(index)
 		background.Go(func() { s.catchUp(ctx) })
 	}
@@ -44,7 +44,7 @@ func (s *server) catchUp(ctx context.Context) {
 	}
 	index := s.cluster.State().Index()
 	if s.xds.EndStale(ctx, index) == nil { // otherwise the node stops
-		s.log.Info("caught up: the state served to proxies is no longer stale", "index", index)
+		s.log.Info("caught up: the configuration served to proxies is no longer stale", "index", index)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 func (s *Session) Handle(r *Request, now time.Time) (Outcome, error) {
 	if r.TooMany {
 		return Outcome{}, status.Errorf(codes.ResourceExhausted,
-			"the request exceeds the limit of %d resource names; split the fleet or raise the limit", r.Limit)
+			"the request exceeds the limit of %d resource names; split the fleet into smaller fleets", r.Limit)
 	}
 	t := s.find(r.TypeURL)
 	if t == nil {

@@ -94,8 +94,8 @@ func (c *cluster) check() error {
 		return errors.New("dev: --nodes must be at least 1, and --envoys must not be negative")
 	}
 	if _, err := os.Stat(c.ecpctl); err != nil {
-		return fmt.Errorf("dev: ecpctl is not in the same directory as %s: install both programs from the package, or from a "+
-			"clone with `go install ./cmd/...`", c.Bin)
+		return fmt.Errorf("dev: ecpctl is not in the same directory as %s: install both programs from the release package, or "+
+			"run `go install ./cmd/...` in a clone of the repository", c.Bin)
 	}
 	if c.Envoys > 0 {
 		switch _, err := launch.FindEnvoy(); {
@@ -106,7 +106,7 @@ func (c *cluster) check() error {
 		}
 	}
 	if taken := c.takenPorts(); len(taken) > 0 {
-		return fmt.Errorf("dev: another program is listening on port %s: shift all ports with --port-offset 1000 (make run DEV_FLAGS='--port-offset 1000')",
+		return fmt.Errorf("dev: another program is listening on port %s: use different ports with --port-offset 1000 (or make run DEV_FLAGS='--port-offset 1000')",
 			strings.Join(taken, ", "))
 	}
 	if c.Reset {

@@ -163,7 +163,7 @@ func (c *cluster) applySample(ctx context.Context) error {
 		err = os.WriteFile(c.change(), change, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("dev: cannot write the sample change: %w", err)
+		return fmt.Errorf("dev: cannot write the sample configuration change: %w", err)
 	}
 	return nil
 }
@@ -234,7 +234,7 @@ func (c *cluster) waitRouted(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("dev: Envoy does not route %s: %w; see %s", c.routed(), ctx.Err(), c.envoys[0].LogFile())
+			return fmt.Errorf("dev: no successful response from Envoy at %s: %w; see %s", c.routed(), ctx.Err(), c.envoys[0].LogFile())
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

@@ -55,11 +55,11 @@ func (c *cluster) printTour() {
 	c.say("  %s proxies", ecpctl)
 	c.say("  %s history", ecpctl)
 	c.say("  %s endpoints get %s  # the running upstreams, from service discovery", ecpctl, discoveredService)
-	c.say("  kill %d           # an upstream: discovery removes it, and Envoy retries on the other one",
+	c.say("  kill %d           # stop an upstream: service discovery removes it, and Envoy retries on the other one",
 		c.upstreams[upstreams-1].Pid())
 	for _, n := range c.nodes {
 		if n.ID == leader && len(c.nodes) > 2 {
-			c.say("  kill -9 %d        # the leader; it is restarted after %s", n.Pid(), restartWait)
+			c.say("  kill -9 %d        # kill the leader; it is restarted after %s", n.Pid(), restartWait)
 		}
 	}
 	c.say("")

@@ -37,7 +37,7 @@ type key struct {
 // Errors that Open wraps.
 var (
 	ErrUnknownKey = errors.New("the key is not in the keyring")
-	ErrDamaged    = errors.New("the secret was not encrypted with this key for this name, or is corrupt")
+	ErrDamaged    = errors.New("the secret is corrupt, or was encrypted with a different key or under a different name")
 )
 
 // Parse reads keys, one per line: 32 bytes in base64. It skips empty lines and lines
