@@ -208,5 +208,5 @@ func (rt *runtime) unreadable() string {
 	if err == nil {
 		return ""
 	}
-	return fmt.Sprintf("a snapshot is unreadable, and the node could not take a new one (%v): stop the node and run doctor on its data directory", err)
+	return fmt.Sprintf("a snapshot is unreadable, and the node could not take a new one (%v): stop the node and run envoy-control-plane doctor on its data directory", err)
 }

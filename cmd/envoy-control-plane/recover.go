@@ -99,7 +99,7 @@ func writeRecovery(out io.Writer, r *cluster.Recovery, yes bool) error {
 	}
 	err := w.Flush()
 	if !yes {
-		_, more := fmt.Fprintf(out, "\nNothing was changed. Check with doctor that no other survivor has newer data, and that the lost nodes are down.\nThen add: %s\n",
+		_, more := fmt.Fprintf(out, "\nNothing was changed. Check with envoy-control-plane doctor that no other survivor has newer data, and that the lost nodes are down.\nThen add: %s\n",
 			strings.TrimSpace("--yes "+repeatFlags(r)))
 		err = errors.Join(err, more)
 	}

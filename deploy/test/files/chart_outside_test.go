@@ -85,7 +85,8 @@ func TestChartLetsNodesOut(t *testing.T) {
 	}
 	rules := out("helm/cases/certificates.yaml")
 	want := []string{
-		"192.0.2.0/24 TCP 9000", "10.0.0.0/8 TCP UDP", "10.1.2.3/32 TCP UDP", "10.1.2.3/32 TCP 81 UDP 81", "192.168.1.5/32 TCP 8500 UDP 8500",
+		"192.0.2.0/24 TCP 9000", " TCP 443 TCP 6443",
+		"10.0.0.0/8 TCP UDP", "10.1.2.3/32 TCP UDP", "10.1.2.3/32 TCP 81 UDP 81", "192.168.1.5/32 TCP 8500 UDP 8500",
 		"192.168.1.0/24 TCP 8500-8503 UDP 8500-8503", "fd00::/8 TCP UDP", "fd00::/8 TCP 53 UDP 53", "fd00::1/128 TCP UDP", "fd00::1/128 TCP 80-81 UDP 80-81",
 	}
 	if got := rules[max(0, len(rules)-len(want)):]; !slices.Equal(got, want) {

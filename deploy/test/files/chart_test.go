@@ -15,21 +15,26 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
 )
 
 // TestChartPodsAreRestricted: every pod meets the restricted pod security
-// standard, writes only to its volumes and has no Kubernetes token.
+// standard, writes only to its volumes and has no Kubernetes token, except
+// for nodes that are granted a role for in-cluster sources.
 func TestChartPodsAreRestricted(t *testing.T) {
 	forEachCase(t, func(t *testing.T, all objects) {
+		inCluster := false
+		each(all, func(string, *rbacv1.ClusterRoleBinding) { inCluster = true })
 		for name, pod := range pods(all) {
 			s := pod.Spec.SecurityContext
 			if s == nil || s.RunAsNonRoot == nil || !*s.RunAsNonRoot || s.RunAsUser != nil && *s.RunAsUser == 0 ||
 				s.SeccompProfile == nil || s.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault {
 				t.Errorf("%s: the pod may run as root, or use any system call: %+v", name, s)
 			}
-			if pod.Spec.AutomountServiceAccountToken == nil || *pod.Spec.AutomountServiceAccountToken {
-				t.Errorf("%s has a Kubernetes token", name)
+			want := inCluster && name == "StatefulSet/envoy-control"
+			if mounted := pod.Spec.AutomountServiceAccountToken; mounted == nil || *mounted != want {
+				t.Errorf("%s: automountServiceAccountToken is not %t", name, want)
 			}
 			if pod.Spec.HostNetwork || pod.Spec.HostPID || pod.Spec.HostIPC {
 				t.Errorf("%s is in the host's namespaces", name)

@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/deploy/local"
@@ -41,6 +42,9 @@ var kinds = map[string]func() any{
 	"monitoring.coreos.com/v1/ServiceMonitor": func() any { return &map[string]any{} },
 	"monitoring.coreos.com/v1/PrometheusRule": func() any { return &map[string]any{} },
 	"gateway.networking.k8s.io/v1/HTTPRoute":  func() any { return &map[string]any{} },
+
+	"rbac.authorization.k8s.io/v1/ClusterRole":        func() any { return &rbacv1.ClusterRole{} },
+	"rbac.authorization.k8s.io/v1/ClusterRoleBinding": func() any { return &rbacv1.ClusterRoleBinding{} },
 }
 
 // objects are the objects of one installation, by kind and name.
