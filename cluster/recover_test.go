@@ -277,7 +277,7 @@ func TestRecoverRefusesADataThatEndsEarlier(t *testing.T) {
 		voters := []string{voter(sites[0]), voter(sites[2])}
 		r, err := planned(sites[0], "", voters...)
 		must(t, err)
-		if _, err := planned(sites[2], r.Token, voters...); err == nil || !strings.Contains(err.Error(), "does not end at the same index") {
+		if _, err := planned(sites[2], r.Token, voters...); err == nil || !strings.Contains(err.Error(), "does not end where the first") {
 			t.Errorf("%v", err)
 		}
 	})
@@ -311,7 +311,7 @@ func TestRecoverDryRunChangesNothing(t *testing.T) {
 			"n1=a:1 " + id + "=b:1":   "listed twice",
 			"n1=a:1 n1=a:1":           "listed twice",
 			"n1=a:1 nonsense":         `<raft port>, got "nonsense"`,
-			"n1=a:1 n9/0011aa=host:1": "can join after the recovery",
+			"n1=a:1 n9/0011aa=host:1": "let it join after the recovery",
 		} {
 			if _, err := planned(s, "", strings.Fields(text)...); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: %v", text, err)
