@@ -196,7 +196,7 @@ func (s *Server) sealAnew(tenant, name, path, password string, old interface {
 		}
 	}
 	if password == "" {
-		return nil, "", refuseAll([]wire.FieldError{{Path: path, Detail: "a value is required; it can be omitted only if one is already stored and the related settings are unchanged", Code: wire.CodeInvalid}})
+		return nil, "", refuseAll([]wire.FieldError{{Path: path, Detail: "a value is required, unless one is already stored for the same account", Code: wire.CodeInvalid}})
 	}
 	sealed, keyID = s.deps.Secrets.Seal(tenant, name, []byte(password))
 	return sealed, keyID, nil

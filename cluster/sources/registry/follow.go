@@ -74,7 +74,7 @@ func Steady(err error) error {
 		err = wrapped.Err
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
-		return fmt.Errorf("the server's certificate or its CA has expired or is not yet valid: it is valid from %s to %s",
+		return fmt.Errorf("a certificate in the server's chain has expired or is not yet valid (validity period: %s to %s)",
 			invalid.Cert.NotBefore.Format(time.RFC3339), invalid.Cert.NotAfter.Format(time.RFC3339))
 	}
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
