@@ -62,6 +62,12 @@ func (p *proxy) serve(c *net.TCPConn) {
 	p.mu.Lock()
 	p.conns, p.ups = append(p.conns, c), append(p.ups, up.(*net.TCPConn))
 	p.mu.Unlock()
+	select {
+	case <-p.closed: // the cleanup missed this connection, such as a late cancel request from pgx
+		p.cut("request")
+		return
+	default:
+	}
 	go p.pipe(up, c, &p.left)
 	go p.pipe(c, up, nil)
 }
