@@ -179,6 +179,8 @@ func (sub *subscriber) ArchiveError(ctx context.Context, err error) error {
 
 func (sub *subscriber) Problem(err error) *wire.Problem { return sub.s.problemFor(sub.c, err) }
 
+func (sub *subscriber) RequestID() string { return sub.c.id }
+
 // caller names who opens a stream, "" without authentication: all are the same one then.
 func (s *Server) caller(c *call) string {
 	if s.open() {

@@ -246,7 +246,11 @@ func ends(t *testing.T, s subscriber, code wire.Code) wire.Problem {
 		if err == nil {
 			continue // was on its way
 		}
-		return refusedWith(t, err, code)
+		p := refusedWith(t, err, code)
+		if p.Type != "" && p.RequestID == "" { // a WebSocket close frame has neither
+			t.Errorf("the problem that ends the stream has no request_id: %+v", p)
+		}
+		return p
 	}
 }
 

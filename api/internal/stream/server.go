@@ -42,6 +42,8 @@ type Subscriber interface {
 	ArchiveError(ctx context.Context, err error) error
 	// Problem logs an unexpected error and converts it into a problem for the client.
 	Problem(err error) *wire.Problem
+	// RequestID returns the ID of the request that opened the stream.
+	RequestID() string
 }
 
 // Request selects the events of a stream.

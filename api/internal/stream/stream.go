@@ -131,6 +131,8 @@ func (st *Stream) run(ctx context.Context, out sink) {
 		end = st.subscriber.Problem(err)
 	}
 	if end != nil {
+		own := *end // the error may be shared
+		own.RequestID, end = st.subscriber.RequestID(), &own
 		st.server.cfg.Ended.WithLabelValues(string(end.Code)).Inc()
 	}
 	out.end(end)
