@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
-	"strconv"
-	"strings"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 )
 
 // bundleSender is [client.Client.Apply] or [client.Client.DiffBundle].
@@ -56,11 +55,10 @@ func (p *plan) send(
 
 // bundleOrigin is like origin, but also translates paths such as "secrets[2].name".
 func (p *plan) bundleOrigin(path string) (string, int) {
-	list, rest, _ := strings.Cut(path, "[")
-	number, below, _ := strings.Cut(rest, "]")
-	items := map[string][]live{"endpoints": p.endpoints, "secrets": p.secrets}[list]
-	if i, err := strconv.Atoi(number); err == nil && i >= 0 && i < len(items) {
-		return items[i].within(strings.TrimPrefix(below, "."))
+	for list, items := range map[string][]live{"endpoints": p.endpoints, "secrets": p.secrets} {
+		if i, within, ok := manifest.CutItem(path, list, len(items)); ok {
+			return items[i].within(within)
+		}
 	}
 	return p.origin(path)
 }

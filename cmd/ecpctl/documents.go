@@ -162,7 +162,7 @@ func (p *plan) services() map[string]string {
 
 // liveNames returns the names of the live documents, nil for none.
 func (p *plan) liveNames() *wire.LiveNames {
-	if len(p.endpoints)+len(p.secrets) == 0 {
+	if !p.hasLive() {
 		return nil
 	}
 	out := &wire.LiveNames{}
@@ -186,7 +186,7 @@ func (p *plan) messages() []json.RawMessage {
 
 // origin is the [manifest.Locator] for the plan's change set.
 func (p *plan) origin(path string) (string, int) {
-	if i, within, ok := manifest.CutUpsert(path, len(p.staged)); ok {
+	if i, within, ok := manifest.CutItem(path, "upsert", len(p.staged)); ok {
 		return p.staged[i].within(within)
 	}
 	return path, 0

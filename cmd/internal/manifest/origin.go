@@ -133,10 +133,10 @@ func Relocate(errs []wire.FieldError, locate Locator) []wire.FieldError {
 	return out
 }
 
-// CutUpsert splits a path in a change set with n resources, such as "upsert[3].name", into the
-// resource's index and the path within it.
-func CutUpsert(path string, n int) (i int, within string, ok bool) {
-	rest, ok := strings.CutPrefix(path, "upsert[")
+// CutItem splits a path in a list with n items, such as "upsert[3].name", into the item's index and
+// the path within it.
+func CutItem(path, list string, n int) (i int, within string, ok bool) {
+	rest, ok := strings.CutPrefix(path, list+"[")
 	number, within, closed := strings.Cut(rest, "]")
 	i, err := strconv.Atoi(number)
 	return i, strings.TrimPrefix(within, "."), ok && closed && err == nil && i >= 0 && i < n

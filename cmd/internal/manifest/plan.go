@@ -76,7 +76,7 @@ func identify(d Document) (typeURL, name string, err error) {
 
 // Locate is the [Locator] for a change set with the staged resources.
 func (p *Plan) Locate(path string) (location string, line int) {
-	if i, within, ok := CutUpsert(path, len(p.Staged)); ok {
+	if i, within, ok := CutItem(path, "upsert", len(p.Staged)); ok {
 		return p.Staged[i].Origin.Locate(within)
 	}
 	return path, 0
