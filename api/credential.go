@@ -57,15 +57,13 @@ func (s *Server) putCredential(c *call, raw []byte) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.writeSecret(c, sum, command, nil)
+	w, err := s.writeLive(c, sum, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}})
 	if err != nil {
 		return nil, err
 	}
-	if written, ok := out.body.(wire.SecretWritten); ok {
-		written.Notices = append(written.Notices, expiryNotices(credential, time.Now())...)
-		out.body = written
-	}
-	return out, nil
+	written := c.secretWritten(w, command, nil)
+	written.Notices = expiryNotices(credential, time.Now())
+	return &answer{status: statusOf(w.result), body: written}, nil
 }
 
 // credential validates and normalizes the body of a PUT. Its errors never quote a secret.
