@@ -12,7 +12,7 @@ import (
 // makes the first one. A nil table yields nothing, and has no other use.
 //
 // The tree holds any instead of T, at a cost of 16 bytes per row. Every package that imports fsm
-// compiles all instantiations of the tree again, and one per row type took ten seconds each time.
+// compiles each instantiation of the tree again, so one per row type would triple the build time.
 type table[T any] struct{ tree part.Tree[any] }
 
 func newTable[T any]() *table[T] { return &table[T]{part.New[any](part.RootOnlyWatch)} }

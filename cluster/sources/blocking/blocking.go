@@ -53,7 +53,7 @@ type Kind struct {
 	Namespaces bool
 	// MaxWaiting is how many queries may wait without HTTP/2.
 	MaxWaiting int64
-	// Parse returns the instances in an answer. Each begins with what the source says about all of them.
+	// Parse returns the instances in a response. placed holds their default priority, weight and locality.
 	Parse func(answer []byte, placed registry.Endpoint) ([]Instance, error)
 	// Query has parameters for every request. Empty ones are omitted.
 	Query url.Values
