@@ -105,7 +105,7 @@ func (m *answers) recall(tenant string, c *fsmpb.Command) *fsmpb.Result {
 // refused for a reason that does not pass.
 func remembers(r *fsmpb.Result) bool {
 	switch Code(r.Code) {
-	case CodeOutboxFull, CodeReadOnly, CodeIdempotencyMismatch, CodeQuotaExceeded, CodeApplyFailed:
+	case CodeOutboxFull, CodeReadOnly, CodeIdempotencyMismatch, CodeQuotaExceeded, CodeApplyFailed, CodeTranslationStale:
 		return false
 	}
 	return true

@@ -29,6 +29,8 @@ const (
 	CodeInUse               Code = "in_use"          // by a revision in service, a certificate or a source
 	CodeNoRollout           Code = "no_rollout"
 	CodeAddressConflict     Code = "address_conflict"
+	CodeGeneratedResource   Code = "generated_resource"
+	CodeTranslationStale    Code = "translation_stale" // never remembered: the API translates again
 	CodeEndpointsNotFound   Code = "endpoints_not_found"
 	CodeSecretNotFound      Code = "secret_not_found"
 	CodeSecretTaken         Code = "secret_taken" // by other fleets

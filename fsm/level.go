@@ -34,8 +34,10 @@ const (
 	// LevelPreconditions applies several writes as one command, and checks that a write or the
 	// result of background work is still wanted before it takes effect.
 	LevelPreconditions = 11
+	// LevelDocuments stores Gateway API documents, and protects the resources generated from them.
+	LevelDocuments = 12
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 11
+	SupportedLevel = 12
 )
 
 // FeatureLevel returns the level that decides how commands behave.
@@ -84,6 +86,9 @@ func RequiredLevel(c *fsmpb.Command) uint32 {
 			return LevelSources
 		}
 	case *fsmpb.Command_ChangeFleet:
+		if op.ChangeFleet.GetTranslated() {
+			return LevelDocuments
+		}
 		if op.ChangeFleet.GetStrategy() != nil {
 			return LevelRollout
 		}

@@ -9,6 +9,9 @@ type Bundle struct {
 	Endpoints []json.RawMessage `json:"endpoints,omitempty"`
 	// Secrets holds Envoy Secrets, each with its name.
 	Secrets []json.RawMessage `json:"secrets,omitempty"`
+	// FleetSecrets is like Secrets, but a new secret is restricted to the fleet of the change.
+	// Responses list these after those in Secrets.
+	FleetSecrets []json.RawMessage `json:"fleet_secrets,omitempty"`
 }
 
 // Applied is the result of applying a [Bundle], or of a dry run or diff of it.

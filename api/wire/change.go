@@ -35,6 +35,16 @@ type ChangeSet struct {
 	Strategy *Strategy `json:"strategy,omitempty"`
 	// With names what is written together with the change, for the warnings.
 	With *LiveNames `json:"with,omitempty"`
+	// Documents holds Gateway API objects to add or update. If it is not empty, ModeReplace removes
+	// the other documents, except those labelled [LabelExpose]. An empty list that is not nil
+	// translates the stored documents again with the tenant's current secrets and certificates.
+	Documents []json.RawMessage `json:"documents,omitzero"`
+	// DeleteDocuments holds document IDs; see [DocumentID].
+	DeleteDocuments []string `json:"delete_documents,omitempty"`
+	// Retranslate translates the stored documents with the node's version of the translator.
+	Retranslate bool `json:"retranslate,omitempty"`
+	// Semantics is SemanticsStrict or SemanticsKubernetes. Empty keeps the fleet's, initially strict.
+	Semantics string `json:"semantics,omitempty"`
 }
 
 // LiveNames are names of endpoints and of secrets.
@@ -67,6 +77,8 @@ type Changed struct {
 	// Index is the log index of the write; of the state in a dry run.
 	Index   uint64   `json:"index"`
 	Changed []Change `json:"changed"`
+	// Documents lists the changed documents, which are not in Changed.
+	Documents []Change `json:"documents,omitempty"`
 	// Warnings name things that are allowed but probably not meant.
 	Warnings []FieldError `json:"warnings,omitempty"`
 	// Notices are advice. Unlike warnings, they do not fail `ecpctl apply --strict`.
@@ -118,6 +130,8 @@ type Revision struct {
 	Message  string    `json:"message"`
 	// Changed is against the revision before.
 	Changed []Change `json:"changed"`
+	// Documents lists the changed documents, which are not in Changed.
+	Documents []Change `json:"documents,omitempty"`
 	// RollbackOf is the revision whose content this one restored.
 	RollbackOf uint64 `json:"rollback_of,omitempty"`
 	// Resources counts them by type; only in the answer for one revision.
@@ -130,6 +144,8 @@ type Diff struct {
 	From    uint64   `json:"from"`
 	To      uint64   `json:"to"`
 	Changed []Change `json:"changed"`
+	// Documents lists the changed documents, which are not in Changed.
+	Documents []Change `json:"documents,omitempty"`
 }
 
 // Resource is one Envoy message of a revision.

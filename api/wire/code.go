@@ -16,6 +16,7 @@ const (
 	CodeInvalidParameter      Code = "invalid_parameter"       // a query parameter or header is invalid
 	CodeInvalidName           Code = "invalid_name"            // a name does not match the required pattern
 	CodeInvalidResource       Code = "invalid_resource"        // an Envoy message fails Envoy's validation rules
+	CodeInvalidDocument       Code = "invalid_document"        // a Gateway API document violates its schema, is not accepted, or has an unresolved reference
 	CodeInvalidCursor         Code = "invalid_cursor"          // the cursor was not returned by this list
 	CodeDuplicateName         Code = "duplicate_name"          // a change set contains the same type and name twice
 	CodeNotStaged             Code = "not_staged"              // endpoints and secrets cannot be part of a change set
@@ -49,6 +50,8 @@ const (
 	CodeInUse               Code = "in_use"                // a currently served revision or a source needs the endpoints or secret (force deletes them anyway), or a certificate needs the issuer
 	CodeNoRollout           Code = "no_rollout"            // there is no rollout to act on; a GET returns 404
 	CodeAddressConflict     Code = "address_conflict"      // two listeners have the same address
+	CodeDocumentNotFound    Code = "document_not_found"    // the document does not exist in the fleet
+	CodeGeneratedResource   Code = "generated_resource"    // the resource is generated from Gateway API documents, or uses their reserved name prefix
 	CodeEndpointsNotFound   Code = "endpoints_not_found"   // the service has no endpoints
 	CodeSecretNotFound      Code = "secret_not_found"      // the secret does not exist
 	CodeIssuerNotFound      Code = "issuer_not_found"      // the issuer does not exist, or the tenant has none
@@ -99,7 +102,7 @@ const (
 func (c Code) Status() int {
 	switch c {
 	case CodeMalformedJSON, CodeMalformedYAML, CodeUnknownField, CodeUnknownType, CodeInvalid,
-		CodeInvalidParameter, CodeInvalidName, CodeInvalidResource, CodeInvalidCursor,
+		CodeInvalidParameter, CodeInvalidName, CodeInvalidResource, CodeInvalidDocument, CodeInvalidCursor,
 		CodeDuplicateName, CodeNotStaged, CodeInlineSecret, CodeInvalidIdempotencyKey, CodeInvalidSnapshot:
 		return http.StatusBadRequest
 	case CodeUnauthenticated:
@@ -108,7 +111,8 @@ func (c Code) Status() int {
 		return http.StatusForbidden
 	case CodeUnknownPath, CodeTenantNotFound, CodeFleetNotFound, CodeRevisionNotFound,
 		CodeResourceNotFound, CodeEndpointsNotFound, CodeSecretNotFound, CodeProxyNotFound, CodeNodeNotFound,
-		CodeBindingNotFound, CodeTokenNotFound, CodeIssuerNotFound, CodeCertificateNotFound, CodeSourceNotFound:
+		CodeBindingNotFound, CodeTokenNotFound, CodeIssuerNotFound, CodeCertificateNotFound, CodeSourceNotFound,
+		CodeDocumentNotFound:
 		return http.StatusNotFound
 	case CodeMethodNotAllowed:
 		return http.StatusMethodNotAllowed
@@ -118,7 +122,7 @@ func (c Code) Status() int {
 		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout,
 		CodeAddressConflict, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
-		CodeRegistrationFailed:
+		CodeRegistrationFailed, CodeGeneratedResource:
 		return http.StatusConflict
 	case CodeTooManyRequests:
 		return http.StatusTooManyRequests

@@ -52,6 +52,9 @@ type Fleet struct {
 	Rejected int `json:"rejected"`
 	// Changed describes the newest revision; absent before the first.
 	Changed *FleetChange `json:"changed,omitempty"`
+	// NeedsRetranslation is true if this node would generate other resources from the fleet's
+	// documents than the stored ones, because it has been upgraded.
+	NeedsRetranslation bool `json:"needs_retranslation,omitempty"`
 	// Uses names the resources that use the endpoints or the secret that a list asks for.
 	Uses []ResourceKey `json:"uses,omitempty"`
 }

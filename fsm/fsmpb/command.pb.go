@@ -2256,9 +2256,15 @@ type ChangeFleet struct {
 	// rejected_before.
 	Force bool `protobuf:"varint,8,opt,name=force,proto3" json:"force,omitempty"`
 	// Instead of the fleet's.
-	Strategy      *Strategy `protobuf:"bytes,9,opt,name=strategy,proto3" json:"strategy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Strategy *Strategy `protobuf:"bytes,9,opt,name=strategy,proto3" json:"strategy,omitempty"`
+	// The command keeps documents and generated resources consistent, so it may change both. Other
+	// commands leave them alone. From LevelDocuments on.
+	Translated bool `protobuf:"varint,10,opt,name=translated,proto3" json:"translated,omitempty"`
+	// The log index of the revision that the translation was based on, 0 for a fleet without one. If
+	// the fleet has another revision by now, the command is rejected with translation_stale.
+	TranslatedFrom *uint64 `protobuf:"varint,11,opt,name=translated_from,json=translatedFrom,proto3,oneof" json:"translated_from,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ChangeFleet) Reset() {
@@ -2352,6 +2358,20 @@ func (x *ChangeFleet) GetStrategy() *Strategy {
 		return x.Strategy
 	}
 	return nil
+}
+
+func (x *ChangeFleet) GetTranslated() bool {
+	if x != nil {
+		return x.Translated
+	}
+	return false
+}
+
+func (x *ChangeFleet) GetTranslatedFrom() uint64 {
+	if x != nil && x.TranslatedFrom != nil {
+		return *x.TranslatedFrom
+	}
+	return 0
 }
 
 // Batch applies several commands of one tenant in order: either all of them or none.
@@ -4793,7 +4813,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\vDeleteFleet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\x90\x03\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\xf2\x03\n" +
 	"\vChangeFleet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12,\n" +
@@ -4803,11 +4823,17 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x06delete\x18\x06 \x03(\v2\x17.ecp.fsm.v1.ResourceKeyR\x06delete\x12\x18\n" +
 	"\amessage\x18\a \x01(\tR\amessage\x12\x14\n" +
 	"\x05force\x18\b \x01(\bR\x05force\x120\n" +
-	"\bstrategy\x18\t \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\"\x1e\n" +
+	"\bstrategy\x18\t \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\x12\x1e\n" +
+	"\n" +
+	"translated\x18\n" +
+	" \x01(\bR\n" +
+	"translated\x12,\n" +
+	"\x0ftranslated_from\x18\v \x01(\x04H\x01R\x0etranslatedFrom\x88\x01\x01\"\x1e\n" +
 	"\x04Mode\x12\t\n" +
 	"\x05MERGE\x10\x00\x12\v\n" +
 	"\aREPLACE\x10\x01B\x12\n" +
-	"\x10_expect_revision\"\x8b\x01\n" +
+	"\x10_expect_revisionB\x12\n" +
+	"\x10_translated_from\"\x8b\x01\n" +
 	"\x05Batch\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12!\n" +
 	"\fensure_fleet\x18\x02 \x01(\tR\vensureFleet\x12/\n" +

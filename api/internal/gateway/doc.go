@@ -1,0 +1,2 @@
+// Package gateway translates Gateway API documents into Envoy resources.
+package gateway

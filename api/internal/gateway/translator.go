@@ -1,0 +1,109 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"github.com/org/envoy-control-plane/api/internal/document"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Input is everything that a translation depends on.
+type Input struct {
+	// Documents have distinct IDs. Their order does not matter.
+	Documents []*document.Document
+	// KubernetesSemantics requires Service documents, and turns settings that have no effect into
+	// false conditions.
+	KubernetesSemantics bool
+	Environment         Environment
+}
+
+// Environment describes the fleet and its tenant. The answers are recorded in [Result.Inputs].
+type Environment interface {
+	// HasSecret reports whether the fleet can use a secret as a TLS certificate.
+	HasSecret(name string) bool
+	// ChallengeNames returns the names of the certificate in a secret if ACME validates them by
+	// HTTP-01, and otherwise nil.
+	ChallengeNames(secret string) []string
+	// Thumbprint returns the thumbprint of the tenant's ACME account.
+	Thumbprint() string
+	// HasCluster reports whether the fleet has a raw cluster.
+	HasCluster(name string) bool
+	// FilterType returns the type URL of the configuration in a raw TypedExtensionConfig, or "" if
+	// the fleet has none with that name.
+	FilterType(name string) string
+}
+
+// Replay returns the input of an earlier translation.
+func Replay(documents []*document.Document, recorded *fsmpb.TranslationInputs) Input {
+	return Input{Documents: documents, KubernetesSemantics: recorded.GetKubernetesSemantics()}
+}
+
+// Severity says how a [Problem] affects a change.
+type Severity int
+
+// Severities of problems.
+const (
+	// Error is a false Accepted or ResolvedRefs condition, or an invalid annotation. With strict
+	// semantics, a change that introduces it is refused.
+	Error Severity = iota
+	// Warning is a setting that has no effect.
+	Warning
+	// Notice is advice.
+	Notice
+)
+
+// Location identifies a field of a document.
+type Location struct {
+	// Document is an ID.
+	Document string
+	// Path is relative to the document: "spec.rules[0].backendRefs[1]".
+	Path string
+}
+
+// Problem is something wrong with a document.
+type Problem struct {
+	Location
+	Severity Severity
+	// Reason is the reason of the condition, such as "RefNotPermitted". Only errors have one.
+	Reason string
+	// Detail names the missing or conflicting object, and says how to fix the problem.
+	Detail string
+}
+
+// ReasonAddressConflict is the reason of a Problem for two Gateways that use the same port.
+const ReasonAddressConflict = "PortUnavailable"
+
+// ErrTooLarge is wrapped by the error for documents that would generate more than a limit allows.
+var ErrTooLarge = errors.New("the documents generate too much configuration")
+
+// Result is the output of a translation. It is immutable.
+type Result struct {
+	// Resources are the generated Envoy resources with their hashes, references and addresses,
+	// ordered by type and name. References are deduplicated and have no paths.
+	Resources []*fsmpb.Resource
+	// Inputs is the argument for [Replay].
+	Inputs *fsmpb.TranslationInputs
+	// Problems are ordered by document.
+	Problems []Problem
+	// Endpoints maps each service whose endpoints are used to the first backendRef that uses it.
+	Endpoints map[string]Location
+}
+
+// Status returns the standard status of a document for encoding as JSON, or nil if its kind has none.
+func (r *Result) Status(id string) any { return nil }
+
+// Sources returns the sorted IDs of the documents that a generated resource was built from.
+func (r *Result) Sources(typeURL, name string) []string { return nil }
+
+// Translator translates the documents of one fleet. It caches encoded routes by the address of
+// their Document, so callers should reuse unchanged ones. The zero value is ready to use. It is not
+// safe for concurrent use.
+type Translator struct{}
+
+// Translate generates Envoy resources from documents. Invalid documents produce problems rather than
+// an error, and are handled as the Gateway API specifies. The only errors are the context's and
+// [ErrTooLarge].
+func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
+	return nil, errors.ErrUnsupported
+}

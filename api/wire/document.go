@@ -1,0 +1,36 @@
+package wire
+
+// TypeDocument is the Type of a [Change] to a Gateway API document. Its Name is the document's ID.
+const TypeDocument = "document"
+
+// Ways to handle a document whose Accepted or ResolvedRefs condition is false.
+const (
+	// SemanticsStrict refuses the change that introduces the condition.
+	SemanticsStrict = "strict"
+	// SemanticsKubernetes stores the document, and handles it as the Gateway API specifies.
+	SemanticsKubernetes = "kubernetes"
+)
+
+// LabelExpose marks the documents that `ecpctl expose` manages. ModeReplace does not remove them.
+const LabelExpose = "ecp.internal/expose"
+
+// DocumentID returns the ID of a document: "HTTPRoute/default/shop", or "Namespace/shop". An empty
+// namespace means "default".
+func DocumentID(kind, namespace, name string) string {
+	switch {
+	case kind == "Namespace":
+		return kind + "/" + name
+	case namespace == "":
+		namespace = "default"
+	}
+	return kind + "/" + namespace + "/" + name
+}
+
+// ScopedName returns the name of the tenant's endpoints or secret that a Kubernetes Service or
+// Secret refers to: NAME in the namespace "default", and NAMESPACE/NAME otherwise.
+func ScopedName(namespace, name string) string {
+	if namespace == "" || namespace == "default" {
+		return name
+	}
+	return namespace + "/" + name
+}
