@@ -143,7 +143,7 @@ func (a *app) applyPlan(ctx context.Context, c *client.Client, f *applyFlags, p 
 		return unwritten(err)
 	}
 	switch err = a.writeBundle(ctx, c, f, p, done); {
-	case !needsSequence(err):
+	case !needsSequence(err), p.needsDocumentSupport() && client.CodeOf(err) != wire.CodeBodyTooLarge:
 		err = unwritten(err)
 	case f.atomic && f.stages(p) && p.hasLive():
 		err = errNotAtomic(err)
@@ -238,31 +238,14 @@ func (a *app) sayEndpoints(w *wire.EndpointsWritten) {
 
 // sayChanged prints the new revision, or that nothing differs.
 func (a *app) sayChanged(fleet string, c *wire.Changed) {
-	if len(c.Changed) == 0 {
+	if changes := listChanges(c.Documents, c.Changed); changes.empty() {
 		a.say("fleet %s: no difference, revision %d stays", fleet, c.Revision)
 	} else {
-		a.say("fleet %s: revision %d, %s", fleet, c.Revision, plural(len(c.Changed), "change"))
-		a.sayChanges(c.Changed)
+		a.say("fleet %s: revision %d, %s", fleet, c.Revision, changes)
+		a.sayChanges(changes)
 	}
 	a.warn(c.Warnings)
 	a.advise(c.Notices)
-}
-
-// maxSaid is how many changes are printed: people read no more.
-const maxSaid = 100
-
-func (a *app) sayChanges(changes []wire.Change) {
-	if !a.wantsTable() {
-		return
-	}
-	t := newTable(a.out)
-	for _, ch := range changes[:min(len(changes), maxSaid)] {
-		t.row("  "+ch.Op, ch.Type, ch.Name)
-	}
-	_ = t.flush() // say ignores the error too
-	if more := len(changes) - maxSaid; more > 0 {
-		a.say("  and %d more; -o json has all", more)
-	}
 }
 
 // applyFlags are the flags of all commands that make a revision, and of diff.
@@ -328,11 +311,17 @@ func (f *applyFlags) check() error {
 
 // stages reports whether the plan has a change set.
 func (f *applyFlags) stages(p *plan) bool {
-	return len(p.staged) > 0 || f.prune
+	return len(p.staged) > 0 || p.changesDocuments() || f.prune
 }
 
 func (f *applyFlags) changeSet(p *plan) wire.ChangeSet {
-	set := wire.ChangeSet{Message: f.message, ExpectRevision: f.expect, Upsert: p.messages(), Strategy: f.strategyOf()}
+	set := wire.ChangeSet{
+		Message: f.message, ExpectRevision: f.expect, Strategy: f.strategyOf(),
+		Upsert: p.messages(), DeleteDocuments: p.deleteDocuments, Retranslate: p.retranslate,
+	}
+	for _, d := range p.documents {
+		set.Documents = append(set.Documents, d.raw)
+	}
 	if f.prune {
 		set.Mode = wire.ModeReplace
 	}
@@ -389,15 +378,15 @@ func (a *app) sayDryRun(fleet string, c *wire.Changed) {
 
 // sayRevisionDiff prints the differences that a dry run of a revision has found.
 func (a *app) sayRevisionDiff(fleet string, c *wire.Changed) {
-	if len(c.Changed) == 0 {
+	if changes := listChanges(c.Documents, c.Changed); changes.empty() {
 		a.say("fleet %s: no difference, revision %d would stay", fleet, c.Revision)
 	} else {
 		reach := ""
 		if c.Affected != nil {
 			reach = ", for " + plural(c.Affected.Connected, "connected proxy")
 		}
-		a.say("fleet %s: %s to revision %d%s", fleet, plural(len(c.Changed), "change"), c.Revision, reach)
+		a.say("fleet %s: %s to revision %d%s", fleet, changes, c.Revision, reach)
 		a.sayRadius(c.Affected)
-		a.sayDiff(c.Changed)
+		a.sayDiffs(changes)
 	}
 }

@@ -100,12 +100,13 @@ func (a *app) diffRevisions(ctx context.Context, c *client.Client, f *applyFlags
 	if err != nil {
 		return err
 	}
+	changes := listChanges(d.Documents, d.Changed)
 	if !a.wantsTable() {
-		return cmp.Or(a.show(d, nil), f.exitIf(len(d.Changed) > 0))
+		return cmp.Or(a.show(d, nil), f.exitIf(!changes.empty()))
 	}
-	a.say("fleet %s: %s from revision %d to %d", fleet, plural(len(d.Changed), "change"), d.From, d.To)
-	a.sayDiff(d.Changed)
-	return f.exitIf(len(d.Changed) > 0)
+	a.say("fleet %s: %s from revision %d to %d", fleet, changes, d.From, d.To)
+	a.sayDiffs(changes)
+	return f.exitIf(!changes.empty())
 }
 
 const (

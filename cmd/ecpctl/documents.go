@@ -15,7 +15,7 @@ import (
 
 const wrapperType = manifest.WrapperType
 
-// document is one Envoy message; see [manifest.Document].
+// document is one Envoy message or Kubernetes object; see [manifest.Document].
 type document struct {
 	raw    json.RawMessage
 	origin manifest.Origin
@@ -91,7 +91,19 @@ func generated(raw json.RawMessage, label string) document {
 type plan struct {
 	endpoints, secrets []live
 	staged             []document
+	// documents are Kubernetes objects, and deleteDocuments are the IDs of stored ones.
+	documents       []document
+	deleteDocuments []string
+	retranslate     bool
 }
+
+// changesDocuments reports whether the plan makes the node translate the fleet's documents.
+func (p *plan) changesDocuments() bool {
+	return len(p.documents)+len(p.deleteDocuments) > 0 || p.retranslate
+}
+
+// needsDocumentSupport reports whether only nodes that support documents can write the plan.
+func (p *plan) needsDocumentSupport() bool { return p.changesDocuments() }
 
 // live is a ClusterLoadAssignment or a Secret.
 type live struct {
@@ -188,6 +200,9 @@ func (p *plan) messages() []json.RawMessage {
 func (p *plan) origin(path string) (string, int) {
 	if i, within, ok := manifest.CutItem(path, "upsert", len(p.staged)); ok {
 		return p.staged[i].within(within)
+	}
+	if i, within, ok := manifest.CutItem(path, "documents", len(p.documents)); ok {
+		return p.documents[i].within(within)
 	}
 	return path, 0
 }

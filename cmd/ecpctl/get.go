@@ -110,7 +110,7 @@ func revisionRows(t *table, items ...wire.Revision) {
 		if i.RollbackOf > 0 && message == "" {
 			message = "rollback to " + strconv.FormatUint(i.RollbackOf, 10)
 		}
-		t.row(i.Revision, i.At, i.By, len(i.Changed), message)
+		t.row(i.Revision, i.At, i.By, len(listChanges(i.Documents, i.Changed).direct), message)
 	}
 }
 

@@ -28,6 +28,11 @@ const (
 	partServerName = "tls_server_name"
 	partDatacenter = "consul.datacenter"
 	partNamespace  = "consul.namespace"
+
+	partDocuments       = "documents"
+	partDeleteDocuments = "delete_documents"
+	partRetranslate     = "retranslate"
+	partFleetSecrets    = "fleet_secrets"
 )
 
 // olderError is a refusal by a node that does not know the path, or a part of the request.
@@ -45,7 +50,8 @@ func unknown(err error, parts ...string) bool {
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
 	if unknown(err, partCreate, partDryRun, partForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
-		unknown(err, partIssuer, partScheme, partServerName, partDatacenter, partNamespace) {
+		unknown(err, partIssuer, partScheme, partServerName, partDatacenter, partNamespace) ||
+		unknown(err, partDocuments, partDeleteDocuments, partRetranslate, partFleetSecrets) {
 		return olderError{err}
 	}
 	if client.CodeOf(err) != wire.CodeUnknownPath || slices.Contains(args, "") { // an empty name gives such a path too

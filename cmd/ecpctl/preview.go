@@ -20,7 +20,7 @@ func (a *app) preview(ctx context.Context, c *client.Client, f *applyFlags, p *p
 		tried, err = f.previewInParts(ctx, c, p, o)
 	}
 	switch {
-	case client.CodeOf(err) != wire.CodeUnknownPath:
+	case client.CodeOf(err) != wire.CodeUnknownPath, p.needsDocumentSupport():
 		return tried, err
 	case f.dryRun || f.strict || f.failOnNotice:
 		return a.previewOlder(ctx, c, f, p)
@@ -37,7 +37,7 @@ func (f *applyFlags) previewInParts(ctx context.Context, c *client.Client, p *pl
 		set := f.changeSet(p)
 		set.With = p.liveNames()
 		var err error
-		if all, err = (&plan{staged: p.staged}).send(ctx, c.DiffBundle, f.fleet, set, o); err != nil {
+		if all, err = (&plan{staged: p.staged, documents: p.documents}).send(ctx, c.DiffBundle, f.fleet, set, o); err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +152,7 @@ func (a *app) dryRun(ctx context.Context, c *client.Client, f *applyFlags, p *pl
 		a.say("fleet %s would be created", f.fleet)
 	}
 	if tried.Change != nil {
-		out.Differs = out.Differs || len(tried.Change.Changed) > 0
+		out.Differs = out.Differs || len(tried.Change.Changed)+len(tried.Change.Documents) > 0
 		a.sayRevisionDiff(f.fleet, tried.Change)
 	}
 	a.warn(out.Warnings)

@@ -83,7 +83,7 @@ func stableBefore(ctx context.Context, c *client.Client, fleet string) (present,
 			continue
 		}
 		d, err := c.Diff(ctx, fleet, f.Revision, client.DiffQuery{From: &n})
-		if err != nil || len(d.Changed) > 0 {
+		if err != nil || len(d.Changed)+len(d.Documents) > 0 {
 			return f.Revision, n, err
 		}
 	}
