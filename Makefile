@@ -250,10 +250,11 @@ generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/refe
 	$(BUF) generate
 	$(GO) generate ./...
 	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecpctl ./cmd/envoy-control-plane ./deploy/released
+	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./api/internal/document
 
 .PHONY: generate-check
 generate-check: ## Check that the generated files are up to date
-	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist docs/reference deploy/released | xargs sha256sum; }; \
+	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist api/internal/document/schemas docs/reference deploy/released | xargs sha256sum; }; \
 	before="$$(sums)"; $(MAKE) --no-print-directory generate; \
 	diff <(echo "$$before") <(sums) || { echo "generated files were out of date and have been regenerated: commit them"; exit 1; }
 

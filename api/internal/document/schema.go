@@ -1,0 +1,164 @@
+package document
+
+import (
+	"context"
+	"embed"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	structuralschema "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/listtype"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning"
+	"k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
+	celconfig "k8s.io/apiserver/pkg/apis/cel"
+	"k8s.io/kube-openapi/pkg/validation/strfmt"
+	"k8s.io/kube-openapi/pkg/validation/validate"
+	"sigs.k8s.io/yaml"
+
+	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// schemaFiles has an OpenAPI schema per kind. TestGeneratedSchemas writes those of the Gateway API.
+//
+//go:embed schemas/*.yaml
+var schemaFiles embed.FS
+
+type schemaFile struct {
+	apiextensionsv1.JSONSchemaProps
+	// Experimental lists the fields that only the experimental channel has, without list indexes.
+	Experimental []string `json:"x-experimental-fields"`
+}
+
+// schema applies the steps of the Kubernetes API server to objects of one kind. It is immutable.
+type schema struct {
+	structural   *structuralschema.Structural
+	openAPI      openAPIValidator
+	rules        *cel.Validator // nil if there are none
+	experimental []string
+}
+
+// openAPIValidator omits the API server's support for updates, which slows down validation.
+type openAPIValidator struct{ validator *validate.SchemaValidator }
+
+func (v openAPIValidator) Validate(value any, _ ...validation.ValidationOption) *validate.Result {
+	return v.validator.Validate(value)
+}
+
+func readSchema(name string) (file schemaFile, err error) {
+	text, err := schemaFiles.ReadFile("schemas/" + name + ".yaml")
+	if err == nil {
+		err = yaml.UnmarshalStrict(text, &file)
+	}
+	return file, err
+}
+
+func compileSchema(kind string) (*schema, error) {
+	file, err := readSchema(kind)
+	if err != nil {
+		return nil, err
+	}
+	metadata, err := readSchema("metadata")
+	if err != nil {
+		return nil, err
+	}
+	file.Properties["apiVersion"] = apiextensionsv1.JSONSchemaProps{Type: "string"}
+	file.Properties["kind"] = apiextensionsv1.JSONSchemaProps{Type: "string"}
+	file.Properties["metadata"] = metadata.JSONSchemaProps
+	file.Required = append(file.Required, "metadata")
+
+	var props apiextensions.JSONSchemaProps
+	err = apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(&file.JSONSchemaProps, &props, nil)
+	if err != nil {
+		return nil, err
+	}
+	structural, err := structuralschema.NewStructural(&props)
+	if err != nil {
+		return nil, err
+	}
+	return &schema{
+		structural:   structural,
+		openAPI:      openAPIValidator{validate.NewSchemaValidator(structural.ToKubeOpenAPI(), nil, "", strfmt.Default)},
+		rules:        cel.NewValidator(structural, false, celconfig.PerCallLimit),
+		experimental: file.Experimental,
+	}, nil
+}
+
+// apply adds the defaults to an object and validates it. It returns the errors of the first step
+// that fails, because later steps would report their consequences.
+func (s *schema) apply(ctx context.Context, object map[string]any) []wire.FieldError {
+	// Defaults add values, and the stored form must be within the limit too.
+	if errs := checkValueCount(object); errs != nil {
+		return errs
+	}
+	if errs := s.unknownFields(object); errs != nil {
+		return errs
+	}
+	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
+	defaulting.Default(object, s.structural)
+	if errs := checkValueCount(object); errs != nil {
+		return errs
+	}
+
+	errs := validation.ValidateCustomResource(nil, object, s.openAPI)
+	if len(errs) == 0 {
+		errs = listtype.ValidateListSetsAndMaps(nil, s.structural, object)
+	}
+	if len(errs) == 0 {
+		errs, _ = s.rules.Validate(ctx, nil, s.structural, object, nil, celconfig.RuntimeCELCostBudget)
+	}
+	return fieldErrors(errs)
+}
+
+var listIndex = regexp.MustCompile(`\[\d+\]`)
+
+// unknownFields removes and reports the fields that are not in the schema.
+func (s *schema) unknownFields(object map[string]any) []wire.FieldError {
+	var errs []wire.FieldError
+	options := structuralschema.UnknownFieldPathOptions{TrackUnknownFieldPaths: true}
+	for _, path := range pruning.PruneWithOptions(object, s.structural, false, options) {
+		parent, name := s.parentOf(path)
+		if parent == nil || parent.Type != "object" {
+			continue // validation reports the wrong type
+		}
+		known := slices.Sorted(maps.Keys(parent.Properties))
+		detail := "unknown field; the fields here are " + strings.Join(known, ", ")
+		if slices.Contains(s.experimental, listIndex.ReplaceAllString(path, "")) {
+			detail = fmt.Sprintf("%s is in the experimental channel of the Gateway API, and is not supported", name)
+		} else if closest := lint.ClosestName(name, slices.Values(known)); closest != "" {
+			detail = "unknown field" + lint.Suggestion(closest)
+		}
+		errs = append(errs, wire.FieldError{Path: path, Detail: detail})
+	}
+	return errs
+}
+
+// parentOf returns the name of an unknown field, and the schema of the value that contains it. The
+// schema is nil if that value is in a list that should not be a list.
+func (s *schema) parentOf(path string) (parent *structuralschema.Structural, name string) {
+	parent = s.structural
+	for {
+		step, rest, nested := strings.Cut(path, ".")
+		key, _, _ := strings.Cut(step, "[")
+		next, known := parent.Properties[key]
+		if !nested || !known {
+			if parent.AdditionalProperties != nil {
+				return parent.AdditionalProperties.Structural, path
+			}
+			return parent, path
+		}
+		parent, path = &next, rest
+		for range strings.Count(step, "[") {
+			if parent = parent.Items; parent == nil {
+				return nil, path
+			}
+		}
+	}
+}

@@ -1,0 +1,3 @@
+# A Namespace is stored with its metadata only.
+type: object
+properties: {}
