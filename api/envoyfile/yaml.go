@@ -74,8 +74,13 @@ type Document struct {
 // out. A document with a mistake, or with a key that is there twice, yields an error. After invalid YAML, or when the
 // context ends, it ends.
 func Documents(ctx context.Context, stream []byte, limit int) iter.Seq2[[]byte, error] {
+	return withoutDuplicates(Read(ctx, stream, limit))
+}
+
+// withoutDuplicates turns a duplicate key into an error.
+func withoutDuplicates(documents iter.Seq2[Document, error]) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		for d, err := range Read(ctx, stream, limit) {
+		for d, err := range documents {
 			if err == nil && len(d.Twice) > 0 {
 				d.JSON, err = nil, errors.New(d.Twice[0])
 			}
@@ -88,6 +93,11 @@ func Documents(ctx context.Context, stream []byte, limit int) iter.Seq2[[]byte, 
 
 // Read is like Documents, but takes keys that are there twice.
 func Read(ctx context.Context, stream []byte, limit int) iter.Seq2[Document, error] {
+	return readStream(ctx, stream, limit, false)
+}
+
+// readStream implements [Read], and with request set, [Requests].
+func readStream(ctx context.Context, stream []byte, limit int, request bool) iter.Seq2[Document, error] {
 	return func(yield func(Document, error) bool) {
 		if !utf8.Valid(stream) {
 			yield(Document{Number: 1}, notUTF8(stream))
@@ -109,7 +119,7 @@ func Read(ctx context.Context, stream []byte, limit int) iter.Seq2[Document, err
 				yield(d, err)
 				return
 			}
-			if err = d.convert(ctx, &node, limit); errors.Is(err, errNoText) {
+			if err = d.convert(ctx, &node, limit, request); errors.Is(err, errNoText) {
 				err = explain(stream, err)
 			}
 			if err == nil && bytes.Equal(d.JSON, []byte("null")) {
@@ -123,11 +133,11 @@ func Read(ctx context.Context, stream []byte, limit int) iter.Seq2[Document, err
 }
 
 // convert sets the JSON of a document.
-func (d *Document) convert(ctx context.Context, node *yaml.Node, limit int) (err error) {
+func (d *Document) convert(ctx context.Context, node *yaml.Node, limit int, request bool) (err error) {
 	if d.Twice, err = settle(node); err != nil {
 		return err
 	}
-	w := writer{ctx: ctx, limit: limit}
+	w := writer{ctx: ctx, limit: limit, request: request}
 	err = w.value(node, 0)
 	if err == nil && w.out.Len() > limit {
 		err = ErrTooLarge
@@ -143,6 +153,8 @@ type writer struct {
 	// limit bounds the bytes, and a third of it the number of nodes: hidden merged keys have no bytes, and
 	// each key takes memory until its mapping is written.
 	limit, nodes int
+	// request is set for the body of an API request, and kubernetes while writing its documents.
+	request, kubernetes bool
 }
 
 // enter counts a node.
@@ -178,6 +190,9 @@ func (w *writer) value(n *yaml.Node, depth int) error {
 		}
 		w.out.WriteByte('}')
 		return nil
+	}
+	if w.kubernetes {
+		return w.kubernetesScalar(n)
 	}
 	w.scalar(n)
 	return nil
@@ -228,10 +243,14 @@ func (w *writer) members(n *yaml.Node, there map[string]bool, depth int) error {
 		}
 		w.text(name)
 		w.out.WriteByte(':')
+		if depth == 0 {
+			w.kubernetes = w.request && name == documentsKey
+		}
 		if err := w.value(value, depth+1); err != nil {
 			return err
 		}
 	}
+	w.kubernetes = w.kubernetes && depth > 0
 	for _, from := range merged {
 		if err := w.merge(target(from), there, depth+1); err != nil {
 			return err

@@ -236,10 +236,11 @@ func CheckJSON(raw []byte) error {
 	return nil
 }
 
-// FromYAML converts one YAML document to JSON the way Envoy does. A second document is an error.
+// FromYAML converts one YAML document to JSON the way Envoy does, and the Kubernetes objects in it
+// the way kubectl does. A second document is an error.
 func FromYAML(ctx context.Context, raw []byte) ([]byte, error) {
 	var out []byte
-	for body, err := range envoyfile.Documents(ctx, raw, wire.MaxBodyBytes) {
+	for body, err := range envoyfile.Requests(ctx, raw, wire.MaxBodyBytes) {
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
