@@ -127,7 +127,7 @@ func panickedAt() string {
 
 // perform dispatches a command to its method. After an error, t may be partially modified.
 func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
-	if RequiredLevel(c) > t.level {
+	if knownFrom(c) > t.level {
 		return nil, errUnknownCommand
 	}
 	if err := t.refuseTenant(tenantOf(c)); err != nil {

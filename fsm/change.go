@@ -101,15 +101,15 @@ func (r *revisionBuilder) remove(url, name string) {
 	}
 }
 
-// removeOthers removes all resources that are not listed.
-func (r *revisionBuilder) removeOthers(listed []*fsmpb.Resource) {
-	stays := make(map[[2]string]bool, len(listed))
-	for _, res := range listed {
+// removeOthers removes the resources that a command in replace mode neither lists nor spares.
+func (r *revisionBuilder) removeOthers(c *fsmpb.ChangeFleet) {
+	stays := make(map[[2]string]bool, len(c.Upsert))
+	for _, res := range c.Upsert {
 		stays[[2]string{res.TypeUrl, res.Name}] = true
 	}
 	for _, url := range r.base.Types() {
 		for res := range r.base.Resources(url) {
-			if !stays[[2]string{url, res.Name}] {
+			if !stays[[2]string{url, res.Name}] && !r.spares(c, res) {
 				r.remove(url, res.Name)
 			}
 		}
@@ -151,51 +151,13 @@ func (r *revisionBuilder) finish(message string, rollbackOf uint64) *Revision {
 	return next
 }
 
-// wouldEmpty refuses a revision that leaves a fleet without listeners or clusters when
-// it had some.
-func (r *revisionBuilder) wouldEmpty(next *Revision) *Error {
-	for _, url := range [...]string{TypeListener, TypeCluster} {
-		if r.base.Len(url) > 0 && next.Len(url) == 0 {
-			return Refusal(CodeWouldEmpty,
-				"fleet %q would be left without any %s", r.fleet.Name, ShortType(url))
-		}
-	}
-	return nil
-}
-
-// Bounds of a change that does not look like a mistake.
-const (
-	growthResources = 100
-	growthBytes     = 1 << 20
-	shrinkFrom      = 4
-)
-
-// outOfProportion refuses a revision that is much larger than the one before, or that lacks most of
-// its listeners, clusters or routes.
-func (r *revisionBuilder) outOfProportion(next *Revision) *Error {
-	if r.base == nil || r.t.level < LevelRollout {
-		return nil
-	}
-	hadCount, count := r.base.count(), next.count()
-	had, size := r.base.size.text-rowBytes*hadCount, next.size.text-rowBytes*count
-	if count >= hadCount+growthResources && 2*count > 3*hadCount || size >= had+growthBytes && 2*size > 3*had {
-		return Refusal(CodeWouldGrow, "fleet %q would grow from %d resources (%d bytes) to %d (%d bytes)", r.fleet.Name, hadCount, had, count, size)
-	}
-	for _, url := range [...]string{TypeListener, TypeCluster, TypeRoute} {
-		if had, has := r.base.Len(url), next.Len(url); had >= shrinkFrom && 2*has < had {
-			return Refusal(CodeWouldShrink, "fleet %q would have %d of its %d %ss", r.fleet.Name, has, had, ShortType(url))
-		}
-	}
-	return nil
-}
-
 // commit makes the revision the fleet's current one, and begins to bring it to the proxies. Without
 // a strategy, it takes the fleet's.
 func (r *revisionBuilder) commit(next *Revision, s *fsmpb.Strategy) *Error {
 	if err := r.t.replaceContent(r.fleet.Tenant, r.t.counted(r.old), r.t.counted(r.now)); err != nil {
 		return err
 	}
-	r.store(next, func(row *fsmpb.Fleet) { r.t.beginRollout(row, s) })
+	r.store(next, func(row *fsmpb.Fleet) { r.t.beginRollout(row, next, s) })
 	return nil
 }
 
@@ -249,11 +211,14 @@ func (t *transition) changeFleet(c *fsmpb.ChangeFleet) (*fsmpb.Result, *Error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.checkTranslatedFrom(c); err != nil {
+		return nil, err
+	}
 	if err := checkItems(c.Upsert); err != nil {
 		return nil, err
 	}
 	if c.Mode == fsmpb.ChangeFleet_REPLACE {
-		r.removeOthers(c.Upsert)
+		r.removeOthers(c)
 	}
 	for _, k := range c.Delete {
 		r.remove(k.TypeUrl, k.Name)
@@ -262,37 +227,29 @@ func (t *transition) changeFleet(c *fsmpb.ChangeFleet) (*fsmpb.Result, *Error) {
 		r.upsert(res)
 	}
 	next := r.finish(c.Message, 0)
-	warnings := next.missing(r.base, c.Upsert)
+	if err := r.checkOwnership(c, next); err != nil {
+		return nil, err
+	}
+	warnings := r.missing(next, c.Upsert)
 	if len(next.Info.Changed) == 0 {
 		if t.level >= LevelBounds { // what is wrong stays wrong
-			warnings = append(warnings, t.missingLive(c)...)
+			warnings = append(warnings, r.missingLive(next, c.Upsert)...)
 		}
 		return &fsmpb.Result{Unchanged: true, Revision: r.fleet.Revision, Warnings: warnings}, nil
 	}
 	if err := r.suspicious(next); err != nil && !c.Force {
 		return nil, err
 	}
-	if err := next.conflicts(c.Upsert); err != nil {
+	if err := r.conflicts(next, c.Upsert); err != nil {
 		return nil, err
 	}
-	warnings = append(warnings, t.missingLive(c)...)
+	warnings = append(warnings, r.missingLive(next, c.Upsert)...)
 	if err := r.commit(next, c.Strategy); err != nil {
 		return nil, err
 	}
 	return &fsmpb.Result{
 		Created: true, Revision: next.Info.Revision, Changed: next.Info.Changed, Warnings: warnings,
 	}, nil
-}
-
-// suspicious refuses a change that looks like a mistake.
-func (r *revisionBuilder) suspicious(next *Revision) *Error {
-	if err := r.wouldEmpty(next); err != nil {
-		return err
-	}
-	if err := r.outOfProportion(next); err != nil {
-		return err
-	}
-	return r.t.rejectedBefore(r.fleet, next.Info.Changed)
 }
 
 // checkItems refuses resources without a type, a name or a hash.

@@ -38,17 +38,45 @@ func eventField(ev *fsmpb.Event) protoreflect.FieldDescriptor {
 // EventData returns an event's data as a JSON object with the names of the
 // protocol's fields. Type URLs appear as "type" in their short form, times in
 // RFC 3339, enums in lower case. This is what clients see. The content that only the archive
-// stores is in other fields of the event.
+// stores is in other fields of the event. A revision's changed documents are listed in "documents".
 func EventData(ev *fsmpb.Event) ([]byte, error) {
 	f := eventField(ev)
 	if f == nil {
 		return []byte("{}"), nil
 	}
-	data, err := json.Marshal(plain(ev.ProtoReflect().Get(f).Message()))
+	object := plain(ev.ProtoReflect().Get(f).Message())
+	splitDocuments(object, ev.GetRevisionCreated().GetChanged())
+	data, err := json.Marshal(object)
 	if err != nil {
 		return nil, fmt.Errorf("event %d: %w", ev.Seq, err)
 	}
 	return data, nil
+}
+
+// splitDocuments moves documents out of an event's list "changed", where older clients would take
+// them for Envoy resources, and drops the translation inputs.
+func splitDocuments(object map[string]any, changed []*fsmpb.Change) {
+	items, _ := object["changed"].([]any)
+	var resources, documents []any
+	for i, c := range changed {
+		if IsServed(c.TypeUrl) {
+			resources = append(resources, items[i])
+		} else if c.TypeUrl == TypeDocument {
+			item := plain(c.ProtoReflect())
+			item["type"] = "document"
+			documents = append(documents, item)
+		}
+	}
+	if len(resources) == len(changed) {
+		return
+	}
+	delete(object, "changed")
+	if resources != nil {
+		object["changed"] = resources
+	}
+	if documents != nil {
+		object["documents"] = documents
+	}
 }
 
 // timeFields hold nanoseconds since the Unix epoch.

@@ -6,14 +6,14 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// InService yields the resources of one type, or of all for "", in the revisions that a fleet's proxies are
-// served, with the revision. A resource that differs between these revisions comes more than once.
+// InService yields the Envoy resources of one type, or of all types for "", in the revisions that a
+// fleet's proxies are served, each with its revision. A resource can appear more than once.
 func (s *State) InService(tenant, fleet, typeURL string) iter.Seq2[uint64, *fsmpb.Resource] {
 	return func(yield func(uint64, *fsmpb.Resource) bool) {
 		var seen *Revision
 		for _, n := range s.Delivery(tenant, fleet).Revisions() {
 			r, _ := s.Revision(tenant, fleet, n)
-			for _, url := range r.Types() {
+			for _, url := range s.served(r).Types() {
 				if typeURL != "" && url != typeURL || seen != nil && r.SameType(seen, url) {
 					continue
 				}

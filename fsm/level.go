@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/org/envoy-control-plane/fsm/fsmpb"
+import (
+	"slices"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
 
 // Feature levels. A state's own level decides which commands it knows, how they
 // behave and what its snapshots hold, never the binary. The level comes from
@@ -48,8 +52,24 @@ func (s *State) FeatureLevel() uint32 { return s.level }
 // level refuses every snapshot from there on.
 func (s *State) LevelIndex() uint64 { return s.levelIndex }
 
-// RequiredLevel returns the lowest level at which a command is known.
+// RequiredLevel returns the lowest level at which a command may be proposed.
 func RequiredLevel(c *fsmpb.Command) uint32 {
+	if needsDocuments(c) || slices.ContainsFunc(c.GetBatch().GetCommands(), needsDocuments) {
+		return LevelDocuments
+	}
+	return knownFrom(c)
+}
+
+// needsDocuments reports whether a command is the result of a translation or stores documents. Below
+// LevelDocuments, Apply cannot reject it: older binaries ignore the fields that mark it.
+func needsDocuments(c *fsmpb.Command) bool {
+	change := c.GetChangeFleet()
+	return change != nil && change.TranslatedFrom != nil ||
+		slices.ContainsFunc(change.GetUpsert(), func(res *fsmpb.Resource) bool { return !IsServed(res.GetTypeUrl()) })
+}
+
+// knownFrom returns the lowest level at which Apply knows a command.
+func knownFrom(c *fsmpb.Command) uint32 {
 	switch op := c.GetOp().(type) {
 	case *fsmpb.Command_SetReadOnly, *fsmpb.Command_RestoreState:
 		return LevelReadOnly
@@ -86,9 +106,6 @@ func RequiredLevel(c *fsmpb.Command) uint32 {
 			return LevelSources
 		}
 	case *fsmpb.Command_ChangeFleet:
-		if op.ChangeFleet.GetTranslated() {
-			return LevelDocuments
-		}
 		if op.ChangeFleet.GetStrategy() != nil {
 			return LevelRollout
 		}

@@ -27,13 +27,19 @@ func Refers(res *fsmpb.Resource, kind fsmpb.Reference_Kind, name string) bool {
 	return slices.ContainsFunc(res.GetReferences(), func(ref *fsmpb.Reference) bool { return ref.GetKind() == kind && ref.GetName() == name })
 }
 
-// missing warns of references to resources that the fleet does not have: all those of
-// the upserted resources, and those that the base still had.
-func (r *Revision) missing(base *Revision, upsert []*fsmpb.Resource) []*fsmpb.FieldError {
+// missing warns about references to resources that the next revision lacks: all such references in
+// the upserted resources, and those that the change breaks in the others.
+//
+// Like orphans and missingLive, it skips generated resources. The API reports their problems,
+// because only the translator knows which document is the cause.
+func (r *revisionBuilder) missing(next *Revision, upsert []*fsmpb.Resource) []*fsmpb.FieldError {
 	var out []*fsmpb.FieldError
 	for i, res := range upsert {
+		if r.t.isGenerated(next, res.Name) {
+			continue
+		}
 		for _, ref := range res.References {
-			if url, ok := referenceTypes[ref.Kind]; ok && !r.has(url, ref.Name) {
+			if url, ok := referenceTypes[ref.Kind]; ok && !next.has(url, ref.Name) {
 				out = append(out, &fsmpb.FieldError{
 					Path:   fmt.Sprintf("upsert[%d].%s", i, ref.Path),
 					Detail: fmt.Sprintf("%s %q is not in the fleet", ShortType(url), ref.Name),
@@ -41,8 +47,8 @@ func (r *Revision) missing(base *Revision, upsert []*fsmpb.Resource) []*fsmpb.Fi
 			}
 		}
 	}
-	if r.Info != nil && removes(r.Info.Changed) {
-		out = append(out, r.orphans(base)...)
+	if removes(next.Info.Changed) {
+		out = append(out, r.orphans(next)...)
 	}
 	return out[:min(len(out), maxWarnings)]
 }
@@ -61,18 +67,17 @@ func removes(changed []*fsmpb.Change) bool {
 	return false
 }
 
-// orphans warns of unchanged resources that refer to something that this revision has
-// removed.
-func (r *Revision) orphans(base *Revision) []*fsmpb.FieldError {
+// orphans warns about unchanged resources that refer to a resource that the next revision removes.
+func (r *revisionBuilder) orphans(next *Revision) []*fsmpb.FieldError {
 	var out []*fsmpb.FieldError
-	for _, url := range r.Types() {
-		for res := range r.Resources(url) {
-			if old, ok := base.Resource(url, res.Name); !ok || old != res {
+	for _, url := range r.t.served(next).Types() {
+		for res := range next.Resources(url) {
+			if old, _ := r.base.Resource(url, res.Name); old != res || r.t.isGenerated(next, res.Name) {
 				continue
 			}
 			for _, ref := range res.References {
 				needs, ok := referenceTypes[ref.Kind]
-				if ok && base.has(needs, ref.Name) && !r.has(needs, ref.Name) {
+				if ok && r.base.has(needs, ref.Name) && !next.has(needs, ref.Name) {
 					out = append(out, &fsmpb.FieldError{
 						Path: "delete",
 						Detail: fmt.Sprintf("%s %q still needs %s %q (%s)",
@@ -85,13 +90,15 @@ func (r *Revision) orphans(base *Revision) []*fsmpb.FieldError {
 	return out
 }
 
-// missingLive warns of references to endpoints and secrets that the tenant does not
-// have.
-func (t *transition) missingLive(c *fsmpb.ChangeFleet) []*fsmpb.FieldError {
+// missingLive warns about references to endpoints and secrets that the tenant does not have.
+func (r *revisionBuilder) missingLive(next *Revision, upsert []*fsmpb.Resource) []*fsmpb.FieldError {
 	var out []*fsmpb.FieldError
-	for i, res := range c.Upsert {
+	for i, res := range upsert {
+		if r.t.isGenerated(next, res.Name) {
+			continue
+		}
 		for _, ref := range res.References {
-			lack := t.whyMissing(c.Tenant, c.Fleet, ref)
+			lack := r.t.whyMissing(r.fleet.Tenant, r.fleet.Name, ref)
 			if lack == "" || len(out) == maxWarnings {
 				continue
 			}
@@ -141,9 +148,8 @@ func (t *transition) inUse(tenant string, kind fsmpb.Reference_Kind, name string
 	return nil
 }
 
-// conflicts refuses upserted listeners that bind an address which another
-// listener of the revision binds.
-func (r *Revision) conflicts(upsert []*fsmpb.Resource) *Error {
+// conflicts rejects upserted listeners that bind the same address as another listener.
+func (r *revisionBuilder) conflicts(next *Revision, upsert []*fsmpb.Resource) *Error {
 	var owners map[string][]string
 	var errs []*fsmpb.FieldError
 	for i, res := range upsert {
@@ -151,15 +157,25 @@ func (r *Revision) conflicts(upsert []*fsmpb.Resource) *Error {
 			continue
 		}
 		if owners == nil {
-			owners = r.binds()
+			owners = next.binds()
 		}
 		for _, bind := range res.Binds {
 			for _, owner := range owners[bind] {
-				if owner != res.Name {
-					errs = append(errs, &fsmpb.FieldError{
-						Path:   fmt.Sprintf("upsert[%d].address", i),
-						Detail: fmt.Sprintf("listener %q binds %s too", owner, bind),
-					})
+				if owner == res.Name {
+					continue
+				}
+				e := &fsmpb.FieldError{Path: fmt.Sprintf("upsert[%d].address", i)}
+				switch {
+				case r.t.isGenerated(next, res.Name): // it is not in the request, so it has no path
+					e.Path, e.Detail = "", gatewayConflict(res.Name, owner, bind)
+				case r.t.isGenerated(next, owner):
+					e.Detail = gatewayConflict(owner, res.Name, bind)
+				default:
+					e.Detail = fmt.Sprintf("listener %q binds %s too", owner, bind)
+				}
+				// If both listeners are upserted, the raw one comes first and has reported the conflict.
+				if e.Path != "" || !slices.ContainsFunc(errs, func(x *fsmpb.FieldError) bool { return x.Detail == e.Detail }) {
+					errs = append(errs, e)
 				}
 			}
 		}
@@ -168,6 +184,12 @@ func (r *Revision) conflicts(upsert []*fsmpb.Resource) *Error {
 		return nil
 	}
 	return &Error{Code: CodeAddressConflict, Detail: "two listeners bind one address", Errors: errs}
+}
+
+// gatewayConflict describes an address conflict between a generated listener and a raw one.
+func gatewayConflict(generated, raw, bind string) string {
+	return fmt.Sprintf("listener %q and listener %q, which is generated from a Gateway, both bind %s: "+
+		"give one of them another port, or delete listener %[1]q", raw, generated, bind)
 }
 
 // binds returns the listeners that bind each address.

@@ -42,6 +42,8 @@ import (
 //     on. It becomes stable as soon as one proxy has accepted it.
 //   - A newer change takes over the proxies that the previous rollout had reached (takeOver), so at
 //     most three revisions are being delivered at a time.
+//   - A revision that changes only documents takes the place of the previous one, however far that
+//     has come (inherit).
 //   - A change that needs a missing secret waits for it (waiting.go). Meanwhile, no proxy receives
 //     the change and no proxy is rolled back.
 //   - Crashing proxies are detected when they restart (restart.go).
@@ -84,8 +86,8 @@ func (s *State) Rollouts(tenant, fleet string) iter.Seq[*fsmpb.Rollout] {
 func stepOf(r *fsmpb.Rollout) *fsmpb.RolloutStep { return r.Steps[r.Step] }
 
 // beginRollout starts rolling out a fleet's newest revision. The fleet's row is not stored yet.
-func (t *transition) beginRollout(f *fsmpb.Fleet, s *fsmpb.Strategy) {
-	if t.level < LevelRollout {
+func (t *transition) beginRollout(f *fsmpb.Fleet, next *Revision, s *fsmpb.Strategy) {
+	if t.level < LevelRollout || len(t.servedChanges(next.Info.Changed)) == 0 && t.inherit(f, s) {
 		return
 	}
 	proof := f.Proof
@@ -103,9 +105,7 @@ func (t *transition) beginRollout(f *fsmpb.Fleet, s *fsmpb.Strategy) {
 	}
 	before, open := t.Rollout(f.Tenant, f.Name, f.Revision-1)
 	if open = open && isOpen(before); open {
-		old := proto.CloneOf(before)
-		old.SupersededBy, old.EndedAt = r.To, t.stamp
-		t.putRollout(old)
+		t.supersede(before, r.To)
 		before = t.effective(before)
 	} else {
 		before = nil
@@ -123,6 +123,50 @@ func (t *transition) beginRollout(f *fsmpb.Fleet, s *fsmpb.Strategy) {
 	}
 }
 
+// supersede ends an open rollout in favour of a newer revision.
+func (t *transition) supersede(r *fsmpb.Rollout, by uint64) {
+	r = proto.CloneOf(r)
+	r.SupersededBy, r.EndedAt = by, t.stamp
+	t.putRollout(r)
+}
+
+// inherit gives a revision that changes only documents the status of the previous revision, which
+// is identical for proxies. It needs no trial, but it proves nothing either: an active rollout
+// continues at its current step, a pause stays in effect, and the bake time keeps running. inherit
+// returns false if the revision needs a rollout of its own, because it is the fleet's first or
+// because the command asks for another strategy s for the active rollout.
+func (t *transition) inherit(f *fsmpb.Fleet, s *fsmpb.Strategy) bool {
+	previous := f.Revision - 1
+	if previous == 0 {
+		return false
+	}
+	before, ok := t.Rollout(f.Tenant, f.Name, previous) // an automatic rollback has none
+	if ok && isOpen(before) && s == nil {
+		t.supersede(before, f.Revision)
+		r := proto.CloneOf(before)
+		r.To, r.StartedAt, r.By = f.Revision, t.stamp, t.by
+		t.putRollout(r)
+		return true
+	}
+	if f.Proof.Spread != previous {
+		return false
+	}
+	all := &fsmpb.RolloutStep{Step: &fsmpb.StrategyStep{Percent: 100}, Reach: &fsmpb.Reach{All: true}, Since: t.stamp}
+	r := &fsmpb.Rollout{
+		Tenant: f.Tenant, Fleet: f.Name, From: previous, To: f.Revision, Strategy: Preset(DefaultStrategy),
+		Steps: []*fsmpb.RolloutStep{all}, StartedAt: t.stamp, SpreadAt: t.stamp, By: t.by,
+	}
+	if ok {
+		r.Strategy = before.Strategy // it has the bake time
+		all.Proxies, all.Synced = stepOf(before).Proxies, stepOf(before).Synced
+	}
+	if f.Proof = t.proofAfterReturn(f.Proof, previous, f.Revision); f.Proof.Stable == f.Revision {
+		r.State, r.EndedAt = fsmpb.Rollout_HEALTHY, t.stamp
+	}
+	t.putRollout(r)
+	return true
+}
+
 // setSteps plans the steps of r, which is not stored yet. before is the rollout that r supersedes,
 // or nil.
 func (t *transition) setSteps(f *fsmpb.Fleet, r, before *fsmpb.Rollout, changed []*fsmpb.Change) {
@@ -137,14 +181,15 @@ func (t *transition) setSteps(f *fsmpb.Fleet, r, before *fsmpb.Rollout, changed 
 	r.Checks = t.toCheck(r, changed)
 }
 
-// changes returns the differences between a rollout's previous revision and its new one.
+// changes returns the differences in Envoy resources between a rollout's previous revision and its
+// new one.
 func (t *transition) changes(r *fsmpb.Rollout) []*fsmpb.Change {
 	to, _ := t.Revision(r.Tenant, r.Fleet, r.To)
 	if r.From == r.To-1 {
-		return to.Info.Changed
+		return t.servedChanges(to.Info.Changed)
 	}
 	from, _ := t.Revision(r.Tenant, r.Fleet, r.From)
-	return Diff(from, to)
+	return Diff(t.served(from), t.served(to))
 }
 
 // isOpen reports whether the rollout has proxies left to reach.
@@ -554,6 +599,9 @@ func (t *transition) retryRollout(f *fsmpb.Fleet, failed *fsmpb.Rollout) (*fsmpb
 
 // rejectedBefore returns an error if a proxy has already rejected exactly the same change.
 func (t *transition) rejectedBefore(f *fsmpb.Fleet, changed []*fsmpb.Change) *Error {
+	if len(changed) == 0 {
+		return nil // only documents change
+	}
 	var digest []byte
 	for r := range t.Rollouts(f.Tenant, f.Name) {
 		if len(r.Rejected) == 0 {

@@ -128,9 +128,12 @@ func (s *State) Revision(tenant, fleet string, n uint64) (*Revision, bool) {
 	return s.held.Get(revisionKey(tenant, fleet, n))
 }
 
-// Content returns the bytes of a resource in a version. It finds current endpoints, and
-// resources of the fleet's revisions in memory; never secrets.
+// Content returns the bytes of a resource in a version. It finds current endpoints, and the Envoy
+// resources of the fleet's revisions in memory, but never secrets or documents.
 func (s *State) Content(tenant, fleet string, k *fsmpb.ResourceKey, version string) ([]byte, bool) {
+	if !IsServed(k.GetTypeUrl()) {
+		return nil, false
+	}
 	hash := VersionHash(version)
 	if k.GetTypeUrl() == TypeEndpoints {
 		e, ok := s.Endpoints(tenant, k.GetName())

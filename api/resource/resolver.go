@@ -42,7 +42,7 @@ func (r resolver) resource(url string) (string, error) {
 	switch {
 	case strings.HasPrefix(name, "envoy.admin."), strings.HasPrefix(name, "envoy.config.bootstrap."):
 		return "", errors.New(envoyfile.Foreign([]byte(`{"@type": "` + fsm.TypePrefix + name + `"}`)))
-	case wellKnown(mt.Descriptor()) != "":
+	case wellKnown(mt.Descriptor()) != "", !fsm.IsServed(fsm.TypePrefix + name):
 		return "", fmt.Errorf("%s is not a resource type", name)
 	}
 	return fsm.TypePrefix + name, nil
