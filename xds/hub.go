@@ -215,7 +215,7 @@ func (h *hub) namesOf(key fleetKey, revision uint64, url string) []string {
 	h.mu.Lock()
 	state := h.state
 	h.mu.Unlock()
-	if state == nil || revision == 0 {
+	if state == nil || revision == 0 || !fsm.IsServed(url) {
 		return nil
 	}
 	r, ok := state.Revision(key.tenant, key.fleet, revision)

@@ -43,7 +43,7 @@ var WellKnown = [...]*Kind{
 	{URL: fsm.TypeVirtualHost, Order: 8, Role: RoleRoute, OnDemand: true},
 }
 
-// KindOf returns the kind of a type URL. All types are served, also those that are not well known.
+// KindOf returns the kind of a type URL. Types that are not well known are served too.
 func KindOf(url string) *Kind {
 	for _, k := range WellKnown {
 		if k.URL == url {

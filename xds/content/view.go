@@ -41,7 +41,7 @@ func NewView(r *fsm.Revision, old *View) *View {
 		}
 		old.mu.Unlock()
 	}
-	urls := r.Types()
+	urls := slices.DeleteFunc(r.Types(), func(url string) bool { return !fsm.IsServed(url) })
 	for url := range before {
 		urls = append(urls, url)
 	}
@@ -153,6 +153,9 @@ func (v *View) put(s *Set) {
 
 // collect returns the items of a type. It reuses the items that have not changed.
 func collect(r *fsm.Revision, url string, was *Set) []*Item {
+	if !fsm.IsServed(url) {
+		return nil // a client has subscribed to documents
+	}
 	items := make([]*Item, 0, r.Len(url))
 	var old []*Item
 	if was != nil {

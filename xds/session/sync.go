@@ -216,7 +216,7 @@ func (m Moment) stillSubscribing() bool {
 	if m.Only != nil || m.now.Sub(m.Since) >= m.config.WarmingGrace {
 		return false
 	}
-	return slices.ContainsFunc(m.view.Source.Types(), func(url string) bool { return m.find(url) == nil })
+	return slices.ContainsFunc(m.view.Source.Types(), func(url string) bool { return fsm.IsServed(url) && m.find(url) == nil })
 }
 
 // missing describes what the proxy still waits for after it has accepted a resource; it is empty if
