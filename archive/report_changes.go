@@ -18,7 +18,8 @@ const maxSeq = math.MaxInt64
 // range, the order and the page.
 const changes = `
 SELECT epoch, seq, log_index, at, fleet, kind, by, coalesce(jsonb_array_length(data->'changed'), 0),
-    jsonb_path_query_array(data, '$.changed[0 to 99]'), data - 'changed'
+    jsonb_path_query_array(data, '$.changed[0 to 99]'), coalesce(jsonb_array_length(data->'documents'), 0),
+    nullif(jsonb_path_query_array(data, '$.documents[0 to 99]'), '[]'), data - 'changed' - 'documents'
 FROM fleet_events
 WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND at >= $4 AND at < $10 AND (at, seq) < ($5, $6) AND seq BETWEEN $7 AND $8
   AND kind NOT IN ('proxy_connected', 'proxy_disconnected', 'proxy_rejected', 'proxy_recovered',
@@ -68,7 +69,8 @@ func scanChange(row pgx.CollectableRow) (placed[wire.ReportedChange], error) {
 	var c wire.ReportedChange
 	var epoch string
 	var seq, index int64
-	err := row.Scan(&epoch, &seq, &index, &c.At, &c.Fleet, &c.Kind, &c.By, &c.Changes, &c.Changed, &c.Data)
+	err := row.Scan(&epoch, &seq, &index, &c.At, &c.Fleet, &c.Kind, &c.By, &c.Changes, &c.Changed,
+		&c.DocumentChanges, &c.Documents, &c.Data)
 	c.Seq, c.Index, c.At = uint64(seq), uint64(index), c.At.UTC()
 	return placed[wire.ReportedChange]{c, eventCursor{epoch, c.At, c.Seq}}, err
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -64,7 +66,7 @@ func (s *session) revision(r *rowSet, ev *fsmpb.Event, d *fsmpb.RevisionCreated)
 	r.revisions = append(r.revisions, func() []any {
 		return []any{
 			s.clusterID, s.epoch, int64(ev.Seq), int64(ev.Index), timeOf(ev.At), clean(ev.Tenant), clean(ev.Fleet),
-			int64(d.GetRevision()), clean(ev.By), clean(d.GetMessage()), int64(d.GetRollbackOf()), int32(len(d.GetChanged())),
+			int64(d.GetRevision()), clean(ev.By), clean(d.GetMessage()), int64(d.GetRollbackOf()), countServed(d.GetChanged()),
 		}
 	})
 	type key struct{ url, name string }
@@ -81,6 +83,16 @@ func (s *session) revision(r *rowSet, ev *fsmpb.Event, d *fsmpb.RevisionCreated)
 			}
 		})
 	}
+}
+
+// countServed counts the changes to Envoy resources.
+func countServed(changed []*fsmpb.Change) (n int32) {
+	for _, c := range changed {
+		if fsm.IsServed(c.TypeUrl) {
+			n++
+		}
+	}
+	return n
 }
 
 // aliases returns the aliases of a resource, never nil: NULL marks rows of old releases,
@@ -121,12 +133,23 @@ func (s *session) content(typeURL string, body []byte, exists bool) json.RawMess
 	if !exists || s.json == nil || s.withoutJSON {
 		return nil
 	}
-	out, err := s.json(typeURL, body)
+	convert := s.json
+	if typeURL == fsm.TypeDocument {
+		convert = documentJSON
+	}
+	out, err := convert(typeURL, body)
 	if err != nil {
 		s.log.Warn("archive: cannot convert a resource to JSON; storing its raw bytes instead", "type", typeURL, "error", err)
 		return nil
 	}
 	return cleanJSON(out)
+}
+
+// documentJSON returns the Kubernetes object in a document, so that SQL can query its fields.
+func documentJSON(_ string, body []byte) (json.RawMessage, error) {
+	d := &fsmpb.Document{}
+	err := proto.Unmarshal(body, d)
+	return d.GetJson(), err
 }
 
 func opName(op fsmpb.Change_Op) string {

@@ -3392,7 +3392,7 @@ components:
           type: object
           description: "A change set or rollback created a revision"
           additionalProperties: false
-          properties: {revision: {type: integer}, message: {type: string}, changed: {type: array, items: {type: object, additionalProperties: false, properties: {op: {type: string, enum: [added, updated, removed]}, type: {type: string}, name: {type: string}, version: {type: string}}}}, rollback_of: {type: integer}}
+          properties: {revision: {type: integer}, message: {type: string}, changed: &eventChanges {type: array, items: {type: object, additionalProperties: false, properties: {op: {type: string, enum: [added, updated, removed]}, type: {type: string}, name: {type: string}, version: {type: string}}}}, documents: *eventChanges, rollback_of: {type: integer}}
         rollout_moved:
           type: object
           description: "A rollout advanced, paused or ended; without `state` it is still in progress (since feature level 7)"
@@ -3625,6 +3625,8 @@ components:
         fleet: {type: string}
         changes: {type: integer, minimum: 0, description: Number of changed resources}
         changed: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/Change'}}
+        document_changes: {type: integer, minimum: 0, description: Number of changed Gateway API documents}
+        documents: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/Change'}}
         data: {type: object, additionalProperties: true, description: 'The rest of the event, as in the history'}
     ConvergenceReport:
       type: object

@@ -45,6 +45,9 @@ type ReportedChange struct {
 	// Changes is how many resources changed, Changed the first 100 of them.
 	Changes int      `json:"changes"`
 	Changed []Change `json:"changed"`
+	// DocumentChanges is how many documents changed, Documents the first 100 of them.
+	DocumentChanges int      `json:"document_changes,omitempty"`
+	Documents       []Change `json:"documents,omitempty"`
 	// Data is the rest of the event's data.
 	Data json.RawMessage `json:"data"`
 }
