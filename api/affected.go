@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -10,7 +12,8 @@ import (
 // affected describes the impact of a change on a fleet's proxies. st is the state after the change.
 func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affected {
 	a := &wire.Affected{Proxies: []string{}, Steps: []wire.RolloutStep{}, Draining: []string{}}
-	if len(r.GetChanged()) == 0 {
+	served := slices.DeleteFunc(slices.Clone(r.GetChanged()), func(c *fsmpb.Change) bool { return !fsm.IsServed(c.GetTypeUrl()) })
+	if len(served) == 0 {
 		return a
 	}
 	if rollout, ok := st.Rollout(tenant, fleet, r.GetRevision()); ok {
@@ -18,7 +21,7 @@ func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affect
 	}
 	rev, _ := st.Revision(tenant, fleet, r.GetRevision())
 	previous, _ := st.Revision(tenant, fleet, r.GetRevision()-1)
-	for _, change := range r.GetChanged() {
+	for _, change := range served {
 		res, _ := rev.Resource(change.GetTypeUrl(), change.GetName())
 		a.Bytes += len(res.GetBody())
 		if change.GetTypeUrl() != fsm.TypeListener || change.GetOp() == fsmpb.Change_ADDED {

@@ -23,14 +23,13 @@ func (s *Server) previewBundle(c *call, b *bundle, within []string) (*answer, er
 			return nil, err
 		}
 	}
-	raise := &fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.LevelPreconditions}}}
-	before, after, r, err := s.simulate(c, raise, batch)
+	before, after, r, err := s.previewChange(c, b.change, raiseLevel(fsm.LevelPreconditions), batch)
 	if err != nil {
 		return nil, err
 	}
 	out := c.appliedJSON(b, after, r, before.Index(), true)
 	if b.change != nil {
-		if out.Change, err = s.wouldChange(c, before, after, b.fleet, b.lint, changeResult(r), content); err != nil {
+		if out.Change, err = s.wouldChange(c, before, after, b.fleet, b.change, changeResult(r), content); err != nil {
 			return nil, err
 		}
 	}

@@ -3,10 +3,8 @@ package api
 import (
 	"cmp"
 	"encoding/json"
-	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -18,9 +16,8 @@ type bundle struct {
 	create        bool
 	secrets       []bundled[*fsmpb.PutSecret]
 	endpoints     []bundled[*fsmpb.PutEndpoints]
-	change        *fsmpb.ChangeFleet // nil if there are only endpoints and secrets
-	lint          *lint.Change
-	skipped       []string // the secrets that a diff does not compare
+	change        *changeRequest // nil if there are only endpoints and secrets
+	skipped       []string       // the secrets that a diff does not compare
 }
 
 // bundled is a write of endpoints or of a secret, with the advice that was collected before Apply.
@@ -40,7 +37,7 @@ func (b *bundle) batch(within []string) *fsmpb.Command {
 		batch.Commands = append(batch.Commands, &fsmpb.Command{Op: &fsmpb.Command_PutEndpoints{PutEndpoints: e.command}})
 	}
 	if b.change != nil {
-		batch.Commands = append(batch.Commands, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: b.change}})
+		batch.Commands = append(batch.Commands, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: b.change.command}})
 		if b.create {
 			batch.EnsureFleet = b.fleet
 		}
@@ -70,14 +67,14 @@ func (s *Server) applyBundle(c *call) (*answer, error) {
 			return nil, err
 		}
 	}
-	r, err := s.propose(c, raw, b.batch(c.fleets()))
+	r, err := s.proposeChange(c, raw, b.batch(c.fleets()), b.change)
 	if err != nil {
 		return nil, err
 	}
 	after := s.since(c, r)
 	out := c.appliedJSON(b, after, r, r.GetIndex(), false)
 	if b.change != nil {
-		out.Change = s.changed(c, after, b.lint, changeResult(r))
+		out.Change = s.changed(c, after, b.change, changeResult(r))
 	}
 	return &answer{body: out}, nil
 }
@@ -121,8 +118,9 @@ func (c *call) asWriter() *call {
 // bundleBody is the request body for a bundle.
 type bundleBody struct {
 	changeSetBody
-	Endpoints []json.RawMessage `json:"endpoints"`
-	Secrets   []json.RawMessage `json:"secrets"`
+	Endpoints    []json.RawMessage `json:"endpoints"`
+	Secrets      []json.RawMessage `json:"secrets"`
+	FleetSecrets []json.RawMessage `json:"fleet_secrets"`
 }
 
 // readBundle reads a request for a bundle, and returns its body as JSON too. Secrets are encrypted
@@ -145,37 +143,47 @@ func (s *Server) readBundle(c, writer *call, include func(secret string) bool) (
 	}
 	var in bundleBody
 	d := decodeBody(raw, &in)
-	change := &fsmpb.ChangeFleet{Tenant: b.tenant, Fleet: b.fleet, Force: force}
-	if len(in.Upsert)+len(in.Delete) > 0 || in.Mode == wire.ModeReplace || in.ExpectRevision != nil {
-		b.change = change
-	}
-	if err := c.checkBundleFleet(b); err != nil {
+	changes := len(in.Upsert)+len(in.Delete)+len(in.DeleteDocuments) > 0 || in.Documents != nil || in.Retranslate ||
+		in.Semantics != "" || in.Mode == wire.ModeReplace || in.ExpectRevision != nil
+	if err := c.checkBundleFleet(b, changes || len(in.FleetSecrets) > 0); err != nil {
 		return nil, nil, err
 	}
-	b.lint = d.changeSet(c.ctx, &in.changeSetBody, s.deps.Resources, change)
-	d.eachNamed(c, "endpoints", in.Endpoints, []string{"cluster_name", "clusterName"}, func(name string, raw []byte) []wire.FieldError {
-		b.lint.With.Endpoints = append(b.lint.With.Endpoints, name)
-		return s.addEndpoints(c, b, name, raw)
-	})
-	d.eachNamed(c, "secrets", in.Secrets, []string{"name"}, func(name string, raw []byte) (errs []wire.FieldError) {
-		b.lint.With.Secrets = append(b.lint.With.Secrets, name)
-		if !include(name) {
-			b.skipped = append(b.skipped, name)
-		} else if err == nil {
-			errs, err = s.addSecret(writer, b, name, raw)
-		}
-		return errs
-	})
+	ch := s.changeSet(c.ctx, d, &in.changeSetBody, &fsmpb.ChangeFleet{Tenant: b.tenant, Fleet: b.fleet, Force: force})
+	if ch.create = b.create; changes {
+		b.change = ch
+	}
+	with, seen := &ch.lint.With, map[string]string{}
+	d.eachNamed(c, "endpoints", in.Endpoints, []string{"cluster_name", "clusterName"}, map[string]string{},
+		func(name string, raw []byte) []wire.FieldError {
+			with.Endpoints = append(with.Endpoints, name)
+			return s.addEndpoints(c, b, name, raw)
+		})
+	addSecrets := func(list string, items []json.RawMessage, restrict bool) {
+		d.eachNamed(c, list, items, []string{"name"}, seen, func(name string, raw []byte) (errs []wire.FieldError) {
+			with.Secrets = append(with.Secrets, name)
+			if !include(name) || restrict && !writer.has(b.fleet) {
+				b.skipped = append(b.skipped, name)
+			} else if err == nil {
+				errs, err = s.addSecret(writer, b, name, raw, restrict)
+			}
+			return errs
+		})
+	}
+	addSecrets("secrets", in.Secrets, false)
+	addSecrets("fleet_secrets", in.FleetSecrets, true)
+	for _, x := range b.secrets {
+		ch.request.Secrets = append(ch.request.Secrets, x.command)
+	}
 	return raw, b, cmp.Or(c.ctx.Err(), err, d.Err())
 }
 
-// checkBundleFleet checks the fleet in the query. A bundle without a change needs no role for that
-// fleet, which is then only excluded from the notices about shared endpoints and secrets.
-func (c *call) checkBundleFleet(b *bundle) error {
+// checkBundleFleet checks the fleet in the query. Unless the bundle needs that fleet, the caller
+// needs no role for it: it is then only excluded from the notices about shared endpoints and secrets.
+func (c *call) checkBundleFleet(b *bundle, needed bool) error {
 	switch detail := checkOwnName(b.fleet); {
 	case b.fleet != "" && detail != "":
 		return refuseParameter("fleet", "%s", detail)
-	case b.change == nil:
+	case !needed:
 		return nil
 	case b.fleet == "":
 		return refuseParameter("fleet", "a fleet is required unless the request body contains only endpoints and secrets")
@@ -189,10 +197,11 @@ func (c *call) checkBundleFleet(b *bundle) error {
 
 // eachNamed calls add for each item of a list that has a valid and unique name in one of the given
 // fields, and records the errors that add returns. Its own errors quote nothing but the name.
+// seen holds the path of each name so far.
 func (d decoder) eachNamed(
-	c *call, list string, items []json.RawMessage, nameFields []string, add func(name string, raw []byte) []wire.FieldError,
+	c *call, list string, items []json.RawMessage, nameFields []string, seen map[string]string,
+	add func(name string, raw []byte) []wire.FieldError,
 ) {
-	seen := map[string]string{}
 	for i := 0; i < len(items) && c.ctx.Err() == nil && len(d.Errors) < decode.MaxErrors; i++ {
 		path, name := decode.ItemPath(list, i), stringField(items[i], nameFields)
 		switch detail := checkFreeName(name); {
@@ -202,10 +211,7 @@ func (d decoder) eachNamed(
 			d.Fail(wire.CodeDuplicateName, path, "%q appears twice, first at %s", name, seen[name])
 		default:
 			seen[name] = path
-			for _, e := range add(name, items[i]) {
-				e.Path = strings.TrimSuffix(path+"."+e.Path, ".")
-				d.Errors = append(d.Errors, e)
-			}
+			d.addErrors(path, add(name, items[i]))
 		}
 	}
 }
@@ -233,8 +239,9 @@ func (s *Server) addEndpoints(c *call, b *bundle, service string, raw []byte) []
 	return nil
 }
 
-// addSecret encrypts a secret and adds it to a bundle, or returns its validation errors.
-func (s *Server) addSecret(c *call, b *bundle, name string, raw []byte) ([]wire.FieldError, error) {
+// addSecret encrypts a secret and adds it to a bundle, or returns its validation errors. With
+// restrict, only the bundle's fleet may use the secret if it is new.
+func (s *Server) addSecret(c *call, b *bundle, name string, raw []byte, restrict bool) ([]wire.FieldError, error) {
 	if s.deps.Secrets == nil {
 		return nil, errSecretsDisabled()
 	}
@@ -245,5 +252,9 @@ func (s *Server) addSecret(c *call, b *bundle, name string, raw []byte) ([]wire.
 	command := s.sealed(b.tenant, name, plain)
 	command.Info = info
 	b.secrets = append(b.secrets, bundled[*fsmpb.PutSecret]{command: command, warnings: notes})
+	if restrict {
+		command.Within, command.Fleets = c.fleets(), []string{b.fleet}
+		return nil, s.keepFleets(c, command)
+	}
 	return nil, s.setFleets(c, command)
 }

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -27,11 +28,11 @@ func (s *Server) changeFleet(c *call) (*answer, error) {
 		return nil, err
 	}
 	command := &fsmpb.ChangeFleet{Tenant: c.param("tenant"), Fleet: c.param("fleet"), Force: force}
-	n, err := decodeChangeSet(c.ctx, raw, s.deps.Resources, command)
+	ch, err := s.decodeChangeSet(c.ctx, raw, command)
 	if err != nil {
 		return nil, err
 	}
-	return s.change(c, raw, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: command}}, n)
+	return s.change(c, raw, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: command}}, ch)
 }
 
 func (s *Server) rollbackFleet(c *call) (*answer, error) {
@@ -90,19 +91,21 @@ func (s *Server) changeBack(c *call, to *fsmpb.RollbackFleet) (*fsmpb.ChangeFlee
 	out := &fsmpb.ChangeFleet{
 		Tenant: to.Tenant, Fleet: to.Fleet, ExpectRevision: to.ExpectRevision,
 		Mode: fsmpb.ChangeFleet_REPLACE, Strategy: to.Strategy, Message: cmp.Or(to.Message, fmt.Sprintf("rollback to %d", to.To)),
+		Translated: true, // the revision's documents and generated resources are consistent
 	}
-	size := 0
+	size, limit := 0, wire.MaxBodyBytes
+	if translation.HasDocuments(past) {
+		limit = maxTranslatedBytes
+	}
 	for _, url := range past.Types() {
 		for res := range past.Resources(url) {
-			if size += len(res.GetBody()); size > wire.MaxBodyBytes {
-				return nil, refuse(wire.CodeBodyTooLarge, "revision %d is larger than %d bytes, the limit for one change", to.To, wire.MaxBodyBytes)
+			if size += len(res.GetBody()); size > limit {
+				return nil, refuse(wire.CodeBodyTooLarge, "revision %d is larger than %d bytes, the limit for one change", to.To, limit)
 			}
-			references, binds, err := s.deps.Resources.Extract(url, res.GetBody())
+			row, err := s.withReferences(past, res)
 			if err != nil {
 				return nil, refuse(wire.CodeUnknownType, "cannot read revision %d: resource %q: %v", to.To, res.GetName(), err)
 			}
-			row := proto.CloneOf(res)
-			row.References, row.Binds = references, binds
 			out.Upsert = append(out.Upsert, row)
 		}
 	}
@@ -111,9 +114,23 @@ func (s *Server) changeBack(c *call, to *fsmpb.RollbackFleet) (*fsmpb.ChangeFlee
 	return out, nil
 }
 
-// change proposes a command that makes a revision, or makes a dry run of it. n has what is
-// needed to warn of a change set, nil for other commands.
-func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, n *lint.Change) (*answer, error) {
+// withReferences returns a copy of a resource in an archived revision, with the references and
+// addresses that the archive does not store.
+func (s *Server) withReferences(rev *fsm.Revision, res *fsmpb.Resource) (row *fsmpb.Resource, err error) {
+	row = proto.CloneOf(res)
+	if !fsm.IsServed(res.GetTypeUrl()) {
+		return row, nil
+	}
+	row.References, row.Binds, err = s.deps.Resources.Extract(res.GetTypeUrl(), res.GetBody())
+	if translation.HasDocuments(rev) && strings.HasPrefix(res.GetName(), fsm.GeneratedPrefix) {
+		row.References = translation.CompactReferences(row.References)
+	}
+	return row, err
+}
+
+// change proposes a command that creates a revision, or does a dry run of it. ch is nil unless the
+// command is a change set.
+func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, ch *changeRequest) (*answer, error) {
 	dry, err := c.flag("dry_run")
 	if err != nil {
 		return nil, err
@@ -128,71 +145,73 @@ func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, n *lint.Cha
 	}
 	switch {
 	case dry:
-		return s.dryRun(c, command, content, create, n)
+		return s.dryRun(c, command, content, create, ch)
 	case content:
 		return nil, refuseParameter("content", "requires dry_run=true")
 	case create:
 		return nil, refuseParameter("create", "requires dry_run=true")
 	}
-	r, err := s.propose(c, raw, command)
+	r, err := s.proposeChange(c, raw, command, ch)
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: s.changed(c, s.deps.Cluster.State(), n, r)}, nil
+	return &answer{status: statusOf(r), body: s.changed(c, s.deps.Cluster.State(), ch, r)}, nil
 }
 
 // changed returns the response to a command that creates a revision. after is the state with it.
-func (s *Server) changed(c *call, after *fsm.State, n *lint.Change, r *fsmpb.Result) *wire.Changed {
-	body := changedJSON(r, s.changeWarnings(c.ctx, after, n, r))
-	body.Notices = s.changeNotices(c.ctx, after, n, r)
-	return &body
+func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, r *fsmpb.Result) *wire.Changed {
+	body := &wire.Changed{Revision: r.GetRevision(), Index: r.GetIndex()}
+	body.Changed, body.Documents = changesJSON(r.GetChanged())
+	body.Warnings, body.Notices = s.changeFindings(c.ctx, after, ch, r)
+	return body
 }
 
 // dryRun answers with what a change would do. With create, a missing fleet counts as an
 // empty one.
-func (s *Server) dryRun(c *call, command *fsmpb.Command, content, create bool, n *lint.Change) (*answer, error) {
+func (s *Server) dryRun(c *call, command *fsmpb.Command, content, create bool, ch *changeRequest) (*answer, error) {
 	tenant, fleet := c.param("tenant"), c.param("fleet")
 	commands := []*fsmpb.Command{command}
 	if _, there := s.deps.Cluster.State().Fleet(tenant, fleet); create && !there {
 		put := &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: tenant, Name: fleet}}}
 		commands = []*fsmpb.Command{put, command}
 	}
-	before, after, r, err := s.tryOut(c, commands...)
+	if err := s.needLevel(c, command); err != nil {
+		return nil, err
+	}
+	if ch != nil {
+		ch.create = create
+	}
+	before, after, r, err := s.previewChange(c, ch, commands...)
 	if err != nil {
 		return nil, err
 	}
-	body, err := s.wouldChange(c, before, after, fleet, n, r, content)
+	body, err := s.wouldChange(c, before, after, fleet, ch, r, content)
 	return &answer{body: body}, err
 }
 
 // wouldChange returns the response to a dry run of a command that creates a revision.
 func (s *Server) wouldChange(
-	c *call, before, after *fsm.State, fleet string, n *lint.Change, r *fsmpb.Result, content bool,
+	c *call, before, after *fsm.State, fleet string, ch *changeRequest, r *fsmpb.Result, content bool,
 ) (*wire.Changed, error) {
 	tenant := c.param("tenant")
-	body := changedJSON(r, c.locate(s.changeWarnings(c.ctx, after, n, r)))
-	body.Notices = c.locate(s.changeNotices(c.ctx, after, n, r))
+	body := s.changed(c, after, ch, r)
+	body.Warnings, body.Notices = c.locate(body.Warnings), c.locate(body.Notices)
 	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, r)
 	row, _ := before.Fleet(tenant, fleet)
 	body.Revision = row.GetRevision()
-	for i := range body.Changed {
-		body.Changed[i].Version = "" // a real change would have another index
+	for _, changes := range [][]wire.Change{body.Changed, body.Documents} {
+		for i := range changes {
+			changes[i].Version = "" // a real change would have another index
+		}
 	}
 	if content {
 		from, _ := before.Revision(tenant, fleet, 0)
 		to, _ := after.Revision(tenant, fleet, 0)
-		if err := s.fill(c.ctx, body.Changed, r.GetChanged(), from, to); err != nil {
+		if err := s.fill(c.ctx, from, to, body.Documents, body.Changed); err != nil {
 			return nil, err
 		}
 	}
-	return &body, nil
-}
-
-func changedJSON(r *fsmpb.Result, warnings []wire.FieldError) wire.Changed {
-	return wire.Changed{
-		Revision: r.GetRevision(), Index: r.GetIndex(),
-		Changed: changesJSON(r.GetChanged()), Warnings: warnings,
-	}
+	return body, nil
 }
 
 func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {
@@ -203,14 +222,27 @@ func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {
 	return out
 }
 
-func changesJSON(changes []*fsmpb.Change) []wire.Change {
-	out := make([]wire.Change, len(changes))
-	for i, c := range changes {
-		out[i] = wire.Change{
-			Op: opJSON(c.GetOp()), Type: fsm.ShortType(c.GetTypeUrl()), Name: c.GetName(), Version: c.GetVersion(),
+// changesJSON separates the changes to Envoy resources from those to documents. It omits the
+// translation inputs, which are internal.
+func changesJSON(changes []*fsmpb.Change) (resources, documents []wire.Change) {
+	resources = []wire.Change{}
+	for _, c := range changes {
+		change := wire.Change{Op: opJSON(c.GetOp()), Type: changeType(c.GetTypeUrl()), Name: c.GetName(), Version: c.GetVersion()}
+		if c.GetTypeUrl() == fsm.TypeDocument {
+			documents = append(documents, change)
+		} else if fsm.IsServed(c.GetTypeUrl()) {
+			resources = append(resources, change)
 		}
 	}
-	return out
+	return resources, documents
+}
+
+// changeType returns the name of a type in a [wire.Change].
+func changeType(url string) string {
+	if url == fsm.TypeDocument {
+		return wire.TypeDocument
+	}
+	return fsm.ShortType(url)
 }
 
 func opJSON(op fsmpb.Change_Op) string {
@@ -224,31 +256,39 @@ func opJSON(op fsmpb.Change_Op) string {
 	}
 }
 
-// fill adds the messages before and after to a list of changes, up to wire.MaxPageBytes. It ends with
-// the context.
-func (s *Server) fill(ctx context.Context, out []wire.Change, changes []*fsmpb.Change, from, to *fsm.Revision) (err error) {
+// fill adds the old and new content to lists of changes, up to a total of wire.MaxPageBytes. It
+// stops when the context is done.
+func (s *Server) fill(ctx context.Context, from, to *fsm.Revision, lists ...[]wire.Change) (err error) {
 	size := 0
-	for i, change := range changes {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if size > wire.MaxPageBytes {
-			out[i].Omitted = true
-			continue
-		}
-		if res, ok := from.Resource(change.GetTypeUrl(), change.GetName()); ok {
-			if out[i].Before, err = s.message(res); err != nil {
+	for _, changes := range lists {
+		for i := range changes {
+			change := &changes[i]
+			if change.Omitted = size > wire.MaxPageBytes; change.Omitted {
+				continue
+			}
+			if change.Before, err = s.content(from, change); err != nil {
 				return err
 			}
-		}
-		if res, ok := to.Resource(change.GetTypeUrl(), change.GetName()); ok {
-			if out[i].After, err = s.message(res); err != nil {
-				return err
+			if change.After, err = s.content(to, change); err != nil || ctx.Err() != nil {
+				return cmp.Or(err, ctx.Err())
 			}
+			size += len(change.Before) + len(change.After)
 		}
-		size += len(out[i].Before) + len(out[i].After)
 	}
 	return nil
+}
+
+// content returns the subject of a change as JSON, or nil if the revision does not have it.
+func (s *Server) content(rev *fsm.Revision, change *wire.Change) ([]byte, error) {
+	url, encode := fsm.TypeURL(change.Type), s.message
+	if change.Type == wire.TypeDocument {
+		url, encode = fsm.TypeDocument, translation.Object
+	}
+	res, ok := rev.Resource(url, change.Name)
+	if !ok {
+		return nil, nil
+	}
+	return encode(res)
 }
 
 // message returns a stored Envoy message as JSON.

@@ -3,10 +3,13 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -32,15 +35,15 @@ type changeSetBody struct {
 	Delete []json.RawMessage `json:"delete"`
 }
 
-// decodeChangeSet decodes a change set with all its resources. It returns either all validation
-// errors or the input for the linter. It stops when the context is done.
-func decodeChangeSet(ctx context.Context, raw []byte, resources Resources, to *fsmpb.ChangeFleet) (*lint.Change, error) {
+// decodeChangeSet decodes a change set with all its resources and documents, or returns all
+// validation errors. It stops when the context is done.
+func (s *Server) decodeChangeSet(ctx context.Context, raw []byte, to *fsmpb.ChangeFleet) (*changeRequest, error) {
 	if raw == nil {
 		return nil, refuseAll([]wire.FieldError{{Detail: "a change set is required", Code: wire.CodeInvalid}})
 	}
 	var in changeSetBody
 	d := decodeBody(raw, &in)
-	notes := d.changeSet(ctx, &in, resources, to)
+	ch := s.changeSet(ctx, d, &in, to)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -49,11 +52,12 @@ func decodeChangeSet(ctx context.Context, raw []byte, resources Resources, to *f
 			d.Errors = []wire.FieldError{{Detail: foreign, Code: wire.CodeInvalid}}
 		}
 	}
-	return notes, d.Err()
+	return ch, d.Err()
 }
 
-// changeSet fills a command from a change set, and returns the input for the linter.
-func (d decoder) changeSet(ctx context.Context, in *changeSetBody, resources Resources, to *fsmpb.ChangeFleet) *lint.Change {
+// changeSet fills a command with the raw items of a change set, and returns the whole request. It
+// records errors in d.
+func (s *Server) changeSet(ctx context.Context, d decoder, in *changeSetBody, to *fsmpb.ChangeFleet) *changeRequest {
 	c := &changeSet{
 		decoder: d, to: to, first: map[resourceID]string{},
 		notes: &lint.Change{Tenant: to.Tenant, Fleet: to.Fleet},
@@ -73,20 +77,60 @@ func (d decoder) changeSet(ctx context.Context, in *changeSetBody, resources Res
 	}
 	more := func() bool { return ctx.Err() == nil && len(c.Errors) < decode.MaxErrors }
 	for i := 0; i < len(in.Upsert) && more(); i++ {
-		res, notes := resources.Decode(ctx, decode.ItemPath("upsert", i), in.Upsert[i])
+		res, notes := s.deps.Resources.Decode(ctx, decode.ItemPath("upsert", i), in.Upsert[i])
 		c.upsert(decode.ItemPath("upsert", i), res, notes)
 	}
 	for i := 0; i < len(in.Delete) && more(); i++ {
 		c.remove(decode.ItemPath("delete", i), in.Delete[i])
 	}
 	c.notes.Upsert = to.Upsert
-	return c.notes
+	req := &translation.Request{
+		Tenant: to.Tenant, Fleet: to.Fleet, Replace: in.Mode == wire.ModeReplace, Upsert: to.Upsert, Delete: to.Delete,
+		DeleteDocuments: in.DeleteDocuments, Retranslate: in.Retranslate, Semantics: in.Semantics, With: &c.notes.With,
+	}
+	if in.Semantics != "" && in.Semantics != wire.SemanticsStrict && in.Semantics != wire.SemanticsKubernetes {
+		c.Fail(wire.CodeInvalid, "semantics", "must be %s or %s, not %q", wire.SemanticsStrict, wire.SemanticsKubernetes, in.Semantics)
+	}
+	if in.Documents != nil {
+		var errs [][]wire.FieldError
+		req.Documents, errs = s.translations.Admit(ctx, in.Documents)
+		for i := 0; i < len(errs) && more(); i++ {
+			path := decode.ItemPath("documents", i)
+			if c.addErrors(path, errs[i]); req.Documents[i].ID() != "" {
+				c.once(path, fsm.TypeDocument, req.Documents[i].ID())
+			}
+		}
+	}
+	for i := 0; i < len(in.DeleteDocuments) && more(); i++ {
+		path, id := decode.ItemPath("delete_documents", i), in.DeleteDocuments[i]
+		if detail := document.CheckID(id); detail != "" {
+			c.Fail(wire.CodeInvalidName, path, "%s", detail)
+		} else {
+			c.once(path, fsm.TypeDocument, id)
+		}
+	}
+	return &changeRequest{command: to, request: req, lint: c.notes}
 }
+
+// addErrors records errors whose paths are relative to the item at path.
+func (d decoder) addErrors(path string, errs []wire.FieldError) {
+	for _, e := range errs {
+		e.Path = strings.TrimSuffix(path+"."+e.Path, ".")
+		d.Errors = append(d.Errors, e)
+	}
+}
+
+// isInternalType reports whether a type is part of the control plane's own storage format.
+func isInternalType(url string) bool { return strings.HasPrefix(url, fsm.TypePrefix+"ecp.fsm.") }
 
 // upsert adds a resource, which is nil if notes are its mistakes.
 func (c *changeSet) upsert(path string, res *fsmpb.Resource, notes []wire.FieldError) {
 	if res == nil {
 		c.Errors = append(c.Errors, notes...)
+		return
+	}
+	if isInternalType(res.GetTypeUrl()) {
+		c.Fail(wire.CodeUnknownType, path, "%s is not a resource type", strings.TrimPrefix(res.GetTypeUrl(), fsm.TypePrefix))
 		return
 	}
 	c.notes.Warnings = append(c.notes.Warnings, notes...)
@@ -107,6 +151,8 @@ func (c *changeSet) remove(path string, raw json.RawMessage) {
 	}
 	before, url := len(c.Errors), fsm.TypeURL(k.Type)
 	switch {
+	case k.Type == wire.TypeDocument || isInternalType(url):
+		c.Fail(wire.CodeUnknownType, path+".type", "%q is not a resource type; to delete a document, use \"delete_documents\"", k.Type)
 	case !plausibleType(k.Type):
 		c.Fail(wire.CodeUnknownType, path+".type", "%q is neither a short type name (such as \"cluster\") nor a type URL", k.Type)
 	case url == fsm.TypeEndpoints || url == fsm.TypeSecret:
@@ -125,7 +171,7 @@ func (c *changeSet) once(path, url, name string) bool {
 	k := resourceID{url, name}
 	if earlier, twice := c.first[k]; twice {
 		c.Fail(wire.CodeDuplicateName, path,
-			"%s %q appears twice in the change set, first at %s", fsm.ShortType(url), name, earlier)
+			"%s %q appears twice in the change set, first at %s", changeType(url), name, earlier)
 		return false
 	}
 	c.first[k] = path

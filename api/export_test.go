@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -16,7 +18,8 @@ func DecodeChangeSet(raw []byte, r Resources) (*fsmpb.ChangeFleet, error) {
 	if err := decode.CheckJSON(raw); err != nil {
 		return nil, err
 	}
-	_, err := decodeChangeSet(context.Background(), raw, r, &to)
+	s := &Server{deps: Deps{Resources: r}, translations: translation.NewCache(func(time.Duration) {})}
+	_, err := s.decodeChangeSet(context.Background(), raw, &to)
 	return &to, err
 }
 

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 
 	"google.golang.org/protobuf/proto"
 
@@ -46,13 +47,17 @@ func headcounts(st *fsm.State, tenant string) map[string]headcount {
 	return counts
 }
 
-func fleetJSON(st *fsm.State, f *fsmpb.Fleet, n headcount) wire.Fleet {
+func (s *Server) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n headcount) wire.Fleet {
 	last, _ := st.Rollout(f.GetTenant(), f.GetName(), 0)
 	out := wire.Fleet{
 		Name: f.GetName(), Tenant: f.GetTenant(), Revision: f.GetRevision(), Index: f.GetIndex(),
 		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: waitsFor(last, n),
 		Labels: labelsJSON(f.GetLabels()), Settings: settingsJSON(f.GetSettings()),
 		Proxies: n.all, Connected: n.connected, Rejected: n.rejected,
+		NeedsRetranslation: s.translations.NeedsRetranslation(ctx, st, f.GetTenant(), f.GetName()),
+	}
+	if last.GetProxy() != "" && out.Reason == last.GetReason() {
+		out.Reason = s.explainedRollout(ctx, st, last).Reason
 	}
 	if newest, ok := st.Revision(f.GetTenant(), f.GetName(), f.GetRevision()); ok {
 		out.Changed = &wire.FleetChange{At: instantJSON(newest.Info.GetAt()), By: newest.Info.GetBy(), Message: newest.Info.GetMessage()}
@@ -64,12 +69,12 @@ func settingsJSON(s *fsmpb.FleetSettings) wire.FleetSettings {
 	return wire.FleetSettings{RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: strategyJSON(s.GetStrategy())}
 }
 
-func getFleet(_ *Server, c *call, st *fsm.State) (any, error) {
+func getFleet(s *Server, c *call, st *fsm.State) (any, error) {
 	f, err := fleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	return fleetJSON(st, f, headcounts(st, f.GetTenant())[f.GetName()]), nil
+	return s.fleetJSON(c.ctx, st, f, headcounts(st, f.GetTenant())[f.GetName()]), nil
 }
 
 // maxHistoryLimit is the revision_history_limit setting of a fleet. A higher value gets

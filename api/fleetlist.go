@@ -2,11 +2,13 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"iter"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -102,7 +104,11 @@ func (q fleetFilter) uses(st *fsm.State, f *fsmpb.Fleet) []wire.ResourceKey {
 	})
 }
 
-func listFleets(_ *Server, c *call, st *fsm.State) (any, error) {
+// maxFleetListTime is the time after which a page of fleets ends early. After a restart, a node must
+// translate each fleet that has documents once, and clients should not time out meanwhile.
+const maxFleetListTime = 5 * time.Second
+
+func listFleets(s *Server, c *call, st *fsm.State) (any, error) {
 	t, err := tenantOf(c, st)
 	if err != nil {
 		return nil, err
@@ -119,10 +125,13 @@ func listFleets(_ *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(c.ctx, maxFleetListTime)
+	defer cancel()
+	p.ctx = ctx
 	counts, filter := headcounts(st, t.GetName()), c.fleetFilter()
 	keep := func(f *fsmpb.Fleet) bool { return c.has(f.GetName()) && filter.selects(st, f, counts[f.GetName()]) }
 	item := func(f *fsmpb.Fleet) wire.Fleet {
-		out := fleetJSON(st, f, counts[f.GetName()])
+		out := s.fleetJSON(c.ctx, st, f, counts[f.GetName()])
 		out.Uses = filter.uses(st, f)
 		return out
 	}

@@ -179,6 +179,9 @@ func (x *contents) expected() ([]wire.TypeConfig, error) {
 		all[url][name] = version
 	}
 	for _, url := range rev.Types() {
+		if !fsm.IsServed(url) {
+			continue
+		}
 		for res := range rev.Resources(url) {
 			note(url, res.GetName(), res.GetVersion())
 			for _, ref := range res.GetReferences() {

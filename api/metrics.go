@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 )
 
 // metrics of the API.
@@ -20,9 +21,11 @@ type metrics struct {
 
 	deliveries prometheus.Counter
 	cut        *prometheus.CounterVec
+
+	translation prometheus.Histogram
 }
 
-func newMetrics(reg prometheus.Registerer, hub *feed.Hub) (*metrics, error) {
+func newMetrics(reg prometheus.Registerer, hub *feed.Hub, translations *translation.Cache) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "http_requests_total",
@@ -45,6 +48,11 @@ func newMetrics(reg prometheus.Registerer, hub *feed.Hub) (*metrics, error) {
 			Name: "ecp_event_subscribers_cut_total",
 			Help: "Event streams that the node closed. The reason label is the error code sent to the client.",
 		}, []string{"reason"}),
+		translation: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name:    "ecp_translation_duration_seconds",
+			Help:    "Time taken to translate a fleet's Gateway API documents into Envoy resources.",
+			Buckets: []float64{.001, .005, .025, .1, .5, 2.5, 10},
+		}),
 	}
 	if reg == nil {
 		return m, nil
@@ -53,8 +61,12 @@ func newMetrics(reg prometheus.Registerer, hub *feed.Hub) (*metrics, error) {
 		Name: "ecp_event_subscribers",
 		Help: "Open event streams (server-sent events and WebSocket).",
 	}, func() float64 { return float64(hub.Readers()) })
+	cached := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "ecp_translation_cache_bytes",
+		Help: "Estimated memory used to cache decoded Gateway API documents and their translations.",
+	}, func() float64 { return float64(translations.Bytes()) })
 	var errs []error
-	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.active, m.deliveries, m.cut, subscribers} {
+	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.active, m.deliveries, m.cut, subscribers, m.translation, cached} {
 		errs = append(errs, reg.Register(c))
 	}
 	return m, errors.Join(errs...)

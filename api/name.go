@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -63,6 +64,8 @@ func (c *call) checkNames() error {
 		switch name {
 		case "tenant", "fleet":
 			detail = checkOwnName(value)
+		case "id":
+			detail = document.CheckID(value)
 		case "revision":
 			if n, err := strconv.ParseUint(value, 10, 64); err != nil || n == 0 {
 				detail = fmt.Sprintf("%q is not a revision number", value)

@@ -32,7 +32,7 @@ func listProxies(s *Server, c *call, st *fsm.State) (any, error) {
 	rows, next := take(p, st.Proxies(t.GetName(), p.after), (*fsmpb.Proxy).GetId, keep)
 	reports, meant := s.reports(c.ctx, t.GetName(), rows...), c.meantFleet(st)
 	return encode(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {
-		return proxyJSON(st, row, reports[row.GetId()], meant), nil
+		return s.proxyJSON(c.ctx, st, row, reports[row.GetId()], meant), nil
 	})
 }
 
@@ -65,7 +65,7 @@ func getProxy(s *Server, c *call, st *fsm.State) (any, error) {
 		return nil, s.orRefused(c, err)
 	}
 	reports := s.reports(c.ctx, row.GetTenant(), row)
-	return proxyJSON(st, row, reports[row.GetId()], c.meantFleet(st)), nil
+	return s.proxyJSON(c.ctx, st, row, reports[row.GetId()], c.meantFleet(st)), nil
 }
 
 // orRefused adds to the refusal that there is no such proxy why the nodes refuse one of that name. Only who may know
@@ -153,7 +153,9 @@ func statusJSON(row *fsmpb.Proxy) string {
 }
 
 // proxyJSON combines a proxy's row with the nodes' reports of its streams.
-func proxyJSON(st *fsm.State, row *fsmpb.Proxy, told proxyReport, meantFleet func(string) string) wire.Proxy {
+func (s *Server) proxyJSON(
+	ctx context.Context, st *fsm.State, row *fsmpb.Proxy, told proxyReport, meantFleet func(string) string,
+) wire.Proxy {
 	out := wire.Proxy{
 		ID: row.GetId(), Tenant: row.GetTenant(), Fleet: row.GetFleet(),
 		Streams: []wire.Stream{}, DuplicateID: severalEnvoys(row.GetStreams()), Status: statusJSON(row),
@@ -178,11 +180,12 @@ func proxyJSON(st *fsm.State, row *fsmpb.Proxy, told proxyReport, meantFleet fun
 		}}
 	}
 	out.Due = dueOf(st, row)
-	s := syncing{revision: out.Due, types: map[string]*fsmpb.TypeReport{}}
+	sync := syncing{revision: out.Due, types: map[string]*fsmpb.TypeReport{}}
 	for _, r := range told.streams {
-		s.add(r)
+		sync.add(r)
 	}
-	s.fill(&out, known == len(row.GetStreams()) && known > 0)
+	sync.fill(&out, known == len(row.GetStreams()) && known > 0)
+	s.blameRejections(ctx, st, row, &out)
 	out.Problem = troubleOf(st, row, &out, told, meantFleet)
 	return out
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"maps"
 	"slices"
 
@@ -10,7 +11,7 @@ import (
 )
 
 // listRejections shows what connected proxies reject now, equal texts together.
-func listRejections(_ *Server, c *call, st *fsm.State) (any, error) {
+func listRejections(s *Server, c *call, st *fsm.State) (any, error) {
 	t, err := tenantOf(c, st)
 	if err != nil {
 		return nil, err
@@ -30,7 +31,38 @@ func listRejections(_ *Server, c *call, st *fsm.State) (any, error) {
 	}
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(key string) bool { return key <= p.after })
 	return paged(p, slices.Values(keys), func(key string) string { return key }, nil,
-		func(key string) *wire.RejectionGroup { return groups[key] }), nil
+		func(key string) *wire.RejectionGroup {
+			g := groups[key]
+			g.Detail = s.blame(c.ctx, st, target{t.GetName(), g.Fleet, g.Revision}, g.Type, g.Detail)
+			return g
+		}), nil
+}
+
+// blame appends to a proxy's error message about a revision the documents that probably caused it.
+// shortType is the rejected type, or "" if it is unknown.
+func (s *Server) blame(ctx context.Context, st *fsm.State, of target, shortType, message string) string {
+	rev, _ := st.Revision(of.tenant, of.fleet, of.revision)
+	url := ""
+	if shortType != "" {
+		url = fsm.TypeURL(shortType)
+	}
+	return s.translations.Blame(ctx, st, rev, url, message)
+}
+
+// blameRejections applies blame to the rejections of a proxy.
+func (s *Server) blameRejections(ctx context.Context, st *fsm.State, row *fsmpb.Proxy, p *wire.Proxy) {
+	for name, status := range p.Types {
+		if status.Rejected == nil {
+			continue
+		}
+		of := target{row.GetTenant(), row.GetFleet(), p.Due}
+		for _, r := range row.GetRejections() {
+			if fsm.ShortType(r.GetTypeUrl()) == name {
+				of.revision = r.GetRevision()
+			}
+		}
+		status.Rejected.Detail = s.blame(ctx, st, of, name, status.Rejected.Detail)
+	}
 }
 
 func addRejection(groups map[string]*wire.RejectionGroup, row *fsmpb.Proxy, r *fsmpb.Rejection) {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"fmt"
 	"iter"
 	"strconv"
@@ -66,45 +67,59 @@ func typeParam(path, name string) (string, error) {
 	return fsm.TypeURL(name), nil
 }
 
-// listResources shows all pages from one revision: the cursor contains its number.
+// listResources lists the Envoy resources of a revision.
 func listResources(s *Server, c *call, st *fsm.State) (any, error) {
 	url, err := typeParam("query.type", c.query.Get("type"))
 	if err != nil {
 		return nil, err
 	}
+	p, rev, err := s.revisionPage(c, st, "resources")
+	if err != nil {
+		return nil, err
+	}
+	return resourcePage(p, rev, func(t string) bool { return fsm.IsServed(t) && (url == "" || t == url) }, s.resourceJSON)
+}
+
+// revisionPage returns the requested page of a list of a revision's contents, and that revision.
+// All pages show the same revision, because the cursor contains its number.
+func (s *Server) revisionPage(c *call, st *fsm.State, kind string) (page, *fsm.Revision, error) {
 	n, err := c.number("revision")
 	if err != nil {
-		return nil, err
+		return page{}, nil, err
 	}
-	p, err := c.page("resources")
+	p, err := c.page(kind)
 	if err != nil {
-		return nil, err
+		return page{}, nil, err
 	}
-	number, after, _ := strings.Cut(p.after, "\x00")
+	var number string
+	number, p.after, _ = strings.Cut(p.after, "\x00")
 	if paged, err := strconv.ParseUint(number, 10, 64); err == nil && n == 0 {
 		n = paged
 	}
 	rev, err := s.revisionOf(c, st, n)
-	if err != nil {
-		return nil, err
-	}
+	return p, rev, err
+}
+
+// resourcePage encodes a page from revisionPage with the resources of the selected types.
+func resourcePage[Item any](
+	p page, rev *fsm.Revision, selected func(url string) bool, item func(*fsmpb.Resource) (Item, error),
+) (json.RawMessage, error) {
 	key := func(res *fsmpb.Resource) string {
 		return fmt.Sprintf("%d\x00%s", rev.Info.GetRevision(), sortKey(res))
 	}
-	rows, next := take(p, resourcesAfter(rev, url, after), key, nil)
-	return encode(p, rows, next, key, s.resourceJSON)
+	rows, next := take(p, resourcesAfter(rev, selected, p.after), key, nil)
+	return encode(p, rows, next, key, item)
 }
 
 // sortKey orders a revision's resources by type and name.
 func sortKey(res *fsmpb.Resource) string { return res.GetTypeUrl() + "\x00" + res.GetName() }
 
-// resourcesAfter yields a revision's resources of one type, of all for "",
-// that lie after a sort key.
-func resourcesAfter(rev *fsm.Revision, url, after string) iter.Seq[*fsmpb.Resource] {
+// resourcesAfter yields a revision's resources of the selected types, starting after a sort key.
+func resourcesAfter(rev *fsm.Revision, selected func(url string) bool, after string) iter.Seq[*fsmpb.Resource] {
 	afterURL, _, _ := strings.Cut(after, "\x00")
 	return func(yield func(*fsmpb.Resource) bool) {
 		for _, t := range rev.Types() {
-			if url != "" && t != url || t < afterURL {
+			if !selected(t) || t < afterURL {
 				continue
 			}
 			for res := range rev.Resources(t) {
@@ -130,7 +145,7 @@ func getResource(s *Server, c *call, st *fsm.State) (any, error) {
 		return nil, err
 	}
 	res, ok := rev.Resource(url, c.param("name"))
-	if !ok {
+	if !ok || !fsm.IsServed(url) {
 		return nil, refuse(wire.CodeResourceNotFound, "fleet %q has no %s %q",
 			c.param("fleet"), fsm.ShortType(url), c.param("name"))
 	}

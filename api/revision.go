@@ -18,11 +18,12 @@ func instantJSON(ns int64) time.Time {
 }
 
 func revisionJSON(info *fsmpb.Revision) wire.Revision {
-	return wire.Revision{
+	out := wire.Revision{
 		Revision: info.GetRevision(), Index: info.GetIndex(), At: instantJSON(info.GetAt()),
-		By: info.GetBy(), Message: info.GetMessage(), Changed: changesJSON(info.GetChanged()),
-		RollbackOf: info.GetRollbackOf(),
+		By: info.GetBy(), Message: info.GetMessage(), RollbackOf: info.GetRollbackOf(),
 	}
+	out.Changed, out.Documents = changesJSON(info.GetChanged())
+	return out
 }
 
 // listRevisions shows the revisions in memory, newest first.
@@ -55,7 +56,9 @@ func getRevision(s *Server, c *call, st *fsm.State) (any, error) {
 	out := revisionJSON(rev.Info)
 	out.Resources = map[string]int{}
 	for _, url := range rev.Types() {
-		out.Resources[fsm.ShortType(url)] = rev.Len(url)
+		if fsm.IsServed(url) {
+			out.Resources[fsm.ShortType(url)] = rev.Len(url)
+		}
 	}
 	return out, nil
 }
@@ -83,10 +86,10 @@ func diffRevisions(s *Server, c *call, st *fsm.State) (any, error) {
 			return nil, err
 		}
 	}
-	changes := fsm.Diff(from, to)
-	out := wire.Diff{From: n, To: to.Info.GetRevision(), Changed: changesJSON(changes)}
+	out := wire.Diff{From: n, To: to.Info.GetRevision()}
+	out.Changed, out.Documents = changesJSON(fsm.Diff(from, to))
 	if content {
-		if err := s.fill(c.ctx, out.Changed, changes, from, to); err != nil {
+		if err := s.fill(c.ctx, from, to, out.Documents, out.Changed); err != nil {
 			return nil, err
 		}
 	}

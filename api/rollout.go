@@ -31,7 +31,7 @@ func getRollout(s *Server, c *call, st *fsm.State) (any, error) {
 		p.Status = http.StatusNotFound
 		return nil, p
 	}
-	out := rolloutJSON(r)
+	out := s.explainedRollout(c.ctx, st, r)
 	if err := s.qualify(c.ctx, f, &out); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (s *Server) countStep(ctx context.Context, of target) (now wire.RolloutStep
 }
 
 // listRollouts shows the rollouts that are kept, newest first.
-func listRollouts(_ *Server, c *call, st *fsm.State) (any, error) {
+func listRollouts(s *Server, c *call, st *fsm.State) (any, error) {
 	f, err := fleetOf(c, st)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,17 @@ func listRollouts(_ *Server, c *call, st *fsm.State) (any, error) {
 	before, _ := strconv.ParseUint(p.after, 10, 64) // "" is from the newest
 	key := func(r *fsmpb.Rollout) string { return strconv.FormatUint(r.GetTo(), 10) }
 	return paged(p, st.Rollouts(f.GetTenant(), f.GetName()), key,
-		func(r *fsmpb.Rollout) bool { return before == 0 || r.GetTo() < before }, rolloutJSON), nil
+		func(r *fsmpb.Rollout) bool { return before == 0 || r.GetTo() < before },
+		func(r *fsmpb.Rollout) wire.Rollout { return s.explainedRollout(c.ctx, st, r) }), nil
+}
+
+// explainedRollout is like rolloutJSON, but the reason for a failure names the documents involved.
+func (s *Server) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.Rollout) wire.Rollout {
+	out := rolloutJSON(r)
+	if r.GetProxy() != "" {
+		out.Reason = s.blame(ctx, st, target{r.GetTenant(), r.GetFleet(), r.GetTo()}, "", out.Reason)
+	}
+	return out
 }
 
 func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
@@ -156,7 +166,7 @@ func control(action fsmpb.ControlRollout_Action) handler {
 		if err != nil {
 			return nil, err
 		}
-		return &answer{status: statusOf(r), body: changedJSON(r, fieldErrors(r.GetWarnings()))}, nil
+		return &answer{status: statusOf(r), body: s.changed(c, s.deps.Cluster.State(), nil, r)}, nil
 	}
 }
 

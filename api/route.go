@@ -143,6 +143,8 @@ func tenantRoutes() []Route {
 			get, fleetPath + "/resources/{type}/{name}", "getResource", viewer, ScopeFleet, KindPlain,
 			with(reading, "revision"), read(getResource),
 		},
+		{get, fleetPath + "/documents", "listDocuments", viewer, ScopeFleet, KindPlain, with(listing, "revision"), read(listDocuments)},
+		{get, fleetPath + "/documents/{id}", "getDocument", viewer, ScopeFleet, KindPlain, with(reading, "revision"), read(getDocument)},
 		{get, fleetPath + "/revisions", "listRevisions", viewer, ScopeFleet, KindPlain, listing, read(listRevisions)},
 		{get, fleetPath + "/revisions/{revision}", "getRevision", viewer, ScopeFleet, KindPlain, reading, read(getRevision)},
 		{

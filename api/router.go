@@ -29,7 +29,8 @@ func newRouter(routes []Route) *router {
 	r := &router{tree: httprouter.New()}
 	for i := range routes {
 		route := &routes[i]
-		path := strings.NewReplacer("{", ":", "}", "").Replace(route.Pattern)
+		// A document ID is the rest of the path, so that its slashes need not be escaped.
+		path := strings.NewReplacer("/documents/{id}", "/documents/*id", "{", ":", "}", "").Replace(route.Pattern)
 		r.tree.Handle(route.Method, path, func(w http.ResponseWriter, _ *http.Request, _ httprouter.Params) {
 			w.(*matched).route = route //nolint:forcetypeassert // find passes nothing else
 		})
@@ -52,7 +53,7 @@ func (r *router) find(method, path string) (*Route, map[string]string) {
 	}
 	decoded := make(map[string]string, len(params))
 	for _, p := range params {
-		value, err := url.PathUnescape(p.Value)
+		value, err := url.PathUnescape(strings.TrimPrefix(p.Value, "/"))
 		if err != nil || value == "" {
 			return nil, nil
 		}

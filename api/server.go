@@ -20,6 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/decode"
 	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/internal/stream"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/openapi"
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -74,8 +75,9 @@ type Server struct {
 	openapi   []byte
 	http      *http.Server
 
-	bodies *decode.Budgets
-	linter *lint.Linter
+	bodies       *decode.Budgets
+	linter       *lint.Linter
+	translations *translation.Cache
 
 	// These ask the nodes once for requests that want the same.
 	statuses *coalescer[target, wire.FleetStatus]
@@ -107,14 +109,16 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		return nil, fmt.Errorf("read the OpenAPI document: %w", err)
 	}
 	hub := feed.New(deps.Cluster, encodeEvent, cfg.EventStreams)
-	m, err := newMetrics(deps.Registry, hub)
+	var m *metrics
+	translations := translation.NewCache(func(took time.Duration) { m.translation.Observe(took.Seconds()) })
+	m, err = newMetrics(deps.Registry, hub, translations)
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
 	s := &Server{
 		cfg: cfg, deps: deps, log: deps.Log, auth: deps.Auth,
 		router: newRouter(routes()), crossOrigin: http.NewCrossOriginProtection(), metrics: m, openapi: doc,
-		bodies: decode.NewBudgets(), hub: hub, draining: make(chan struct{}), stopped: make(chan struct{}),
+		bodies: decode.NewBudgets(), hub: hub, translations: translations, draining: make(chan struct{}), stopped: make(chan struct{}),
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
 	}

@@ -143,7 +143,11 @@ func (w *watch) look(ctx context.Context) wire.FleetStatus {
 	if r, ok := st.Rollout(w.tenant, w.fleet, w.revision); ok && w.revision > 0 && r.GetState() == fsmpb.Rollout_DEGRADED {
 		withdraw(live, r)
 	}
-	return w.sum(st, live, missing(failed))
+	out := w.sum(st, live, missing(failed))
+	for i, r := range out.Rejections {
+		out.Rejections[i].Detail = w.s.blame(ctx, st, w.target, r.Type, r.Detail)
+	}
+	return out
 }
 
 // withdraw corrects what proxies say about a revision that the fleet has gone back from: they have a newer

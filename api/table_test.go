@@ -77,7 +77,7 @@ func shapes() map[string]any {
 		"RolloutStep": wire.RolloutStep{}, "Gate": wire.Gate{}, "Promotion": wire.Promotion{},
 		"Affected": wire.Affected{}, "Change": wire.Change{}, "Revision": wire.Revision{},
 		"RevisionList": wire.List[wire.Revision]{}, "Diff": wire.Diff{}, "Resource": wire.Resource{},
-		"ResourceList": wire.List[wire.Resource]{}, "Endpoints": wire.Endpoints{},
+		"ResourceList": wire.List[wire.Resource]{}, "DocumentList": wire.List[json.RawMessage]{}, "Endpoints": wire.Endpoints{},
 		"EndpointsList": wire.List[wire.Endpoints]{}, "EndpointsWritten": wire.EndpointsWritten{},
 		"Grant": wire.Grant{}, "Whoami": wire.Whoami{}, "Binding": wire.Binding{}, "BindingList": wire.List[wire.Binding]{}, "BindingPut": wire.BindingPut{},
 		"AccessWritten": wire.AccessWritten{}, "Token": wire.Token{}, "TokenList": wire.List[wire.Token]{}, "TokenPut": wire.TokenPut{}, "TokenMade": wire.TokenMade{},

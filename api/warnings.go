@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -29,19 +28,15 @@ func (s *Server) unusedIn(ctx context.Context, q unusedQuery) ([]wire.UnusedReso
 	})
 }
 
-// changeWarnings returns the warnings for a command that creates a revision. st is the state after
-// the command. change is nil unless the command is a change set.
-func (s *Server) changeWarnings(ctx context.Context, st *fsm.State, change *lint.Change, r *fsmpb.Result) []wire.FieldError {
-	if change == nil {
-		return fieldErrors(r.GetWarnings())
+// changeFindings returns the warnings and notices for a command that creates a revision. st is the
+// state after the command. ch is nil unless the command is a change set.
+func (s *Server) changeFindings(ctx context.Context, st *fsm.State, ch *changeRequest, r *fsmpb.Result) (warnings, notices []wire.FieldError) {
+	if ch == nil {
+		return fieldErrors(r.GetWarnings()), nil
 	}
-	return s.linter.Warnings(ctx, st, change, r)
-}
-
-// changeNotices is like changeWarnings, but returns the notices.
-func (s *Server) changeNotices(ctx context.Context, st *fsm.State, change *lint.Change, r *fsmpb.Result) []wire.FieldError {
-	if change == nil {
-		return nil
+	if plan := ch.plan; plan != nil {
+		warnings, notices = plan.Warnings, plan.Notices
+		r = &fsmpb.Result{Revision: r.GetRevision(), Changed: r.GetChanged(), Warnings: plan.Relocate(r.GetWarnings())}
 	}
-	return s.linter.Notices(ctx, st, change, r)
+	return append(warnings, s.linter.Warnings(ctx, st, ch.lint, r)...), append(notices, s.linter.Notices(ctx, st, ch.lint, r)...)
 }

@@ -115,17 +115,17 @@ func (s *Server) tryOut(c *call, commands ...*fsmpb.Command) (before, after *fsm
 			return nil, nil, nil, err
 		}
 	}
-	return s.simulate(c, commands...)
+	if before, err = s.confirmed(c.ctx); err != nil {
+		return nil, nil, nil, err
+	}
+	after, r, err = c.simulate(before, commands...)
+	return before, after, r, err
 }
 
-// simulate is like tryOut, but does not check the cluster's feature level.
-func (s *Server) simulate(c *call, commands ...*fsmpb.Command) (before, after *fsm.State, r *fsmpb.Result, err error) {
+// simulate is like tryOut, but uses the given state and does not check its feature level.
+func (c *call) simulate(before *fsm.State, commands ...*fsmpb.Command) (after *fsm.State, r *fsmpb.Result, err error) {
 	for _, command := range commands {
 		command.By = c.principal.Shown()
-	}
-	before, err = s.confirmed(c.ctx)
-	if err != nil {
-		return nil, nil, nil, err
 	}
 	c.reflect(before)
 	entry := &fsmpb.Entry{Stamp: before.Stamp(), Commands: commands}
@@ -135,7 +135,7 @@ func (s *Server) simulate(c *call, commands ...*fsmpb.Command) (before, after *f
 			break
 		}
 	}
-	return before, after, r, err
+	return after, r, err
 }
 
 // needLevel refuses a command that the cluster's feature level does not know. Apply

@@ -310,6 +310,12 @@ paths:
         listeners or clusters (`would_empty`), grows the configuration by more than half and by at least 100 resources or 1 MB
         (`would_grow`), removes more than half of four or more listeners, clusters or routes (`would_shrink`), or was already
         rejected by a proxy (`rejected_before`).
+
+        Gateway API documents are translated into Envoy resources whose names start with `gateway/`, and both are stored in the
+        same revision. A change that violates a document's schema, or that introduces a false `Accepted` or `ResolvedRefs`
+        condition, fails with `invalid_document`, even with `force`. Conditions that were already false are returned as notices.
+        Generated resources cannot be changed directly (`generated_resource`). Storing documents requires feature level 12; a
+        dry run does not.
       parameters:
         - *key
         - &dry_run {name: dry_run, in: query, description: Store nothing, schema: {type: boolean}}
@@ -398,8 +404,8 @@ paths:
       tags: [configuration]
       summary: List a revision's resources, by type URL and name
       description: |
-        All pages show the same revision. Revisions that are no longer in memory, including those of deleted fleets, are read from
-        the archive, if configured.
+        Includes generated resources, but not documents. All pages show the same revision. Revisions that are no longer in memory,
+        including those of deleted fleets, are read from the archive, if configured.
       parameters:
         - {name: type, in: query, description: 'A short type name, or a type URL without `type.googleapis.com/`', schema: {type: string}}
         - &revision {name: revision, in: query, description: Defaults to the current revision, schema: {$ref: '#/components/schemas/Index'}}
@@ -431,6 +437,39 @@ paths:
           description: The resource
           headers: *headers
           content: {application/json: {schema: {$ref: '#/components/schemas/Resource'}}}
+        default: *problem
+  /api/v1/tenants/{tenant}/fleets/{fleet}/documents:
+    parameters: [*tenant, *fleet]
+    get:
+      operationId: listDocuments
+      tags: [configuration]
+      summary: List a revision's Gateway API documents, by ID
+      description: |
+        Each object has its defaults and, if its kind has one, the standard `status` for that revision. All pages show the same
+        revision. Revisions that are no longer in memory are read from the archive, if configured.
+      parameters: [*revision, *limit, *cursor, *min_index, *epoch, *consistency]
+      responses:
+        '200':
+          description: A page
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/DocumentList'}}}
+        default: *problem
+  /api/v1/tenants/{tenant}/fleets/{fleet}/documents/{id}:
+    parameters:
+      - *tenant
+      - *fleet
+      - {name: id, in: path, required: true, description: The slashes may be literal or escaped, schema: {$ref: '#/components/schemas/DocumentID'}}
+    get:
+      operationId: getDocument
+      tags: [configuration]
+      summary: Get a Gateway API document with its status
+      description: Revisions that are no longer in memory are read from the archive, if configured.
+      parameters: [*revision, *min_index, *epoch, *consistency]
+      responses:
+        '200':
+          description: The document
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/Document'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/revisions:
     parameters: [*tenant, *fleet]
@@ -1986,17 +2025,22 @@ components:
       type: object
       description: An Envoy v3 message in protobuf JSON format
       additionalProperties: true
+    Document:
+      type: object
+      description: A Gateway API object, Service, Namespace or ConfigMap, in Kubernetes' JSON format
+      additionalProperties: true
+    DocumentID: {type: string, minLength: 1, description: '`KIND/NAMESPACE/NAME`, or `Namespace/NAME`', example: HTTPRoute/default/shop}
 
     Code:
       type: string
       description: |
         | status | codes |
         | --- | --- |
-        | 400 | `malformed_json`, `malformed_yaml`, `unknown_field`, `unknown_type`, `invalid_argument`, `invalid_parameter`, `invalid_name`, `invalid_resource`, `invalid_cursor`, `invalid_idempotency_key`, `invalid_snapshot`, `duplicate_name`, `not_staged`, `inline_secret` |
+        | 400 | `malformed_json`, `malformed_yaml`, `unknown_field`, `unknown_type`, `invalid_argument`, `invalid_parameter`, `invalid_name`, `invalid_resource`, `invalid_document`, `invalid_cursor`, `invalid_idempotency_key`, `invalid_snapshot`, `duplicate_name`, `not_staged`, `inline_secret` |
         | 401, 403 | `unauthenticated`, `forbidden` |
-        | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found` |
+        | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `document_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found` |
         | 405, 408, 426 | `method_not_allowed`; `request_timeout`, `too_slow` (ends a stream; never an HTTP status); `upgrade_required` |
-        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `address_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source` |
+        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `address_conflict`, `generated_resource`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source` |
         | 410 | `epoch_changed`, `events_gone` |
         | 413, 415, 422 | `body_too_large`, `unsupported_media_type`, `idempotency_mismatch` or `apply_failed` |
         | 429 | `too_many_requests` |
@@ -2013,6 +2057,7 @@ components:
         - invalid_parameter
         - invalid_name
         - invalid_resource
+        - invalid_document
         - invalid_cursor
         - invalid_idempotency_key
         - invalid_snapshot
@@ -2026,6 +2071,7 @@ components:
         - fleet_not_found
         - revision_not_found
         - resource_not_found
+        - document_not_found
         - endpoints_not_found
         - secret_not_found
         - issuer_not_found
@@ -2054,6 +2100,7 @@ components:
         - in_use
         - no_rollout
         - address_conflict
+        - generated_resource
         - proxy_connected
         - would_lose_quorum
         - foreign_snapshot
@@ -2188,6 +2235,7 @@ components:
         connected: {type: integer, minimum: 0}
         rejected: {type: integer, minimum: 0, description: Connected proxies with an outstanding rejection (NACK)}
         changed: {$ref: '#/components/schemas/FleetChange'}
+        needs_retranslation: {type: boolean, description: 'This node would generate different resources from the stored documents, because of an upgrade'}
         uses: {type: array, maxItems: 100, description: 'With `endpoints` or `secret`: up to 100 resources that use the service or secret', items: {$ref: '#/components/schemas/ResourceKey'}}
     FleetChange:
       type: object
@@ -2257,7 +2305,7 @@ components:
       properties:
         message: {type: string, maxLength: 4096}
         expect_revision: {type: integer, minimum: 0, description: The change fails with `revision_conflict` unless the fleet is at this revision}
-        mode: {type: string, enum: [merge, replace], default: merge, description: '`replace` removes resources that are not listed'}
+        mode: {type: string, enum: [merge, replace], default: merge, description: '`replace` removes raw resources that are not listed. If `documents` is not empty, it also removes the other documents, except those labelled `ecp.internal/expose`'}
         upsert:
           type: array
           description: |
@@ -2272,6 +2320,20 @@ components:
         delete: {type: array, items: {$ref: '#/components/schemas/ResourceKey'}}
         strategy: {$ref: '#/components/schemas/Strategy'}
         with: {$ref: '#/components/schemas/LiveNames'}
+        documents: &documents
+          type: array
+          description: |
+            Objects to add or update. Every change to documents uses the tenant's current secrets and certificates; an empty list
+            does only that. If an upgrade has changed the translation, the revision includes the difference, with a notice.
+          items: {$ref: '#/components/schemas/Document'}
+        delete_documents: &deleteDocuments {type: array, description: IDs that do not exist are ignored, items: {$ref: '#/components/schemas/DocumentID'}}
+        retranslate: &retranslate {type: boolean, description: 'Translate the stored documents again. Without other changes, the revision contains only the differences caused by an upgrade'}
+        semantics: &semantics
+          type: string
+          enum: [strict, kubernetes]
+          description: |
+            `kubernetes` stores documents with false conditions, returns those as notices, and requires Service documents. The
+            fleet keeps the setting for as long as it has documents; initially it is `strict`.
     LiveNames:
       type: object
       description: |
@@ -2293,6 +2355,11 @@ components:
         delete: {type: array, items: {$ref: '#/components/schemas/ResourceKey'}}
         strategy: {$ref: '#/components/schemas/Strategy'}
         with: {$ref: '#/components/schemas/LiveNames'}
+        documents: *documents
+        delete_documents: *deleteDocuments
+        retranslate: *retranslate
+        semantics: *semantics
+        fleet_secrets: {type: array, description: 'Like `secrets`, but a new secret is restricted to the fleet', items: {type: object, additionalProperties: true}}
         endpoints: {type: array, description: 'ClusterLoadAssignments, each with its `cluster_name`', items: {type: object, additionalProperties: true}}
         secrets: {type: array, description: 'Envoy Secrets, each with its `name`; existing ones keep their fleets', items: {type: object, additionalProperties: true}}
     Applied:
@@ -2427,6 +2494,7 @@ components:
         revision: {type: integer, minimum: 0, description: 'The new revision, or the current one for a no-op or dry run'}
         index: {$ref: '#/components/schemas/Index'}
         changed: {type: array, items: {$ref: '#/components/schemas/Change'}}
+        documents: {type: array, description: Changed Gateway API documents, items: {$ref: '#/components/schemas/Change'}}
         warnings: {type: array, items: {$ref: '#/components/schemas/FieldError'}}
         notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
@@ -2447,7 +2515,7 @@ components:
       required: [op, type, name]
       properties:
         op: {type: string, enum: [added, updated, removed]}
-        type: {type: string}
+        type: {type: string, description: 'For a document, the type is `document`, the name is its ID, and `before` and `after` are objects'}
         name: {type: string}
         version: {type: string}
         before: {$ref: '#/components/schemas/Message'}
@@ -2464,6 +2532,7 @@ components:
         by: {type: string}
         message: {type: string}
         changed: {type: array, items: {$ref: '#/components/schemas/Change'}}
+        documents: {type: array, description: Changed Gateway API documents, items: {$ref: '#/components/schemas/Change'}}
         rollback_of: {type: integer, minimum: 1}
         resources:
           type: object
@@ -2484,6 +2553,7 @@ components:
         from: {$ref: '#/components/schemas/Index'}
         to: {$ref: '#/components/schemas/Index'}
         changed: {type: array, items: {$ref: '#/components/schemas/Change'}}
+        documents: {type: array, description: Changed Gateway API documents, items: {$ref: '#/components/schemas/Change'}}
     Resource:
       type: object
       additionalProperties: false
@@ -2496,6 +2566,13 @@ components:
         aliases: {type: array, items: {type: string}}
         ttl: {type: string}
         resource: {$ref: '#/components/schemas/Message'}
+    DocumentList:
+      type: object
+      additionalProperties: false
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Document'}}
+        next: {type: string}
     ResourceList:
       type: object
       additionalProperties: false

@@ -29,7 +29,7 @@ var limitSections = []struct {
 }{
 	{"Requests to the REST API", []string{
 		"api/wire.MaxBodyBytes", "api/wire.MaxBodyValues", "api/resource.maxDepth", "api.Config.RequestLimit", "api.maxStatusWait",
-		"--caller-rate", "api/internal/authn.MaxTokenLife", "api.maxKeyBytes", "fsm.maxRememberedFor",
+		"--caller-rate", "api/internal/authn.MaxTokenLife", "api.maxKeyBytes", "fsm.maxRememberedFor", "api.maxTranslatedBytes",
 	}},
 	{"Names, labels and messages", []string{
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
@@ -50,7 +50,7 @@ var limitSections = []struct {
 	{"Lists in responses", []string{
 		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "api.maxNamed", "api.maxRejections", "archive.maxRange",
 	}},
-	{"Nodes", []string{"cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane.maxFleetSeries", "cmd/envoy-control-plane.maxRenewedSeries"}},
+	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane.maxFleetSeries", "cmd/envoy-control-plane.maxRenewedSeries"}},
 }
 
 // TestLimitsReference makes docs/reference/limits.md of the limits in the source.

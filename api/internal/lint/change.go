@@ -62,6 +62,9 @@ func (c *Change) reusedAddresses(before, after *fsm.Revision) (out []wire.FieldE
 		}
 	}
 	for i, res := range c.Upsert {
+		if generated(before, res.GetName()) {
+			continue
+		}
 		for _, bind := range res.GetBinds() {
 			if owner := owners[bind]; owner != "" && owner != res.GetName() {
 				out = append(out, wire.FieldError{

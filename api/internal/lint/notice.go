@@ -31,15 +31,15 @@ func (l *Linter) Notices(ctx context.Context, st *fsm.State, c *Change, r *fsmpb
 	for _, x := range r.GetChanged() {
 		ops[resourceKey{x.GetTypeUrl(), x.GetName()}] = x.GetOp()
 	}
-	var edits []edit
-	for i, res := range c.Upsert {
-		if op, ok := ops[resourceKey{res.GetTypeUrl(), res.GetName()}]; ok {
-			edits = append(edits, edit{fmt.Sprintf("upsert[%d]", i), res, op == fsmpb.Change_ADDED})
-		}
-	}
 	// Either revision is nil if this node lags far behind or no longer has it in memory.
 	before, _ := st.Revision(c.Tenant, c.Fleet, r.GetRevision()-1)
 	after, _ := st.Revision(c.Tenant, c.Fleet, r.GetRevision())
+	var edits []edit
+	for i, res := range c.Upsert {
+		if op, ok := ops[resourceKey{res.GetTypeUrl(), res.GetName()}]; ok && !generated(after, res.GetName()) {
+			edits = append(edits, edit{fmt.Sprintf("upsert[%d]", i), res, op == fsmpb.Change_ADDED})
+		}
+	}
 	return slices.Concat(
 		rolledBackRoutes(st, after, edits),
 		shadowedRoutes(ctx, before, edits),

@@ -3,7 +3,11 @@ package lint
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // maxDistance is the maximum number of consecutive characters in which similar names differ.
@@ -28,6 +32,11 @@ func ClosestName(name string, lists ...iter.Seq[string]) string {
 		}
 	}
 	return best
+}
+
+// ClosestService is like ClosestName, for the services that have endpoints in a tenant or in with.
+func ClosestService(st *fsm.State, tenant, name string, with []string) string {
+	return ClosestName(name, slices.Values(with), mapped(st.EndpointsOf(tenant, ""), (*fsmpb.Endpoints).GetService))
 }
 
 // mapped yields part(row) for each row.

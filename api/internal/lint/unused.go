@@ -66,6 +66,9 @@ func (l *Linter) Unused(ctx context.Context, st *fsm.State, rev *fsm.Revision, w
 	a := &analysis{ctx: ctx, linter: l, st: st, rev: rev, wildcards: wildcards}
 	var all []*fsmpb.Resource
 	for _, url := range rev.Types() {
+		if !fsm.IsServed(url) {
+			continue
+		}
 		for res := range rev.Resources(url) {
 			if all = append(all, res); wildcardDetails[url] != "" {
 				break // one resource represents the whole type
@@ -91,7 +94,7 @@ func (a *analysis) misnamedServices() (out []wire.UnusedResource) {
 			if _, ok := a.st.Endpoints(tenant, ref.GetName()); ok {
 				continue
 			}
-			suggested := ClosestName(ref.GetName(), mapped(a.st.EndpointsOf(tenant, ""), (*fsmpb.Endpoints).GetService))
+			suggested := ClosestService(a.st, tenant, ref.GetName(), nil)
 			row := &fsmpb.Resource{TypeUrl: fsm.TypeEndpoints, Name: suggested}
 			if suggested != "" && a.unreferenced(fsmpb.Reference_ENDPOINTS, []*fsmpb.Resource{row}, fsm.TypeCluster)[suggested] {
 				out = append(out, wire.UnusedResource{
@@ -121,6 +124,9 @@ func (a *analysis) suspects(resources []*fsmpb.Resource) []suspect {
 	seen := map[string]bool{}
 	for i, res := range resources {
 		url, name := res.GetTypeUrl(), res.GetName()
+		if generated(a.rev, name) && wildcardDetails[url] == "" {
+			continue
+		}
 		x := suspect{index: i, key: &fsmpb.ResourceKey{TypeUrl: url, Name: name}, certain: a.rev.Len(fsm.TypeListener) > 0}
 		switch url {
 		case fsm.TypeCluster, fsm.TypeListener:
@@ -216,6 +222,9 @@ func (a *analysis) requests() map[string]map[string]requester {
 	read := 0
 	for _, by := range [...]string{fsm.TypeListener, fsm.TypeExtension} {
 		for res := range a.rev.Resources(by) {
+			if generated(a.rev, res.GetName()) {
+				continue // it requests only what its references name
+			}
 			if read++; read > maxParsed || a.ctx.Err() != nil {
 				a.truncated = true
 				return a.requested

@@ -206,6 +206,9 @@ func (c *Checker) find(r *http.Request) (*routers.Route, map[string]string) {
 // match compares a path's template with an escaped path, segment by segment.
 func match(template, path string) (map[string]string, bool) {
 	want, have := strings.Split(template, "/"), strings.Split(path, "/")
+	if last := len(want) - 1; strings.HasSuffix(template, "/documents/{id}") && len(have) > last {
+		have = append(have[:last], strings.Join(have[last:], "/")) // the ID may contain literal slashes
+	}
 	if len(want) != len(have) {
 		return nil, false
 	}

@@ -1,0 +1,46 @@
+package api
+
+import (
+	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// listDocuments lists the documents of a revision by ID, with their status.
+func listDocuments(s *Server, c *call, st *fsm.State) (any, error) {
+	p, rev, err := s.revisionPage(c, st, "documents")
+	if err != nil {
+		return nil, err
+	}
+	var snapshot *translation.Snapshot
+	if translation.HasDocuments(rev) {
+		if snapshot, err = s.translations.Snapshot(c.ctx, st, rev); err != nil {
+			return nil, err
+		}
+	}
+	return resourcePage(p, rev, func(url string) bool { return url == fsm.TypeDocument }, snapshot.ObjectWithStatus)
+}
+
+func getDocument(s *Server, c *call, st *fsm.State) (any, error) {
+	n, err := c.number("revision")
+	if err != nil {
+		return nil, err
+	}
+	rev, err := s.revisionOf(c, st, n)
+	if err != nil {
+		return nil, err
+	}
+	id := c.param("id")
+	res, ok := rev.Resource(fsm.TypeDocument, id)
+	if !ok {
+		closest := lint.ClosestName(id, mapped(rev.Resources(fsm.TypeDocument), (*fsmpb.Resource).GetName))
+		return nil, refuse(wire.CodeDocumentNotFound, "fleet %q has no document %q%s", c.param("fleet"), id, lint.Suggestion(closest))
+	}
+	snapshot, err := s.translations.Snapshot(c.ctx, st, rev)
+	if err != nil {
+		return nil, err
+	}
+	return snapshot.ObjectWithStatus(res)
+}

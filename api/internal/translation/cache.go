@@ -1,0 +1,204 @@
+package translation
+
+import (
+	"context"
+	"crypto/sha256"
+	"math"
+	"sync"
+	"time"
+	"weak"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/org/envoy-control-plane/api/internal/document"
+	"github.com/org/envoy-control-plane/api/internal/gateway"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// maxCacheBytes is the estimated memory that a node uses to cache decoded documents and their
+// translations. Above it, the least recently used fleets are evicted, and their next change is slower.
+const maxCacheBytes = 256 << 20
+
+// maxRemembered is the capacity of each cache of small values.
+const maxRemembered = 100_000
+
+// Cache translates the documents of all fleets, and caches the work.
+type Cache struct {
+	observe   func(time.Duration)
+	limit     int
+	validator func() *document.Validator
+
+	// admitted holds the outcome of validating an object, by the SHA-256 of its text.
+	admitted *lru.Cache[[sha256.Size]byte, version]
+	// verdicts outlive the entries in fleets, so that listing fleets translates each revision once.
+	verdicts *lru.Cache[fleetKey, verdict]
+	blames   *lru.Cache[blameKey, string]
+
+	mu      sync.Mutex
+	fleets  *simplelru.LRU[fleetKey, *fleet]
+	size    int // the sum of the fleets' sizes
+	writers map[fleetKey]*writers
+}
+
+type fleetKey struct{ tenant, name string }
+
+// verdict records whether a revision needs retranslation. Revisions are compared by address, since
+// their numbers and indexes can repeat after a restore.
+type verdict struct {
+	revision weak.Pointer[fsm.Revision]
+	outdated bool
+}
+
+// fleet holds the cached work for one fleet.
+type fleet struct {
+	size int // guarded by Cache.mu
+
+	lock       mutex // guards the other fields
+	observe    func(time.Duration)
+	translator gateway.Translator
+	// current belongs to the latest revision. planned is the outcome of the last change or dry run,
+	// and becomes current if it is stored. past belongs to the last older revision that was read.
+	// Each may be nil.
+	current, planned, past *Snapshot
+}
+
+// writers is the queue of requests that change one fleet.
+type writers struct {
+	lock  mutex
+	count int // guarded by Cache.mu
+}
+
+// mutex is a lock whose waiters can be cancelled.
+type mutex chan struct{}
+
+func (m mutex) acquire(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (m mutex) release() { <-m }
+
+// NewCache returns an empty cache. It calls observe with the duration of each translation.
+func NewCache(observe func(time.Duration)) *Cache {
+	c := &Cache{
+		observe: observe, limit: maxCacheBytes, validator: sync.OnceValue(document.NewValidator),
+		writers: map[fleetKey]*writers{},
+	}
+	// These constructors fail only if the size is not positive.
+	c.admitted, _ = lru.New[[sha256.Size]byte, version](maxRemembered)
+	c.verdicts, _ = lru.New[fleetKey, verdict](maxRemembered)
+	c.blames, _ = lru.New[blameKey, string](maxBlames)
+	c.fleets, _ = simplelru.NewLRU[fleetKey, *fleet](math.MaxInt, nil)
+	return c
+}
+
+// Bytes returns the estimated size of the cache.
+func (c *Cache) Bytes() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.size
+}
+
+// Serialize waits until no other caller is changing a fleet. Concurrent changes would be planned
+// from the same revision, and all but one would have to be translated again.
+func (c *Cache) Serialize(ctx context.Context, tenant, name string) (done func(), err error) {
+	key := fleetKey{tenant, name}
+	c.mu.Lock()
+	w := c.writers[key]
+	if w == nil {
+		w = &writers{lock: make(mutex, 1)}
+		c.writers[key] = w
+	}
+	w.count++
+	c.mu.Unlock()
+	leave := func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if w.count--; w.count == 0 {
+			delete(c.writers, key)
+		}
+	}
+	if err := w.lock.acquire(ctx); err != nil {
+		leave()
+		return nil, err
+	}
+	return func() { w.lock.release(); leave() }, nil
+}
+
+// open locks a fleet's entry, creating it if necessary. The caller must call close.
+func (c *Cache) open(ctx context.Context, key fleetKey) (*fleet, error) {
+	c.mu.Lock()
+	f, ok := c.fleets.Get(key)
+	if !ok {
+		f = &fleet{lock: make(mutex, 1), observe: c.observe}
+		c.fleets.Add(key, f)
+	}
+	c.mu.Unlock()
+	return f, f.lock.acquire(ctx)
+}
+
+// close unlocks a fleet's entry, and evicts other entries if the cache has become too large.
+func (c *Cache) close(key fleetKey, f *fleet) {
+	defer f.lock.release()
+	const overhead = 1 << 10
+	// The current and planned snapshots share most of their memory.
+	size := overhead + max(f.current.bytes(), f.planned.bytes()) + f.past.bytes()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cached, _ := c.fleets.Get(key); cached != f {
+		return // evicted while it was open
+	}
+	c.size += size - f.size
+	f.size = size
+	for c.size > c.limit && c.fleets.Len() > 1 {
+		_, oldest, _ := c.fleets.RemoveOldest()
+		c.size -= oldest.size
+	}
+}
+
+// HasDocuments reports whether a revision, which may be nil, has documents.
+func HasDocuments(rev *fsm.Revision) bool { return rev.Len(fsm.TypeDocument) > 0 }
+
+// Snapshot returns the translation of a revision that has documents. The revision may come from st
+// or from the archive.
+func (c *Cache) Snapshot(ctx context.Context, st *fsm.State, rev *fsm.Revision) (*Snapshot, error) {
+	key := fleetKey{rev.Info.GetTenant(), rev.Info.GetFleet()}
+	f, err := c.open(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer c.close(key, f)
+	if latest, _ := st.Revision(key.tenant, key.name, 0); latest == rev {
+		return f.loadCurrent(ctx, rev)
+	}
+	s, err := f.load(ctx, rev, &gateway.Translator{}) // leaves the fleet's encoded routes alone
+	if err == nil && s != f.current && s != f.planned {
+		f.past = s
+	}
+	return s, err
+}
+
+// NeedsRetranslation reports whether this node would generate other resources for a fleet than its
+// latest revision has. It returns false if the context ends first.
+func (c *Cache) NeedsRetranslation(ctx context.Context, st *fsm.State, tenant, name string) bool {
+	rev, _ := st.Revision(tenant, name, 0)
+	if !HasDocuments(rev) {
+		return false
+	}
+	key, id := fleetKey{tenant, name}, weak.Make(rev)
+	if v, ok := c.verdicts.Get(key); ok && v.revision == id {
+		return v.outdated
+	}
+	s, err := c.Snapshot(ctx, st, rev)
+	if ctx.Err() != nil {
+		return false
+	}
+	outdated := err == nil && len(s.drift(rev)) > 0
+	c.verdicts.Add(key, verdict{id, outdated})
+	return outdated
+}

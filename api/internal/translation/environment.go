@@ -1,0 +1,93 @@
+package translation
+
+import (
+	"slices"
+
+	xdstypev3 "github.com/cncf/xds/go/xds/type/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+type resourceID struct{ typeURL, name string }
+
+// environment implements [gateway.Environment] for a state and an optional change to it.
+type environment struct {
+	st            *fsm.State
+	tenant, fleet string
+	base          *fsm.Revision // nil before the fleet's first revision
+	// edits holds the raw resources that the change upserts, and nil for those that it deletes.
+	edits map[resourceID]*fsmpb.Resource
+	// secrets overrides the state; see [Request.pendingSecrets].
+	secrets map[string]bool
+}
+
+// isCertificateFor reports whether a fleet can use a secret as a TLS certificate.
+func isCertificateFor(x *fsmpb.Secret, fleet string) bool {
+	return fsm.Serves(x, fleet) && x.GetInfo().GetKind() == "tls_certificate"
+}
+
+func (e *environment) HasSecret(name string) bool {
+	if usable, ok := e.secrets[name]; ok {
+		return usable
+	}
+	x, ok := e.st.Secret(e.tenant, name)
+	return ok && isCertificateFor(x, e.fleet)
+}
+
+func (e *environment) ChallengeNames(secret string) []string {
+	certificate, ok := e.st.Certificate(e.tenant, secret)
+	if !ok {
+		return nil
+	}
+	if fleets := e.st.CertificateFleets(e.tenant, secret); len(fleets) > 0 && !slices.Contains(fleets, e.fleet) {
+		return nil // do not reveal the names of another fleet's certificate
+	}
+	if issuer, ok := e.st.Issuer(e.tenant, certificate.GetSpec().GetIssuer()); !ok || issuer.GetSpec().GetDns() != nil {
+		return nil
+	}
+	return slices.Clone(certificate.GetSpec().GetNames())
+}
+
+func (e *environment) Thumbprint() string {
+	account, _ := e.st.Account(e.tenant)
+	return account.GetThumbprint()
+}
+
+func (e *environment) HasCluster(name string) bool { return e.raw(fsm.TypeCluster, name) != nil }
+
+func (e *environment) FilterType(name string) string {
+	return filterType(e.raw(fsm.TypeExtension, name))
+}
+
+// raw returns a raw resource as it is after the change, or nil.
+func (e *environment) raw(typeURL, name string) *fsmpb.Resource {
+	if reserved(name) {
+		return nil
+	}
+	res, edited := e.edits[resourceID{typeURL, name}]
+	if !edited {
+		res, _ = e.base.Resource(typeURL, name)
+	}
+	return res
+}
+
+// filterType returns the type of the configuration in a TypedExtensionConfig, which may be nil.
+// Like Envoy, it looks inside a TypedStruct.
+func filterType(res *fsmpb.Resource) string {
+	var extension corev3.TypedExtensionConfig
+	if proto.Unmarshal(res.GetBody(), &extension) != nil {
+		return ""
+	}
+	config := extension.GetTypedConfig()
+	switch config.MessageName() {
+	case "xds.type.v3.TypedStruct", "udpa.type.v1.TypedStruct": // they have the same fields
+		var wrapper xdstypev3.TypedStruct
+		if proto.Unmarshal(config.GetValue(), &wrapper) == nil {
+			return wrapper.GetTypeUrl()
+		}
+	}
+	return config.GetTypeUrl()
+}

@@ -1,0 +1,104 @@
+package translation
+
+import (
+	"slices"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Request is a decoded change set.
+type Request struct {
+	Tenant, Fleet string
+	// Replace, Upsert and Delete describe the change to the raw resources.
+	Replace bool
+	Upsert  []*fsmpb.Resource
+	Delete  []*fsmpb.ResourceKey
+	// Documents are in request order, and have distinct IDs. An empty list that is not nil refreshes
+	// the inputs of the translation.
+	Documents       []Admitted
+	DeleteDocuments []string
+	Retranslate     bool
+	// Semantics is empty to keep the fleet's.
+	Semantics string
+	// With names the endpoints and secrets that are written together with the change. They count as
+	// present.
+	With *wire.LiveNames
+	// Secrets holds the commands for those secrets in With that are part of the same batch.
+	Secrets []*fsmpb.PutSecret
+}
+
+// concernsDocuments reports whether the request has any field that is about documents.
+func (r *Request) concernsDocuments() bool { return r.Retranslate || r.editsDocuments() }
+
+func (r *Request) editsDocuments() bool {
+	return r.Documents != nil || len(r.DeleteDocuments) > 0 || r.Semantics != ""
+}
+
+// MayTranslate reports whether [Cache.Plan] should be called for the request. Unlike Plan, it
+// accepts a state that lags behind, so that most raw changes need no read index from the leader.
+func (r *Request) MayTranslate(st *fsm.State) bool {
+	isFilter := func(res *fsmpb.Resource) bool { return res.GetTypeUrl() == fsm.TypeExtension }
+	if st.FeatureLevel() >= fsm.LevelDocuments && slices.ContainsFunc(r.Upsert, isFilter) {
+		return true
+	}
+	base, _ := st.Revision(r.Tenant, r.Fleet, 0)
+	return r.concernsDocuments() || r.needsTranslation(base)
+}
+
+// needsTranslation reports whether the request can change what is generated for a revision. A raw
+// change can do so too: listeners declare the types of their filters, and an unresolved reference
+// may become valid. Removing a raw resource that documents need is refused by package fsm.
+func (r *Request) needsTranslation(base *fsm.Revision) bool {
+	if !HasDocuments(base) {
+		return len(r.Documents) > 0
+	}
+	inputs, err := recordedInputs(base)
+	if err != nil || r.concernsDocuments() {
+		return true
+	}
+	return slices.ContainsFunc(r.Upsert, func(res *fsmpb.Resource) bool {
+		switch res.GetTypeUrl() {
+		case fsm.TypeCluster:
+			return slices.Contains(inputs.GetMissingClusters(), res.GetName())
+		case fsm.TypeExtension:
+			for _, used := range inputs.GetFilters() {
+				if used.GetName() == res.GetName() {
+					return used.GetTypeUrl() != filterType(res)
+				}
+			}
+			// Missing filters are not recorded, but only Kubernetes semantics can introduce one.
+			_, exists := base.Resource(fsm.TypeExtension, res.GetName())
+			return !exists && inputs.GetKubernetesSemantics()
+		}
+		return false
+	})
+}
+
+// pendingSecrets returns the secrets that are written together with the change, and whether the
+// fleet will be able to use each of them.
+func (r *Request) pendingSecrets(st *fsm.State) map[string]bool {
+	usable := map[string]bool{}
+	for _, name := range r.With.Secrets {
+		usable[name] = true
+	}
+	for _, put := range r.Secrets {
+		written := &fsmpb.Secret{Info: put.GetInfo(), Fleets: put.GetFleets()}
+		if old, exists := st.Secret(r.Tenant, put.GetName()); exists && put.GetKeepFleets() {
+			written.Fleets = old.GetFleets()
+		}
+		usable[put.GetName()] = isCertificateFor(written, r.Fleet)
+	}
+	return usable
+}
+
+// onlyRetranslates reports whether the request changes nothing but the version of the translator.
+func (r *Request) onlyRetranslates() bool {
+	return r.Retranslate && !r.editsDocuments() && !r.Replace && len(r.Upsert)+len(r.Delete) == 0
+}
+
+// kubernetesSemantics reports whether the fleet has Kubernetes semantics after the change.
+func (r *Request) kubernetesSemantics(recorded *fsmpb.TranslationInputs) bool {
+	return r.Semantics == wire.SemanticsKubernetes || r.Semantics == "" && recorded.GetKubernetesSemantics()
+}

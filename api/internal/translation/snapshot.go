@@ -1,0 +1,268 @@
+package translation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/api/internal/document"
+	"github.com/org/envoy-control-plane/api/internal/gateway"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// inputsName is the name of a revision's only resource of type [fsm.TypeTranslationInputs].
+const inputsName = "inputs"
+
+// Snapshot is a set of documents together with this node's translation of them.
+type Snapshot struct {
+	entries []entry // ordered by ID
+	inputs  *fsmpb.Resource
+	// result is nil if stored documents exceed a limit that an upgrade has introduced. They can still
+	// be read and deleted.
+	result *gateway.Result
+}
+
+// entry is a decoded document with the hash of its resource.
+type entry struct {
+	doc  *document.Document
+	hash []byte
+}
+
+func findEntry(entries []entry, id string) (int, bool) {
+	return slices.BinarySearchFunc(entries, id, func(e entry, id string) int { return strings.Compare(e.doc.ID, id) })
+}
+
+func documentsOf(entries []entry) []*document.Document {
+	docs := make([]*document.Document, len(entries))
+	for i, e := range entries {
+		docs[i] = e.doc
+	}
+	return docs
+}
+
+// decoded returns a version of a document if the snapshot, which may be nil, has it.
+func (s *Snapshot) decoded(v version) *document.Document {
+	if s == nil {
+		return nil
+	}
+	if i, ok := findEntry(s.entries, v.id); ok && bytes.Equal(s.entries[i].hash, v.hash) {
+		return s.entries[i].doc
+	}
+	return nil
+}
+
+// describes reports whether the snapshot, which may be nil, has the documents and inputs of rev.
+func (s *Snapshot) describes(rev *fsm.Revision) bool {
+	inputs, _ := rev.Resource(fsm.TypeTranslationInputs, inputsName)
+	if s == nil || len(s.entries) != rev.Len(fsm.TypeDocument) || !bytes.Equal(s.inputs.GetHash(), inputs.GetHash()) {
+		return false
+	}
+	i := 0
+	for res := range rev.Resources(fsm.TypeDocument) {
+		if !bytes.Equal(s.entries[i].hash, res.GetHash()) {
+			return false
+		}
+		i++
+	}
+	return true
+}
+
+// bytes estimates the memory of the snapshot, which may be nil.
+func (s *Snapshot) bytes() (n int) {
+	if s == nil {
+		return 0
+	}
+	for _, e := range s.entries {
+		n += 8 * len(e.doc.JSON) // the text, the decoded object, its status and its cached routes
+	}
+	for _, res := range s.resources() {
+		n += 2 * len(res.GetBody())
+	}
+	return n
+}
+
+func (s *Snapshot) resources() []*fsmpb.Resource {
+	if s == nil || s.result == nil {
+		return nil
+	}
+	return s.result.Resources
+}
+
+// generated returns a generated resource, or nil if there is none with that name.
+func (s *Snapshot) generated(typeURL, name string) *fsmpb.Resource {
+	all := s.resources()
+	i, ok := slices.BinarySearchFunc(all, name, func(res *fsmpb.Resource, name string) int {
+		return cmp.Or(strings.Compare(res.GetTypeUrl(), typeURL), strings.Compare(res.GetName(), name))
+	})
+	if !ok {
+		return nil
+	}
+	return all[i]
+}
+
+// diff returns the changes that replace the generated resources of rev with those of the snapshot.
+// Both may be nil.
+func (s *Snapshot) diff(rev *fsm.Revision) (upsert []*fsmpb.Resource, remove []*fsmpb.ResourceKey) {
+	if !HasDocuments(rev) {
+		return s.resources(), nil
+	}
+	for _, res := range s.resources() {
+		if old, _ := rev.Resource(res.GetTypeUrl(), res.GetName()); !bytes.Equal(old.GetHash(), res.GetHash()) {
+			upsert = append(upsert, res)
+		}
+	}
+	for _, url := range rev.Types() {
+		if !fsm.IsServed(url) {
+			continue
+		}
+		for res := range rev.Resources(url) {
+			if reserved(res.GetName()) && s.generated(url, res.GetName()) == nil {
+				remove = append(remove, keyOf(res))
+			}
+		}
+	}
+	return upsert, remove
+}
+
+// drift returns the generated resources in which a revision differs from its snapshot.
+func (s *Snapshot) drift(rev *fsm.Revision) []*fsmpb.ResourceKey {
+	if s == nil || s.result == nil {
+		return nil
+	}
+	upsert, keys := s.diff(rev)
+	for _, res := range upsert {
+		keys = append(keys, keyOf(res))
+	}
+	return keys
+}
+
+func keyOf(res *fsmpb.Resource) *fsmpb.ResourceKey {
+	return &fsmpb.ResourceKey{TypeUrl: res.GetTypeUrl(), Name: res.GetName()}
+}
+
+// CompactReferences returns references in the form that generated resources have: without paths and
+// duplicates, which would otherwise take more memory than a large route configuration itself.
+func CompactReferences(refs []*fsmpb.Reference) (out []*fsmpb.Reference) {
+	type target struct {
+		kind fsmpb.Reference_Kind
+		name string
+	}
+	seen := map[target]bool{}
+	for _, ref := range refs {
+		if t := (target{ref.GetKind(), ref.GetName()}); !seen[t] {
+			seen[t] = true
+			out = append(out, &fsmpb.Reference{Kind: t.kind, Name: t.name, Ours: ref.GetOurs()})
+		}
+	}
+	return out
+}
+
+// reserved reports whether a name belongs to the translator in a fleet that has documents.
+func reserved(name string) bool { return strings.HasPrefix(name, fsm.GeneratedPrefix) }
+
+// Object returns the Kubernetes object in a resource of type [fsm.TypeDocument].
+func Object(res *fsmpb.Resource) ([]byte, error) {
+	var stored fsmpb.Document
+	if err := proto.Unmarshal(res.GetBody(), &stored); err != nil {
+		return nil, fmt.Errorf("decode document %s: %w", res.GetName(), err)
+	}
+	return stored.GetJson(), nil
+}
+
+// ObjectWithStatus is like [Object], but adds the status if the document's kind has one.
+func (s *Snapshot) ObjectWithStatus(res *fsmpb.Resource) (json.RawMessage, error) {
+	object, err := Object(res)
+	if err != nil || s.result == nil {
+		return object, err
+	}
+	status := s.result.Status(res.GetName())
+	if status == nil {
+		return object, nil
+	}
+	encoded, err := json.Marshal(status)
+	if err != nil {
+		return nil, fmt.Errorf("encode the status of %s: %w", res.GetName(), err)
+	}
+	return fmt.Appendf(nil, `%s,"status":%s}`, object[:bytes.LastIndexByte(object, '}')], encoded), nil
+}
+
+// recordedInputs returns the inputs of a revision's translation. They are empty if it has none.
+func recordedInputs(rev *fsm.Revision) (*fsmpb.TranslationInputs, error) {
+	res, _ := rev.Resource(fsm.TypeTranslationInputs, inputsName)
+	inputs := &fsmpb.TranslationInputs{}
+	if err := proto.Unmarshal(res.GetBody(), inputs); err != nil {
+		return nil, fmt.Errorf("decode the translation inputs of revision %d: %w", rev.Info.GetRevision(), err)
+	}
+	return inputs, nil
+}
+
+// loadCurrent returns the snapshot of the fleet's latest revision, or nil if it has no documents.
+func (f *fleet) loadCurrent(ctx context.Context, rev *fsm.Revision) (*Snapshot, error) {
+	if !HasDocuments(rev) {
+		f.current = nil
+		return nil, nil
+	}
+	s, err := f.load(ctx, rev, &f.translator)
+	if err == nil {
+		f.current = s
+	}
+	return s, err
+}
+
+// load returns the snapshot of a revision. It decodes only the documents that are not cached.
+func (f *fleet) load(ctx context.Context, rev *fsm.Revision, t *gateway.Translator) (*Snapshot, error) {
+	for _, s := range []*Snapshot{f.current, f.planned, f.past} {
+		if s.describes(rev) {
+			return s, nil
+		}
+	}
+	inputs, err := recordedInputs(rev)
+	if err != nil {
+		return nil, err
+	}
+	s := &Snapshot{entries: make([]entry, 0, rev.Len(fsm.TypeDocument))}
+	s.inputs, _ = rev.Resource(fsm.TypeTranslationInputs, inputsName)
+	for res := range rev.Resources(fsm.TypeDocument) {
+		doc := f.decoded(version{res.GetName(), res.GetHash()})
+		if doc == nil {
+			object, err := Object(res)
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				return nil, err
+			}
+			if doc, err = document.Load(res.GetName(), object); err != nil {
+				return nil, err
+			}
+		}
+		s.entries = append(s.entries, entry{doc, res.GetHash()})
+	}
+	s.result, err = f.translate(ctx, t, gateway.Replay(documentsOf(s.entries), inputs))
+	if err != nil && !errors.Is(err, gateway.ErrTooLarge) {
+		return nil, err
+	}
+	return s, nil
+}
+
+// decoded returns a version of a document if it is cached. The translator caches its work by the
+// address of the document, so a copy would have to be translated again.
+func (f *fleet) decoded(v version) *document.Document {
+	if doc := f.current.decoded(v); doc != nil {
+		return doc
+	}
+	return f.planned.decoded(v)
+}
+
+func (f *fleet) translate(ctx context.Context, t *gateway.Translator, in gateway.Input) (*gateway.Result, error) {
+	start := time.Now()
+	result, err := t.Translate(ctx, in)
+	f.observe(time.Since(start))
+	return result, err
+}

@@ -1,0 +1,150 @@
+package api
+
+import (
+	"errors"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// maxTranslatedBytes is the size of one change, including the resources that it generates from
+// documents. A larger change gets body_too_large, and must be split.
+//
+// It leaves ample room within the limit on messages between nodes.
+const maxTranslatedBytes = 32 << 20
+
+// changeRequest is a decoded change set.
+type changeRequest struct {
+	// command initially has the raw items only. Each translation rewrites it.
+	command *fsmpb.ChangeFleet
+	request *translation.Request
+	lint    *lint.Change
+	// create treats a missing fleet as empty.
+	create bool
+	// plan is the latest translation. It is nil if the change needs none.
+	plan *translation.Plan
+}
+
+// translate rewrites a change's command for the fleet's latest revision in st.
+func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error) {
+	req, to := ch.request, ch.command
+	// Apply checks these too, but errors in the documents would hide the cause.
+	if _, err := tenantOf(c, st); err != nil {
+		return err
+	}
+	f, exists := st.Fleet(req.Tenant, req.Fleet)
+	if !exists && !ch.create {
+		return errNoFleet(req.Tenant, req.Fleet)
+	}
+	if to.ExpectRevision != nil && *to.ExpectRevision != f.GetRevision() {
+		return refuse(wire.CodeRevisionConflict, "fleet %q is at revision %d, not %d", req.Fleet, f.GetRevision(), *to.ExpectRevision)
+	}
+	if ch.plan, err = s.translations.Plan(c.ctx, st, req); err != nil {
+		return err
+	}
+	to.Mode, to.Translated = fsmpb.ChangeFleet_MERGE, ch.plan != nil
+	if ch.plan == nil {
+		if to.Upsert, to.Delete, to.TranslatedFrom = req.Upsert, req.Delete, nil; req.Replace {
+			to.Mode = fsmpb.ChangeFleet_REPLACE
+		}
+		return nil
+	}
+	to.Upsert, to.Delete, to.TranslatedFrom = ch.plan.Upsert, ch.plan.Delete, &ch.plan.From
+	if size := proto.Size(to); size > maxTranslatedBytes {
+		return refuse(wire.CodeBodyTooLarge, "with its generated resources, the change has %d bytes, and the limit is %d; "+
+			"nothing was stored: apply fewer documents at a time, or split the fleet", size, maxTranslatedBytes)
+	}
+	return nil
+}
+
+// proposeChange is like propose, for a command that is or contains the change set ch, which may be
+// nil. It translates the change if necessary, and again whenever another write gets in between.
+func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *changeRequest) (*fsmpb.Result, error) {
+	if ch == nil || !ch.request.MayTranslate(s.deps.Cluster.State()) {
+		r, err := s.propose(c, raw, command)
+		return r, ch.relocateError(err)
+	}
+	var err error
+	if command.Idempotency, err = c.idempotency(raw); err != nil {
+		return nil, err
+	}
+	c.payload.EndTurn()
+	done, err := s.translations.Serialize(c.ctx, ch.request.Tenant, ch.request.Fleet)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	for c.ctx.Err() == nil {
+		// The secrets and certificates must be up to date, and Apply checks only the revision.
+		st, err := s.confirmed(c.ctx)
+		if err != nil {
+			return nil, err
+		}
+		if len(ch.request.Documents) > 0 && st.FeatureLevel() < fsm.LevelDocuments {
+			return nil, notFinalized(fsm.LevelDocuments, st)
+		}
+		if err := s.translate(c, st, ch); err != nil {
+			return c.replayOr(st, command.Idempotency, err)
+		}
+		if r, err := s.send(c, command); fsm.CodeOf(err) != fsm.CodeTranslationStale {
+			return r, ch.relocateError(err)
+		}
+	}
+	return nil, c.ctx.Err()
+}
+
+// replayOr returns the original result of a repeated request, which need not be valid for the
+// current state. For a new request it returns refusal.
+func (c *call) replayOr(st *fsm.State, key *fsmpb.IdempotencyKey, refusal error) (*fsmpb.Result, error) {
+	probe := &fsmpb.Command{
+		By: c.principal.Shown(), Idempotency: key,
+		Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{Tenant: c.param("tenant")}},
+	}
+	_, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: st.Stamp(), Commands: []*fsmpb.Command{probe}})
+	r := results[0]
+	if r.GetReplayed() {
+		c.index, c.replayed = r.GetIndex(), true
+	} else if fsm.Code(r.GetCode()) != fsm.CodeIdempotencyMismatch {
+		return nil, refusal
+	}
+	return r, fsm.ResultError(r)
+}
+
+// previewChange is like tryOut, for commands that include the change set ch, which may be nil.
+// It does not check the feature level: documents can be previewed before an upgrade is finalized.
+func (s *Server) previewChange(c *call, ch *changeRequest, commands ...*fsmpb.Command) (before, after *fsm.State, r *fsmpb.Result, err error) {
+	if before, err = s.confirmed(c.ctx); err != nil {
+		return nil, nil, nil, err
+	}
+	if ch != nil && ch.request.MayTranslate(before) {
+		if err := s.translate(c, before, ch); err != nil {
+			return nil, nil, nil, err
+		}
+		if ch.plan != nil && before.FeatureLevel() < fsm.LevelDocuments {
+			commands = slices.Insert(commands, 0, raiseLevel(fsm.LevelDocuments))
+			advice := problemOf(notFinalized(fsm.LevelDocuments, before)).Detail
+			ch.plan.Notices = append(ch.plan.Notices, wire.FieldError{Detail: "documents cannot be stored yet; " + advice})
+		}
+	}
+	after, r, err = c.simulate(before, commands...)
+	return before, after, r, ch.relocateError(err)
+}
+
+func raiseLevel(level uint32) *fsmpb.Command {
+	return &fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: level}}}
+}
+
+// relocateError makes the paths in a rejection from Apply refer to the request. ch may be nil.
+func (ch *changeRequest) relocateError(err error) error {
+	e, ok := errors.AsType[*fsm.Error](err)
+	if !ok || ch == nil || ch.plan == nil {
+		return err
+	}
+	return &fsm.Error{Code: e.Code, Detail: e.Detail, Errors: ch.plan.Relocate(e.Errors)}
+}
