@@ -16,7 +16,19 @@ const documentsKey = "documents"
 // "documents" are Kubernetes objects, so they are read as kubectl reads them: 1.10 is a number, and
 // "!!str 80" is a string.
 func Requests(ctx context.Context, stream []byte, limit int) iter.Seq2[[]byte, error] {
-	return withoutDuplicates(readStream(ctx, stream, limit, true))
+	return withoutDuplicates(readStream(ctx, stream, limit, dialect{request: true}))
+}
+
+// Manifests is like [Read], but reads a document as kubectl does if isKubernetes is true for the
+// JSON that [Read] would yield. isKubernetes may be nil.
+func Manifests(ctx context.Context, stream []byte, limit int, isKubernetes func([]byte) bool) iter.Seq2[Document, error] {
+	return readStream(ctx, stream, limit, dialect{isKubernetes: isKubernetes})
+}
+
+// dialect says which parts of a stream are Kubernetes objects. The zero value means none.
+type dialect struct {
+	request      bool              // see Requests
+	isKubernetes func([]byte) bool // see Manifests
 }
 
 // kubernetesScalar writes a scalar as sigs.k8s.io/yaml does. That library cannot convert just a

@@ -93,11 +93,11 @@ func withoutDuplicates(documents iter.Seq2[Document, error]) iter.Seq2[[]byte, e
 
 // Read is like Documents, but takes keys that are there twice.
 func Read(ctx context.Context, stream []byte, limit int) iter.Seq2[Document, error] {
-	return readStream(ctx, stream, limit, false)
+	return readStream(ctx, stream, limit, dialect{})
 }
 
-// readStream implements [Read], and with request set, [Requests].
-func readStream(ctx context.Context, stream []byte, limit int, request bool) iter.Seq2[Document, error] {
+// readStream implements [Read], [Requests] and [Manifests].
+func readStream(ctx context.Context, stream []byte, limit int, rules dialect) iter.Seq2[Document, error] {
 	return func(yield func(Document, error) bool) {
 		if !utf8.Valid(stream) {
 			yield(Document{Number: 1}, notUTF8(stream))
@@ -119,7 +119,7 @@ func readStream(ctx context.Context, stream []byte, limit int, request bool) ite
 				yield(d, err)
 				return
 			}
-			if err = d.convert(ctx, &node, limit, request); errors.Is(err, errNoText) {
+			if err = d.convert(ctx, &node, limit, rules); errors.Is(err, errNoText) {
 				err = explain(stream, err)
 			}
 			if err == nil && bytes.Equal(d.JSON, []byte("null")) {
@@ -133,12 +133,16 @@ func readStream(ctx context.Context, stream []byte, limit int, request bool) ite
 }
 
 // convert sets the JSON of a document.
-func (d *Document) convert(ctx context.Context, node *yaml.Node, limit int, request bool) (err error) {
+func (d *Document) convert(ctx context.Context, node *yaml.Node, limit int, rules dialect) (err error) {
 	if d.Twice, err = settle(node); err != nil {
 		return err
 	}
-	w := writer{ctx: ctx, limit: limit, request: request}
+	w := writer{ctx: ctx, limit: limit, request: rules.request}
 	err = w.value(node, 0)
+	if err == nil && rules.isKubernetes != nil && rules.isKubernetes(w.out.Bytes()) {
+		w = writer{ctx: ctx, limit: limit, kubernetes: true}
+		err = w.value(node, 0)
+	}
 	if err == nil && w.out.Len() > limit {
 		err = ErrTooLarge
 	}
@@ -243,14 +247,14 @@ func (w *writer) members(n *yaml.Node, there map[string]bool, depth int) error {
 		}
 		w.text(name)
 		w.out.WriteByte(':')
-		if depth == 0 {
-			w.kubernetes = w.request && name == documentsKey
+		if w.request && depth == 0 {
+			w.kubernetes = name == documentsKey
 		}
 		if err := w.value(value, depth+1); err != nil {
 			return err
 		}
 	}
-	w.kubernetes = w.kubernetes && depth > 0
+	w.kubernetes = w.kubernetes && (depth > 0 || !w.request)
 	for _, from := range merged {
 		if err := w.merge(target(from), there, depth+1); err != nil {
 			return err

@@ -26,17 +26,26 @@ type applied struct {
 }
 
 func (a *app) applyCommand() *cobra.Command {
-	f := &applyFlags{expand: expand}
+	f := &applyFlags{}
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE|DIR|- [--fleet FLEET]",
-		Short: "Apply Envoy resources to a fleet as one revision",
-		Long: `Apply Envoy resources, written as YAML or JSON with "@type", from files, directories (*.yaml, *.yml,
-*.json) or standard input ("-"). A file may contain multiple documents, lists, or the output of
-"ecpctl get". YAML is parsed the same way as in Envoy.
+		Short: "Apply Gateway API documents and Envoy resources to a fleet as one revision",
+		Long: `Apply Gateway API documents, and Envoy resources with "@type", from YAML or JSON files, directories
+(*.yaml, *.yml, *.json) or standard input ("-"). A file may contain multiple documents, lists, or
+the output of "ecpctl get" or "kubectl get". Kubernetes objects are parsed as in kubectl, and Envoy
+resources as in Envoy.
 
-The resources become one revision of the fleet, unless nothing has changed. The fleet is created if
-it does not exist. ClusterLoadAssignments and Secrets are not part of a revision: they are shared
-within the tenant and reach the proxies immediately. If any part is rejected, nothing is written.
+The documents and resources become one revision of the fleet, unless nothing has changed. The fleet
+is created if it does not exist. ClusterLoadAssignments and Secrets are not part of a revision: they
+are shared within the tenant and reach the proxies immediately. If any part is rejected, nothing is
+written.
+
+A directory written for Kubernetes can be applied as it is. Services, Namespaces and ConfigMaps with
+ca.crt are stored as documents too. A Secret of type kubernetes.io/tls goes to the secret store, for
+this fleet only if it is new; next to Gateways or routes, it is skipped unless something refers to
+it. Other kinds are skipped. The exception is an unsupported policy for a Gateway, route or Service,
+which is an error unless --skip-kind names it. Helm charts and Kustomize patches must be rendered
+first.
 
 Likely errors, such as a reference to an unknown name or a resource that no proxy requests, produce
 warnings. With --strict, any warning makes the command exit with code 1 and write nothing. Other
@@ -53,6 +62,7 @@ created and those that someone has changed in the meantime.
 Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run
+  ecpctl apply -R -f k8s/ --fleet edge --gateway infra/public --skip-kind BackendTrafficPolicy
   ecpctl apply -f edge/ --fleet edge --strict --atomic
   ecpctl apply -f listener.yaml -f clusters.yaml --fleet edge --expect-revision 12
   ecpctl get resources --fleet edge -o json | ecpctl apply -f - --fleet staging
@@ -60,9 +70,8 @@ Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Args: noArguments,
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&f.files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
-	flags.BoolVarP(&f.recursive, "recursive", "R", false, "read directories recursively")
-	flags.BoolVar(&f.prune, "prune", false, "delete the fleet's resources that are not in the files")
+	addInputFlags(cmd, f)
+	flags.BoolVar(&f.prune, "prune", false, "delete the fleet's resources that are not in the files, and its documents too if the files have any")
 	flags.BoolVar(&f.strict, "strict", false, "treat warnings as errors and write nothing")
 	flags.BoolVar(&f.atomic, "atomic", false, "like --wait, but also revert endpoints and secrets if the revision is rolled back")
 	a.runApply(cmd, f)
@@ -82,39 +91,8 @@ func (a *app) runApply(cmd *cobra.Command, f *applyFlags) {
 	})
 }
 
-// read reads the files of -f and makes a plan.
-func (a *app) read(f *applyFlags) (*plan, error) {
-	if err := f.check(); err != nil {
-		return nil, err
-	}
-	docs, err := readDocuments(f.files, f.recursive, a.in, f.expand, f.forgive...)
-	if err != nil {
-		return nil, err
-	}
-	if f.convert != nil {
-		if docs, err = f.convert(docs); err != nil {
-			return nil, err
-		}
-	}
-	p, err := makePlan(docs)
-	if err != nil {
-		return nil, err
-	}
-	if f.fleet == "" && (len(p.staged) > 0 || f.prune) {
-		return nil, misuse("--fleet is required: %s", whyFleet(p))
-	}
-	return p, nil
-}
-
-func whyFleet(p *plan) string {
-	if len(p.staged) == 0 {
-		return "--prune deletes resources from a fleet"
-	}
-	return p.staged[0].origin.String() + " belongs to a fleet"
-}
-
 func (a *app) apply(ctx context.Context, c *client.Client, f *applyFlags) error {
-	p, err := a.read(f)
+	p, err := a.read(ctx, c, f)
 	if err != nil {
 		return err
 	}
@@ -251,10 +229,12 @@ func (a *app) sayChanged(fleet string, c *wire.Changed) {
 // applyFlags are the flags of all commands that make a revision, and of diff.
 type applyFlags struct {
 	files     []string
-	expand    expander                             // how to read them
-	convert   func([]document) ([]document, error) // all of them together; nil: they are resources
+	expand    expander                             // for import: how to read each file
+	convert   func([]document) ([]document, error) // for import: turns all files into resources
 	forgive   []forgiver
 	recursive bool
+	gateway   string
+	skipKinds []string
 	fleet     string
 	prune     bool
 	dryRun    bool
@@ -265,7 +245,7 @@ type applyFlags struct {
 	wait      waiting
 	expect    *uint64
 
-	warned       int // warnings that convert has printed, which also count for --strict
+	warned       int // warnings about the input that have been printed, which also count for --strict
 	failOnNotice bool
 	atomic       bool
 	diff         bool   // the dry run is for "ecpctl diff", which viewers may run

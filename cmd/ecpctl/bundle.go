@@ -33,7 +33,11 @@ func (p *plan) send(
 		b.Endpoints = append(b.Endpoints, e.raw)
 	}
 	for _, s := range p.secrets {
-		b.Secrets, secrets[s.name] = append(b.Secrets, s.raw), s
+		if secrets[s.name] = s; p.fleetSecrets[s.name] {
+			b.FleetSecrets = append(b.FleetSecrets, s.raw)
+		} else {
+			b.Secrets = append(b.Secrets, s.raw)
+		}
 	}
 	out, err := send(ctx, fleet, b, o)
 	if err != nil {
@@ -53,9 +57,22 @@ func (p *plan) send(
 	return out, nil
 }
 
+// splitSecrets separates the secrets for all fleets from those in fleetSecrets.
+func (p *plan) splitSecrets() (shared, own []live) {
+	for _, s := range p.secrets {
+		if p.fleetSecrets[s.name] {
+			own = append(own, s)
+		} else {
+			shared = append(shared, s)
+		}
+	}
+	return shared, own
+}
+
 // bundleOrigin is like origin, but also translates paths such as "secrets[2].name".
 func (p *plan) bundleOrigin(path string) (string, int) {
-	for list, items := range map[string][]live{"endpoints": p.endpoints, "secrets": p.secrets} {
+	shared, own := p.splitSecrets()
+	for list, items := range map[string][]live{"endpoints": p.endpoints, "secrets": shared, "fleet_secrets": own} {
 		if i, within, ok := manifest.CutItem(path, list, len(items)); ok {
 			return items[i].within(within)
 		}

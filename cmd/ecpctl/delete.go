@@ -10,10 +10,11 @@ import (
 func (a *app) deleteCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "delete",
-		Short: "Delete tenants, fleets, resources and proxies",
-		Example: `  ecpctl delete resource --fleet edge listener old
+		Short: "Delete tenants, fleets, documents, resources and proxies",
+		Example: `  ecpctl delete document --fleet edge HTTPRoute/default/shop
+  ecpctl delete resource --fleet edge listener old
   ecpctl delete proxy edge-7`,
-	}, a.deleteTenant(), a.deleteFleet(), a.deleteResource(), a.deleteProxy())
+	}, a.deleteTenant(), a.deleteFleet(), a.deleteDocument(), a.deleteResource(), a.deleteProxy())
 }
 
 func (a *app) deleteTenant() *cobra.Command {
@@ -47,7 +48,6 @@ func (a *app) deleteFleet() *cobra.Command {
 }
 
 func (a *app) deleteResource() *cobra.Command {
-	f := &applyFlags{}
 	cmd := &cobra.Command{
 		Use:   "resource --fleet FLEET TYPE NAME...",
 		Short: "Delete resources from a fleet as one revision",
@@ -55,25 +55,27 @@ func (a *app) deleteResource() *cobra.Command {
   ecpctl delete resource --fleet edge cluster a b -m "not used" --wait`,
 		Args: cobra.MinimumNArgs(2),
 	}
-	expect := addChangeFlags(cmd, f)
-	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		if err := needFleet(f.fleet); err != nil {
-			return err
-		}
-		if f.dryRun && f.wait.on {
-			return misuse("specify either --dry-run or --wait, not both")
-		}
-		set := wire.ChangeSet{Message: f.message, Strategy: f.strategyOf()}
-		if cmd.Flags().Changed("expect-revision") {
-			set.ExpectRevision = expect
-		}
+	a.runChange(cmd, func(set *wire.ChangeSet, args []string) {
 		for _, name := range args[1:] {
 			set.Delete = append(set.Delete, wire.ResourceKey{Type: args[0], Name: name})
 		}
-		return a.revise(cmd.Context(), c, f, func(o client.ChangeOptions) (*wire.Changed, error) {
-			return c.Change(cmd.Context(), f.fleet, set, o)
-		})
 	})
+	return cmd
+}
+
+func (a *app) deleteDocument() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "document --fleet FLEET ID...",
+		Aliases: []string{"documents"},
+		Short:   "Delete Gateway API documents from a fleet as one revision",
+		Long: `Delete documents, and the Envoy resources that were generated from them. "ecpctl get documents" lists
+the IDs. A document that others depend on, such as a Gateway with routes, can only be deleted
+together with them. Endpoints and secrets are not deleted.`,
+		Example: `  ecpctl delete document --fleet edge HTTPRoute/default/shop
+  ecpctl delete document --fleet edge HTTPRoute/shop/cart Service/shop/cart --wait`,
+		Args: cobra.MinimumNArgs(1),
+	}
+	a.runChange(cmd, func(set *wire.ChangeSet, ids []string) { set.DeleteDocuments = ids })
 	return cmd
 }
 

@@ -17,13 +17,14 @@ import (
 
 func (a *app) diffCommand() *cobra.Command {
 	// force shows the differences even if apply would reject them.
-	f := &applyFlags{expand: expand, diff: true, dryRun: true, force: true}
+	f := &applyFlags{diff: true, dryRun: true, force: true}
 	cmd := &cobra.Command{
 		Use:   "diff --fleet FLEET [-f FILE|DIR|- | FROM [TO]]",
 		Short: "Compare files with a fleet, or compare two revisions",
 		Long: `With -f, show the changes that "ecpctl apply" would make with the same files. Without -f, compare
 revision FROM with revision TO. TO defaults to the current revision, and FROM to the previous one.
-Revision 0 is the empty fleet.
+Revision 0 is the empty fleet. Changed Gateway API documents come first. The resources generated
+from them are only counted; -o yaml and -o json include their contents.
 
 The viewer role is sufficient. For secrets, the command shows only whether they differ, and skips
 those that you do not have permission to write. With --exit-code, the command exits with code 5 if
@@ -36,9 +37,8 @@ there is a difference.`,
 	}
 	flags := cmd.Flags()
 	addFleet(cmd, &f.fleet, "fleet to compare with")
-	flags.StringArrayVarP(&f.files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
-	flags.BoolVarP(&f.recursive, "recursive", "R", false, "read directories recursively")
-	flags.BoolVar(&f.prune, "prune", false, "show resources that are not in the files as removed")
+	addInputFlags(cmd, f)
+	flags.BoolVar(&f.prune, "prune", false, "show what apply --prune would delete as removed")
 	flags.BoolVar(&f.exitCode, "exit-code", false, "exit with code 5 if there is a difference")
 	flags.BoolVar(&f.strict, "strict", false, "with -f, treat warnings as errors")
 	flags.BoolVar(&f.failOnNotice, "fail-on-notice", false, "with -f, treat notices as errors")
@@ -49,7 +49,7 @@ there is a difference.`,
 		if len(args) > 0 {
 			return misuse("specify either files or revisions, not both")
 		}
-		p, err := a.read(f)
+		p, err := a.read(cmd.Context(), c, f)
 		if err != nil {
 			return err
 		}
@@ -121,7 +121,9 @@ const (
 func (a *app) sayDiff(changes []wire.Change) {
 	for _, ch := range changes {
 		a.sayLine(fmt.Sprintf("%s %s %s", ch.Op, ch.Type, clean(ch.Name)), "\x1b[1m")
-		if ch.Omitted {
+		if ch.Omitted && ch.Type == wire.TypeDocument {
+			a.say(`  omitted, because the response would be too large; use "ecpctl get documents --revision"`)
+		} else if ch.Omitted {
 			a.say(`  left out, the answer would be too large; "ecpctl get resources --revision" shows the resources of a revision`)
 		}
 		lines := unified(yamlLines(ch.Before), yamlLines(ch.After))

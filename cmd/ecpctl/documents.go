@@ -95,6 +95,10 @@ type plan struct {
 	documents       []document
 	deleteDocuments []string
 	retranslate     bool
+	// fleetSecrets names the secrets that are restricted to the fleet if they are new.
+	fleetSecrets map[string]bool
+	// warnings and notices are about the input itself. They are printed as soon as it is read.
+	warnings, notices []wire.FieldError
 }
 
 // changesDocuments reports whether the plan makes the node translate the fleet's documents.
@@ -103,7 +107,7 @@ func (p *plan) changesDocuments() bool {
 }
 
 // needsDocumentSupport reports whether only nodes that support documents can write the plan.
-func (p *plan) needsDocumentSupport() bool { return p.changesDocuments() }
+func (p *plan) needsDocumentSupport() bool { return p.changesDocuments() || len(p.fleetSecrets) > 0 }
 
 // live is a ClusterLoadAssignment or a Secret.
 type live struct {
@@ -113,15 +117,20 @@ type live struct {
 
 func makePlan(docs []document) (*plan, error) {
 	sorted, err := manifest.NewPlan(toManifest(docs...))
-	p := &plan{}
+	return planFrom(sorted), err
+}
+
+func planFrom(sorted *manifest.Plan) *plan {
+	p := &plan{fleetSecrets: sorted.FleetSecrets, warnings: sorted.Warnings, notices: sorted.Notices}
 	for _, e := range sorted.Endpoints {
 		p.endpoints = append(p.endpoints, live{e.Name, document{e.Raw, e.Origin}})
 	}
 	for _, s := range sorted.Secrets {
 		p.secrets = append(p.secrets, live{s.Name, document{s.Raw, s.Origin}})
 	}
-	p.staged, err = fromManifest(sorted.Staged, err)
-	return p, err
+	p.staged, _ = fromManifest(sorted.Staged, nil)
+	p.documents, _ = fromManifest(sorted.Documents, nil)
+	return p
 }
 
 // planOfType makes a plan of files that may contain only one live type.

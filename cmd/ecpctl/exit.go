@@ -127,6 +127,9 @@ func hintFor(err error) string {
 	if _, ok := errors.AsType[olderError](err); ok {
 		return "The control plane is older than ecpctl: upgrade the nodes first."
 	}
+	if strings.Contains(summary(err), "even with force") {
+		return ""
+	}
 	switch client.CodeOf(err) {
 	case wire.CodeUnauthenticated:
 		return `Provide a token with --token or ECP_TOKEN. To create the first token, set JWT_SECRET to the control plane's JWT secret and run "ecpctl token create".`

@@ -14,10 +14,11 @@ import (
 func (a *app) getCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "get",
-		Short: "Show tenants, fleets, resources and revisions",
+		Short: "Show tenants, fleets, documents, resources and revisions",
 		Example: `  ecpctl get fleets
+  ecpctl get documents --fleet edge
   ecpctl get resources --fleet edge --type cluster`,
-	}, a.getTenants(), a.getFleets(), a.getResources(), a.getRevisions())
+	}, a.getTenants(), a.getFleets(), a.getDocuments(), a.getResources(), a.getRevisions())
 }
 
 func (a *app) getTenants() *cobra.Command {
@@ -51,7 +52,8 @@ func (a *app) getFleets() *cobra.Command {
 		Aliases: []string{"fleet"},
 		Short:   "Show the tenant's fleets with their revisions and proxy counts",
 		Long: `Show the tenant's fleets with their revisions and proxy counts. STATE is the state of the latest
-rollout. REASON explains why the rollout is waiting or has failed.`,
+rollout. REASON explains why the rollout is waiting or has failed. It also marks a fleet whose
+generated resources are out of date after an upgrade; see "ecpctl retranslate".`,
 		Example: `  ecpctl get fleets
   ecpctl --tenant acme get fleets edge -o json`,
 		Args: cobra.MaximumNArgs(1),
@@ -59,7 +61,7 @@ rollout. REASON explains why the rollout is waiting or has failed.`,
 			rows := func(t *table, items ...wire.Fleet) {
 				t.row("NAME", "REVISION", "STABLE", "STATE", "PROXIES", "CONNECTED", "LABELS", "REASON")
 				for _, i := range items {
-					t.row(i.Name, i.Revision, i.Stable, i.State, i.Proxies, i.Connected, labels(i.Labels), i.Reason)
+					t.row(i.Name, i.Revision, i.Stable, i.State, i.Proxies, i.Connected, labels(i.Labels), fleetReason(i))
 				}
 			}
 			if len(args) == 1 {
@@ -70,6 +72,13 @@ rollout. REASON explains why the rollout is waiting or has failed.`,
 			return showAll(a, all, err, rows)
 		}),
 	}
+}
+
+func fleetReason(f wire.Fleet) string {
+	if !f.NeedsRetranslation {
+		return f.Reason
+	}
+	return strings.TrimPrefix(f.Reason+`; needs "ecpctl retranslate"`, "; ")
 }
 
 func (a *app) getRevisions() *cobra.Command {
@@ -123,7 +132,8 @@ func (a *app) getResources() *cobra.Command {
 		Short:   "Show a fleet's resources",
 		Long: `Show the resources in a fleet's current revision or an earlier one. With -o yaml or -o json, print
 the full resources in a format that "ecpctl apply" accepts. TYPE is listener, route, scoped_route,
-virtual_host, cluster, runtime, extension, or a type URL.`,
+virtual_host, cluster, runtime, extension, or a type URL. Names that start with "gateway/" are
+generated from the fleet's documents; see "ecpctl get documents".`,
 		Example: `  ecpctl get resources --fleet edge
   ecpctl get resources --fleet edge --type cluster web -o yaml
   ecpctl get resources --fleet edge --revision 12 -o yaml > edge-12.yaml`,

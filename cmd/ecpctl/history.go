@@ -86,13 +86,14 @@ func (a *app) history(ctx context.Context, c *client.Client, q client.HistoryQue
 
 // eventData has the fields of an event's data that tables show.
 type eventData struct {
-	Revision   json.Number       `json:"revision"`
-	Message    string            `json:"message"`
-	Changed    []json.RawMessage `json:"changed"`
-	RollbackOf json.Number       `json:"rollback_of"`
-	Service    string            `json:"service"`
-	Name       string            `json:"name"` // of what the kind begins with
-	Source     string            `json:"source"`
+	Revision   json.Number   `json:"revision"`
+	Message    string        `json:"message"`
+	Changed    []wire.Change `json:"changed"`
+	Documents  []wire.Change `json:"documents"`
+	RollbackOf json.Number   `json:"rollback_of"`
+	Service    string        `json:"service"`
+	Name       string        `json:"name"` // of what the kind begins with
+	Source     string        `json:"source"`
 	Services   []struct {
 		Service string `json:"service"`
 	} `json:"services"`
@@ -118,8 +119,8 @@ type eventData struct {
 	} `json:"rejection"`
 }
 
-// maxServices is how many services of an event a table names.
-const maxServices = 3
+// maxNamed is the number of services or documents that a table names for one event.
+const maxNamed = 3
 
 // describeEvent describes an event in a few words.
 func describeEvent(e wire.Event) string {
@@ -134,7 +135,12 @@ func describeEvent(e wire.Event) string {
 	}
 	add(d.Created, "created")
 	add(d.Revision != "" && d.Revision != "0", "revision %s", d.Revision)
-	add(len(d.Changed) > 0, "%s", plural(len(d.Changed), "change"))
+	changes := listChanges(d.Documents, d.Changed)
+	add(!changes.empty(), "%s", changes)
+	for i, document := range d.Documents {
+		add(i < maxNamed, "%s", document.Name)
+	}
+	add(len(d.Documents) > maxNamed, "%d more", len(d.Documents)-maxNamed)
 	add(d.RollbackOf != "" && d.RollbackOf != "0", "rollback to %s", d.RollbackOf)
 	add(d.Step > 0, "revision %s, step %d of %d", d.To, d.Step, d.Steps)
 	add(d.State != "", "%s", d.State)
@@ -142,9 +148,9 @@ func describeEvent(e wire.Event) string {
 	add(d.Name != "", "%s %s", strings.ReplaceAll(e.Kind[:max(strings.LastIndex(e.Kind, "_"), 0)], "_", " "), d.Name)
 	add(d.Source != "", "source %s", d.Source)
 	for i, s := range d.Services {
-		add(i < maxServices, "service %s", s.Service)
+		add(i < maxNamed, "service %s", s.Service)
 	}
-	add(len(d.Services) > maxServices, "%d more", len(d.Services)-maxServices)
+	add(len(d.Services) > maxNamed, "%d more", len(d.Services)-maxNamed)
 	add(d.Proxy != "", "proxy %s", d.Proxy)
 	add(d.Stream.Node != "", "node %s", d.Stream.Node)
 	add(d.Node != "", "node %s", d.Node)

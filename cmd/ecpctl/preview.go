@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -43,7 +44,7 @@ func (f *applyFlags) previewInParts(ctx context.Context, c *client.Client, p *pl
 	}
 	var parts []plan
 	for i := range p.secrets {
-		parts = append(parts, plan{secrets: p.secrets[i : i+1]})
+		parts = append(parts, plan{secrets: p.secrets[i : i+1], fleetSecrets: p.fleetSecrets})
 	}
 	for i := range p.endpoints {
 		parts = append(parts, plan{endpoints: p.endpoints[i : i+1]})
@@ -146,7 +147,8 @@ func (a *app) dryRun(ctx context.Context, c *client.Client, f *applyFlags, p *pl
 	if names := p.liveNames(); names != nil {
 		out.Endpoints, out.Secrets = names.Endpoints, names.Secrets
 	}
-	out.Warnings, out.Notices = p.advice(tried)
+	warnings, notices := p.advice(tried)
+	out.Warnings, out.Notices = slices.Concat(p.warnings, warnings), slices.Concat(p.notices, notices)
 	out.Differs = a.sayLiveDryRun(tried) || tried.FleetCreated
 	if tried.FleetCreated {
 		a.say("fleet %s would be created", f.fleet)
@@ -155,14 +157,14 @@ func (a *app) dryRun(ctx context.Context, c *client.Client, f *applyFlags, p *pl
 		out.Differs = out.Differs || len(tried.Change.Changed)+len(tried.Change.Documents) > 0
 		a.sayRevisionDiff(f.fleet, tried.Change)
 	}
-	a.warn(out.Warnings)
-	a.advise(out.Notices)
+	a.warn(warnings)
+	a.advise(notices)
 	if !a.wantsTable() {
 		if err := a.show(out, nil); err != nil {
 			return err
 		}
 	}
-	if err := a.enforce(f, out.Warnings); err != nil {
+	if err := a.enforce(f, warnings); err != nil {
 		return err
 	}
 	return f.exitIf(out.Differs)

@@ -44,6 +44,28 @@ longer in the control plane's memory are loaded from the archive.`,
 	return cmd
 }
 
+// runChange adds the change flags to a command, and makes it send the change set that fill completes.
+func (a *app) runChange(cmd *cobra.Command, fill func(set *wire.ChangeSet, args []string)) {
+	f := &applyFlags{}
+	expect := addChangeFlags(cmd, f)
+	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+		if err := needFleet(f.fleet); err != nil {
+			return err
+		}
+		if f.dryRun && f.wait.on {
+			return misuse("specify either --dry-run or --wait, not both")
+		}
+		set := wire.ChangeSet{Message: f.message, Strategy: f.strategyOf()}
+		if cmd.Flags().Changed("expect-revision") {
+			set.ExpectRevision = expect
+		}
+		fill(&set, args)
+		return a.revise(cmd.Context(), c, f, func(o client.ChangeOptions) (*wire.Changed, error) {
+			return c.Change(cmd.Context(), f.fleet, set, o)
+		})
+	})
+}
+
 // revise makes a revision and waits for it if --wait is set. With --dry-run it
 // shows what would change.
 func (a *app) revise(

@@ -42,8 +42,20 @@ func (a *app) writeSequence(
 			return err
 		}
 	}
-	if err := a.putSecrets(ctx, c, p.secrets, nil, done); err != nil {
+	shared, own := p.splitSecrets()
+	if err := a.putSecrets(ctx, c, shared, nil, done); err != nil {
 		return err
+	}
+	for _, s := range own { // only a bundle can restrict a secret just if it is new
+		part := &plan{secrets: []live{s}, fleetSecrets: p.fleetSecrets}
+		w, err := part.send(ctx, c.Apply, f.fleet, wire.ChangeSet{}, client.ChangeOptions{})
+		if err != nil {
+			return err
+		}
+		for _, written := range w.Secrets {
+			done.Secrets = append(done.Secrets, written)
+			a.saySecret(&written)
+		}
 	}
 	var later []live // a fleet's operator may write these only after one of its clusters uses them
 	for i, e := range p.endpoints {

@@ -22,10 +22,10 @@ import (
 
 // validation holds the flags and the findings of the validate command.
 type validation struct {
-	files                           []string
-	fleet                           string
-	recursive, strict, failOnNotice bool
-	assumed                         wire.LiveNames
+	input                manifest.Input
+	fleet                string
+	strict, failOnNotice bool
+	assumed              wire.LiveNames
 
 	errors, warnings, notices []wire.FieldError
 	// missing holds the flags that would declare the missing endpoints and secrets to exist.
@@ -36,28 +36,32 @@ func validateCommand() *cobra.Command {
 	v := &validation{}
 	cmd := &cobra.Command{
 		Use:   "validate -f FILE|DIR|-",
-		Short: "Validate Envoy resources without a cluster",
+		Short: "Validate Gateway API documents and Envoy resources without a cluster",
 		Long: `Validate the files of one fleet, with the same checks as a dry run of "ecpctl apply" against an
 empty fleet. The command needs no cluster, network or credentials, and writes nothing. It reports
 each error, warning and notice with its file and line, and exits with code 1 if there is an error.
 
 A reference to endpoints or a secret that the files do not contain is a warning. If they exist only
-in the cluster, name them with --assume-endpoints and --assume-secrets.
+in the cluster, name them with --assume-endpoints and --assume-secrets. This includes the
+certificates of Gateways, although "ecpctl apply" rejects a Gateway whose secret does not exist.
+Routes need their Gateway among the files.
 
 Checks that only Envoy makes, such as whether a port is free, happen during the rollout.`,
 		Example: `  envoy-control-plane validate -f edge/
   envoy-control-plane validate -f edge/ --strict --assume-endpoints '*' --assume-secrets edge-tls`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			v.files = append(v.files, args...) // the shell expands -f *.yaml to several arguments
-			if len(v.files) == 0 {
+			v.input.Paths = append(v.input.Paths, args...) // the shell expands -f *.yaml to several arguments
+			if len(v.input.Paths) == 0 {
 				return usageError{errors.New("-f is required: specify a file, a directory, or - for standard input")}
 			}
 			return v.run(cmd)
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&v.files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
-	flags.BoolVarP(&v.recursive, "recursive", "R", false, "read directories recursively")
+	flags.StringArrayVarP(&v.input.Paths, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
+	flags.BoolVarP(&v.input.Recursive, "recursive", "R", false, "read directories recursively")
+	flags.StringVar(&v.input.Gateway, "gateway", "", manifest.GatewayUsage)
+	flags.StringSliceVar(&v.input.SkipKinds, "skip-kind", nil, manifest.SkipKindUsage)
 	flags.BoolVar(&v.strict, "strict", false, "also exit with code 1 if there is a warning")
 	flags.BoolVar(&v.failOnNotice, "fail-on-notice", false, "also exit with code 1 if there is a notice")
 	flags.StringVar(&v.fleet, "fleet", "default", "fleet `NAME` to use in error and warning messages")
@@ -69,10 +73,11 @@ Checks that only Envoy makes, such as whether a port is free, happen during the 
 }
 
 func (v *validation) run(cmd *cobra.Command) error {
-	reader := manifest.Reader{Stdin: cmd.InOrStdin(), Recursive: v.recursive, Expand: manifest.Expand}
-	docs, readErr := reader.Read(v.files)
-	plan, planErr := manifest.NewPlan(docs)
-	if err := errors.Join(readErr, planErr); err != nil {
+	v.input.Stdin = cmd.InOrStdin()
+	plan, err := v.input.Load()
+	v.warnings, v.notices = plan.Warnings, plan.Notices
+	if err != nil {
+		plan.Documents = nil // their references to the unreadable ones would be errors too
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			v.errors = append(v.errors, wire.FieldError{Detail: line})
 		}
@@ -81,7 +86,9 @@ func (v *validation) run(cmd *cobra.Command) error {
 		return err
 	}
 	if len(v.errors) > 0 {
-		// The warnings are left out, because an unreadable file makes everything in it look missing.
+		// The API's warnings are left out, because an unreadable file makes everything in it look missing.
+		printFindings(cmd.ErrOrStderr(), "warning", plan.Warnings)
+		printFindings(cmd.ErrOrStderr(), "notice", plan.Notices)
 		printFindings(cmd.ErrOrStderr(), "error", v.errors)
 		return fmt.Errorf("found %s", counted(len(v.errors), "error"))
 	}
@@ -98,7 +105,11 @@ func (v *validation) run(cmd *cobra.Command) error {
 	case v.failOnNotice && len(v.notices) > 0:
 		return fmt.Errorf("found %s, and --fail-on-notice treats notices as errors", notices)
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "valid: %s, %s, %s\n", counted(len(docs), "resource"), warnings, notices)
+	valid := counted(len(plan.Staged)+len(plan.Endpoints)+len(plan.Secrets), "resource")
+	if len(plan.Documents) > 0 {
+		valid = counted(len(plan.Documents), "document") + ", " + valid
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "valid: %s, %s, %s\n", valid, warnings, notices)
 	return err
 }
 
@@ -122,8 +133,8 @@ func (v *validation) dryRun(ctx context.Context, plan *manifest.Plan) error {
 			v.record(written.Warnings, written.Notices, e.Origin.Locate)
 		}
 	}
-	if len(plan.Staged) > 0 {
-		needed := references(ctx, plan.Staged)
+	if len(plan.Staged)+len(plan.Documents) > 0 {
+		needed := references(ctx, plan)
 		set := wire.ChangeSet{With: &wire.LiveNames{
 			Endpoints: v.assume("--assume-endpoints", v.assumed.Endpoints, needed[fsmpb.Reference_ENDPOINTS], with.Endpoints),
 			Secrets:   v.assume("--assume-secrets", v.assumed.Secrets, needed[fsmpb.Reference_SECRET], with.Secrets),
@@ -131,12 +142,28 @@ func (v *validation) dryRun(ctx context.Context, plan *manifest.Plan) error {
 		for _, d := range plan.Staged {
 			set.Upsert = append(set.Upsert, d.Raw)
 		}
+		for _, d := range plan.Documents {
+			set.Documents = append(set.Documents, d.Raw)
+		}
+		v.tolerateMissing(plan.NeededSecrets, set.With)
 		changed, err := c.Change(ctx, v.fleet, set, client.ChangeOptions{DryRun: true, Create: true})
 		if v.accepted(err, plan.Locate) {
 			v.record(changed.Warnings, changed.Notices, plan.Locate)
 		}
 	}
 	return ctx.Err()
+}
+
+// tolerateMissing declares the secrets of documents to exist, with a warning for each one that was
+// not declared yet. The API would reject the documents, but such secrets are rarely kept in files.
+func (v *validation) tolerateMissing(secrets []manifest.Dependency, with *wire.LiveNames) {
+	for _, s := range secrets {
+		if !slices.Contains(with.Secrets, s.Name) {
+			with.Secrets = append(with.Secrets, s.Name)
+			detail := fmt.Sprintf("the secret %q is not in the files; apply fails unless it exists in the cluster", s.Name)
+			v.record([]wire.FieldError{{Path: s.Path, Detail: detail}}, nil, s.Origin.Locate)
+		}
+	}
 }
 
 // accepted records the errors of a rejected request, and reports whether err is nil.
@@ -154,11 +181,17 @@ func (v *validation) record(warnings, notices []wire.FieldError, locate manifest
 	v.notices = append(v.notices, manifest.Relocate(notices, locate)...)
 }
 
-// references returns, by kind, the names that the resources request from the control plane.
-func references(ctx context.Context, staged []manifest.Document) map[fsmpb.Reference_Kind]map[string]bool {
+// references returns, by kind, the names that the resources and documents request from the control plane.
+func references(ctx context.Context, plan *manifest.Plan) map[fsmpb.Reference_Kind]map[string]bool {
 	names := map[fsmpb.Reference_Kind]map[string]bool{fsmpb.Reference_ENDPOINTS: {}, fsmpb.Reference_SECRET: {}}
+	for _, e := range plan.NeededEndpoints {
+		names[fsmpb.Reference_ENDPOINTS][e.Name] = true
+	}
+	for _, s := range plan.NeededSecrets {
+		names[fsmpb.Reference_SECRET][s.Name] = true
+	}
 	decoder := resource.New()
-	for _, d := range staged {
+	for _, d := range plan.Staged {
 		res, _ := decoder.Decode(ctx, "", d.Raw) // the dry run reports the errors
 		for _, ref := range res.GetReferences() {
 			if ofKind := names[ref.GetKind()]; ofKind != nil && ref.GetOurs() {

@@ -23,6 +23,9 @@ type envelope struct {
 
 	ClusterName, ClusterNameCamel string
 
+	// ObjectKind is the kind of a Kubernetes object.
+	ObjectKind string
+
 	// These are in the output of "ecpctl get -o yaml".
 	Kind, Name, Service, Version, TTL string
 	Aliases                           []string
@@ -39,7 +42,7 @@ func open(raw json.RawMessage) *envelope {
 		"@type": &e.Type, "items": &e.Items, "resources": &e.Resources, "resource": &e.Resource,
 		"cluster_name": &e.ClusterName, "clusterName": &e.ClusterNameCamel,
 		"type": &e.Kind, "name": &e.Name, "service": &e.Service, "version": &e.Version,
-		"aliases": &e.Aliases, "ttl": &e.TTL,
+		"aliases": &e.Aliases, "ttl": &e.TTL, "kind": &e.ObjectKind,
 	} {
 		if raw, ok := fields[name]; ok {
 			_ = json.Unmarshal(raw, into) // a field of another type belongs to an Envoy message
@@ -57,7 +60,7 @@ func Expand(d Document) ([]Document, error) {
 		if json.Unmarshal(d.Raw, &items) != nil || items == nil {
 			return nil, d.Origin.Errorf("expected an object")
 		}
-		return expandList(d, "", items)
+		return expandList(d, "", items, Expand)
 	}
 	switch {
 	case e.Type == WrapperType:
@@ -65,9 +68,9 @@ func Expand(d Document) ([]Document, error) {
 	case e.Type != "":
 		return []Document{d}, nil
 	case e.Items != nil:
-		return expandList(d, "items", e.Items)
+		return expandList(d, "items", e.Items, Expand)
 	case e.Resources != nil:
-		return expandList(d, "resources", e.Resources)
+		return expandList(d, "resources", e.Resources, Expand)
 	case e.Resource != nil:
 		raw, err := rewrap(d.Raw, e)
 		if err != nil {
@@ -78,11 +81,13 @@ func Expand(d Document) ([]Document, error) {
 	return nil, d.Origin.Errorf("%s", cmp.Or(envoyfile.Foreign(d.Raw), envoyfile.Typeless(d.Raw)))
 }
 
-func expandList(d Document, field string, items []json.RawMessage) ([]Document, error) {
+func expandList(
+	d Document, field string, items []json.RawMessage, expand func(Document) ([]Document, error),
+) ([]Document, error) {
 	var docs []Document
 	var errs []error
 	for i, raw := range items {
-		found, err := Expand(Document{raw, d.Origin.Item(field, i)})
+		found, err := expand(Document{raw, d.Origin.Item(field, i)})
 		docs, errs = append(docs, found...), append(errs, err)
 	}
 	return docs, errors.Join(errs...)

@@ -84,6 +84,12 @@ func (o Origin) Errorf(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", o.Position(), fmt.Errorf(format, args...))
 }
 
+// finding returns a warning or notice about a path in the document.
+func (o Origin) finding(path, format string, args ...any) wire.FieldError {
+	location, line := o.Locate(path)
+	return wire.FieldError{Path: location, Line: line, Detail: fmt.Sprintf(format, args...)}
+}
+
 // syntaxPosition matches the position at the start of an error of package envoyfile.
 var syntaxPosition = regexp.MustCompile(`^(?:yaml: )?line (\d+)(?:, column (\d+))?: `)
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/api/wire"
 )
 
 // Plan sorts Envoy messages by how they are written. Endpoints and secrets reach the proxies
@@ -12,6 +13,17 @@ import (
 type Plan struct {
 	Endpoints, Secrets []Live
 	Staged             []Document
+
+	// The remaining fields are only set by [Input.Load].
+
+	// Documents are Kubernetes objects, ordered by ID. They belong to the same revision as Staged.
+	Documents []Document
+	// FleetSecrets names the Secrets that were converted from Kubernetes objects.
+	FleetSecrets map[string]bool
+	// NeededSecrets and NeededEndpoints are those that Documents refer to.
+	NeededSecrets, NeededEndpoints []Dependency
+	// Warnings and Notices are about parts of the input that are not applied.
+	Warnings, Notices []wire.FieldError
 }
 
 // Live is a ClusterLoadAssignment or a Secret.
@@ -74,10 +86,13 @@ func identify(d Document) (typeURL, name string, err error) {
 	return e.Type, name, nil
 }
 
-// Locate is the [Locator] for a change set with the staged resources.
+// Locate is the [Locator] for a change set with the staged resources and the documents.
 func (p *Plan) Locate(path string) (location string, line int) {
 	if i, within, ok := CutItem(path, "upsert", len(p.Staged)); ok {
 		return p.Staged[i].Origin.Locate(within)
+	}
+	if i, within, ok := CutItem(path, "documents", len(p.Documents)); ok {
+		return p.Documents[i].Origin.Locate(within)
 	}
 	return path, 0
 }

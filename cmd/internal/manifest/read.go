@@ -35,6 +35,9 @@ type Reader struct {
 	// DuplicateKey, if set, is told about each duplicate YAML key, of which the last one wins as in
 	// Envoy. Otherwise a duplicate key is an error.
 	DuplicateKey func(error)
+
+	// isKubernetes, if set, selects the YAML documents to parse by Kubernetes' rules.
+	isKubernetes func(raw []byte) bool
 }
 
 // Read reads files, directories and standard input. Finding no document at all is an error.
@@ -160,7 +163,7 @@ func (r Reader) parseYAML(name string, text []byte) ([]Document, error) {
 	var docs []Document
 	var errs []error
 	index := sync.OnceValue(func() *envoyfile.LineIndex { return envoyfile.IndexYAML(context.Background(), text) })
-	for d, err := range envoyfile.Read(context.Background(), text, wire.MaxBodyBytes) {
+	for d, err := range envoyfile.Manifests(context.Background(), text, wire.MaxBodyBytes, r.isKubernetes) {
 		origin := documentOrigin(name, d.Number, index)
 		if err != nil {
 			errs = append(errs, origin.syntaxError(err.Error()))

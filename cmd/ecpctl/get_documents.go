@@ -1,0 +1,107 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+func (a *app) getDocuments() *cobra.Command {
+	var fleet string
+	var revision uint64
+	cmd := &cobra.Command{
+		Use:     "documents --fleet FLEET [ID]",
+		Aliases: []string{"document"},
+		Short:   "Show a fleet's Gateway API documents and their conditions",
+		Long: `Show the documents in a fleet's current revision or an earlier one. An ID is KIND/NAMESPACE/NAME, or
+Namespace/NAME. CONDITIONS lists the conditions that hold for all listeners or parents of a document,
+and those that indicate a problem, with their reasons. MESSAGE describes the first problem.
+
+With -o yaml or -o json, print the full objects with their status, in a format that "ecpctl apply"
+accepts.`,
+		Example: `  ecpctl get documents --fleet edge
+  ecpctl get documents --fleet edge HTTPRoute/default/shop -o yaml
+  ecpctl get documents --fleet edge --revision 12 -o yaml > edge-12.yaml`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	addFleet(cmd, &fleet, "fleet whose documents to show")
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "show this `REVISION`; 0 means the current revision")
+	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+		if err := needFleet(fleet); err != nil {
+			return err
+		}
+		if len(args) == 1 {
+			one, err := c.GetDocument(cmd.Context(), fleet, args[0], revision)
+			return showOne(a, &one, err, documentRows)
+		}
+		all, err := client.Collect(c.Documents(cmd.Context(), fleet, revision))
+		return showAll(a, all, err, documentRows)
+	})
+	return cmd
+}
+
+func documentRows(t *table, items ...json.RawMessage) {
+	t.row("ID", "CONDITIONS", "MESSAGE")
+	for _, raw := range items {
+		var o struct {
+			Kind     string
+			Metadata struct{ Namespace, Name string }
+			Status   documentStatus
+		}
+		_ = json.Unmarshal(raw, &o) // if a newer node sends other fields, the table shows less
+		conditions, message := summarizeConditions(o.Status.all())
+		t.row(wire.DocumentID(o.Kind, o.Metadata.Namespace, o.Metadata.Name), conditions, message)
+	}
+}
+
+// documentStatus covers the status of all kinds, and each of its parts.
+type documentStatus struct {
+	Conditions                    []condition
+	Listeners, Parents, Ancestors []documentStatus
+}
+
+func (s documentStatus) all() []condition {
+	all := slices.Clone(s.Conditions)
+	for _, part := range slices.Concat(s.Listeners, s.Parents, s.Ancestors) {
+		all = append(all, part.Conditions...)
+	}
+	return all
+}
+
+type condition struct{ Type, Status, Reason, Message string }
+
+// healthy reports whether a condition has its normal status, which for a few types is False.
+func (c condition) healthy() bool {
+	switch c.Type {
+	case "Conflicted", "OverlappingTLSConfig", "PartiallyInvalid", "InsecureFrontendValidationMode":
+		return c.Status == "False"
+	}
+	return c.Status == "True"
+}
+
+// summarizeConditions returns a text such as "Accepted,ResolvedRefs=False(RefNotPermitted)", and
+// the message of the first unhealthy condition.
+func summarizeConditions(conditions []condition) (summary, message string) {
+	var words []string
+	for _, c := range conditions {
+		word := c.Type
+		switch {
+		case !c.healthy():
+			word, message = c.Type+"="+c.Status+"("+c.Reason+")", cmp.Or(message, c.Message)
+		case c.Status == "False":
+			continue
+		case slices.ContainsFunc(conditions, func(other condition) bool { return other.Type == c.Type && !other.healthy() }):
+			continue
+		}
+		if !slices.Contains(words, word) {
+			words = append(words, word)
+		}
+	}
+	return strings.Join(words, ","), message
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+)
+
+// addInputFlags adds the flags that select the input of apply and diff.
+func addInputFlags(cmd *cobra.Command, f *applyFlags) {
+	flags := cmd.Flags()
+	flags.StringArrayVarP(&f.files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
+	flags.BoolVarP(&f.recursive, "recursive", "R", false, "read directories recursively")
+	flags.StringVar(&f.gateway, "gateway", "", manifest.GatewayUsage)
+	flags.StringSliceVar(&f.skipKinds, "skip-kind", nil, manifest.SkipKindUsage)
+}
+
+// read reads the files of -f and makes a plan.
+func (a *app) read(ctx context.Context, c *client.Client, f *applyFlags) (p *plan, err error) {
+	if err := f.check(); err != nil {
+		return nil, err
+	}
+	if f.convert != nil {
+		p, err = a.readImport(f)
+	} else {
+		p, err = a.readManifests(ctx, c, f)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if why := f.whyFleet(p); f.fleet == "" && why != "" {
+		return nil, misuse("--fleet is required: %s", why)
+	}
+	return p, nil
+}
+
+func (a *app) readImport(f *applyFlags) (*plan, error) {
+	docs, err := readDocuments(f.files, f.recursive, a.in, f.expand, f.forgive...)
+	if err != nil {
+		return nil, err
+	}
+	if docs, err = f.convert(docs); err != nil {
+		return nil, err
+	}
+	return makePlan(docs)
+}
+
+// readManifests prints its warnings and notices immediately, because they often explain why the
+// input is then rejected.
+func (a *app) readManifests(ctx context.Context, c *client.Client, f *applyFlags) (*plan, error) {
+	loaded, err := manifest.Input{
+		Paths: f.files, Stdin: a.in, Recursive: f.recursive, Gateway: f.gateway, SkipKinds: f.skipKinds,
+		FleetUses: func(secret string) (bool, error) { return fleetUsesSecret(ctx, c, f.fleet, secret) },
+	}.Load()
+	a.warn(loaded.Warnings)
+	a.advise(loaded.Notices)
+	f.warned += len(loaded.Warnings)
+	return planFrom(loaded), err
+}
+
+func fleetUsesSecret(ctx context.Context, c *client.Client, fleet, secret string) (bool, error) {
+	for f, err := range c.FleetsWithSecret(ctx, secret) {
+		if err != nil || f.Name == fleet {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// whyFleet says why a plan needs a fleet. It returns "" if the plan needs none.
+func (f *applyFlags) whyFleet(p *plan) string {
+	_, own := p.splitSecrets()
+	switch {
+	case len(p.staged) > 0:
+		return p.staged[0].origin.String() + " belongs to a fleet"
+	case len(p.documents) > 0:
+		return p.documents[0].origin.String() + " belongs to a fleet"
+	case len(own) > 0:
+		return own[0].origin.String() + " is a Kubernetes Secret, which is stored for one fleet"
+	case f.prune:
+		return "--prune deletes resources from a fleet"
+	}
+	return ""
+}

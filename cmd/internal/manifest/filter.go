@@ -1,0 +1,168 @@
+package manifest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// filter returns the objects to store as documents, and the TLS Secrets to store as secrets.
+//
+// Services, Namespaces and CA ConfigMaps are kept even if nothing in the input uses them: a stored
+// route may, and --prune would otherwise delete them from an export that is applied again.
+func (l *loader) filter() (documents, secrets []*object) {
+	kustomizations := findKustomizations(l.objects)
+	var objects []*object
+	for _, o := range l.objects {
+		switch {
+		case l.skips(o), slices.ContainsFunc(kustomizations, func(k kustomization) bool { return k.isPatch(o) }):
+		case o.companion, o.is(kindEncrypted):
+			l.skipped[o.kind]++
+		case l.ok(o.checkType()):
+			objects = append(objects, o)
+		}
+	}
+	var selected map[string]bool
+	if l.Gateway != "" {
+		var err error
+		if selected, err = selectGateway(objects, gatewayID(l.Gateway)); !l.ok(err) {
+			return nil, nil
+		}
+	}
+	includes := func(id string) bool { return selected == nil || selected[id] }
+	for _, o := range objects {
+		switch {
+		case o.isDocument():
+			if includes(o.id()) {
+				documents, l.notices = append(documents, o), append(l.notices, o.certManagerNotices()...)
+			}
+		case o.secretName() != "":
+			secrets = append(secrets, o)
+		case o.is("EndpointSlice"):
+			service := o.child("metadata").child("labels").text("kubernetes.io/service-name")
+			if includes(wire.DocumentID("Service", o.namespace, service)) {
+				l.warnings = append(l.warnings, o.Origin.finding("", `an EndpointSlice has no effect: use "ecpctl endpoints put", `+
+					`"ecpctl sources", or the annotation ecp.internal/addresses on the Service`))
+			}
+		case l.ok(o.checkPolicy(includes)):
+			l.skipped[o.kind]++
+		}
+	}
+	secrets = l.selectSecrets(secrets, documents)
+	for _, k := range kustomizations {
+		if !l.skips(k.object) {
+			warnings, err := k.check(slices.Concat(documents, secrets), l.read)
+			l.warnings = append(l.warnings, warnings...)
+			l.ok(err)
+		}
+	}
+	return documents, secrets
+}
+
+// skips reports whether --skip-kind names an object's kind, with or without its API group.
+func (l *loader) skips(o *object) bool {
+	return slices.ContainsFunc(l.SkipKinds, func(kind string) bool {
+		return strings.EqualFold(kind, o.kind) || strings.EqualFold(kind, o.text("kind")+"."+o.group)
+	})
+}
+
+// selectSecrets returns the TLS Secrets to write. An application's directory often has others, such
+// as the certificate of a webhook, whose private keys the control plane has no need for. Input
+// without listeners and routes is different: its purpose is to store the Secrets.
+func (l *loader) selectSecrets(candidates, documents []*object) (secrets []*object) {
+	referenced := map[string]bool{}
+	needed, _ := dependencies(documents)
+	for _, secret := range needed {
+		referenced[secret.Name] = true
+	}
+	onlyUsed := l.Gateway != "" || slices.ContainsFunc(documents, func(o *object) bool {
+		return o.is("Gateway", "ListenerSet") || o.is(routeKinds()...)
+	})
+	var unused []string
+	for _, o := range candidates {
+		switch name, why := o.secretName(), o.whyUnusable(); {
+		case o.isCertificate():
+			if referenced[name] || l.Gateway == "" {
+				l.notices = append(l.notices, o.certManagerNotices()...)
+			}
+		case why != "" && (referenced[name] || len(l.resources)+len(documents) == 0):
+			l.notices = append(l.notices, o.Origin.finding("",
+				"skipped this %s, because %s; to store the certificate, run: ecpctl secrets put %s --cert FILE --key FILE",
+				o.kind, why, wire.ShellWord(name)))
+		case why != "":
+			l.skipped[o.kind]++
+		case referenced[name] || !onlyUsed || l.usedElsewhere(name):
+			secrets = append(secrets, o)
+		case l.Gateway == "":
+			unused = append(unused, name)
+		}
+	}
+	if unused != nil {
+		l.notef("skipped TLS Secrets that nothing refers to: %s; to store one anyway, apply it separately", strings.Join(unused, ", "))
+	}
+	return secrets
+}
+
+// usedElsewhere reports whether the fleet or an Envoy resource in the input refers to a secret.
+func (l *loader) usedElsewhere(name string) bool {
+	for _, d := range l.resources {
+		hasSDS := bytes.Contains(d.Raw, []byte(`"sds_config"`)) || bytes.Contains(d.Raw, []byte(`"sdsConfig"`))
+		if hasSDS && bytes.Contains(d.Raw, []byte(strconv.Quote(name))) {
+			return true
+		}
+	}
+	if l.FleetUses == nil || len(l.errs) > 0 {
+		return false
+	}
+	used, err := l.FleetUses(name)
+	return l.ok(err) && used
+}
+
+// reportSkipped reports the parts of the input that are not applied.
+func (l *loader) reportSkipped(usable bool) {
+	hasObjects := slices.ContainsFunc(l.objects, func(o *object) bool { return o.text("kind") != "" })
+	if hasObjects && !l.Recursive {
+		l.noteSubdirectories()
+	}
+	var counts []string
+	for _, kind := range slices.Sorted(maps.Keys(l.skipped)) {
+		counts = append(counts, fmt.Sprintf("%s (%d)", kind, l.skipped[kind]))
+	}
+	if hasObjects && counts != nil {
+		l.notef("skipped objects that do not configure proxies: %s", strings.Join(counts, ", "))
+	}
+	if hasObjects && (usable || len(l.errs) > 0) {
+		return
+	}
+	// This is no directory for Kubernetes, or a useless one. The files may be meant for Envoy.
+	for _, o := range l.objects {
+		if !l.skips(o) {
+			_, err := Expand(o.Document)
+			l.ok(err)
+		}
+	}
+	if !usable && (hasObjects || len(l.errs) == 0) {
+		l.ok(errors.New("found nothing to apply: the input has no Envoy resources, Gateway API objects or TLS Secrets"))
+	}
+}
+
+// noteSubdirectories points out the files that are only read with -R.
+func (l *loader) noteSubdirectories() {
+	for _, path := range l.Paths {
+		if info, err := os.Stat(path); err != nil || !info.IsDir() {
+			continue
+		}
+		top, _ := Reader{}.list(path) // these files have been read
+		all, _ := Reader{Recursive: true}.list(path)
+		if len(all) > len(top) {
+			l.notef("the files in the subdirectories of %s were not read; add -R to include them", path)
+		}
+	}
+}

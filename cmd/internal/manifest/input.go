@@ -1,0 +1,152 @@
+package manifest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// Help texts for the flags that set Input.Gateway and Input.SkipKinds.
+const (
+	GatewayUsage  = "use only the Gateway `NAMESPACE/NAME`, its routes and the objects that they need"
+	SkipKindUsage = "ignore Kubernetes objects of this `KIND`; repeatable"
+)
+
+// Input describes files that may mix Envoy resources with Kubernetes objects of any kind.
+type Input struct {
+	// Paths are files, directories, or "-" for Stdin.
+	Paths     []string
+	Stdin     io.Reader
+	Recursive bool
+	// Gateway, as NAMESPACE/NAME, limits the Kubernetes objects to those that this Gateway needs.
+	Gateway string
+	// SkipKinds are kinds of Kubernetes objects to ignore silently.
+	SkipKinds []string
+	// FleetUses reports whether the fleet already uses a secret. It is only called for TLS Secrets
+	// that nothing in the input refers to, and may be nil.
+	FleetUses func(secret string) (bool, error)
+}
+
+// Load reads the input. It returns a plan even with an error: the plan then has the valid part of
+// the input, and warnings and notices that may explain the error.
+func (in Input) Load() (*Plan, error) {
+	l := &loader{Input: in, skipped: map[string]int{}}
+	reader := Reader{Stdin: in.Stdin, Recursive: in.Recursive, Expand: l.expand, isKubernetes: isKubernetes}
+	all, err := reader.Read(in.Paths)
+	l.ok(err)
+	l.resources = slices.DeleteFunc(all, func(d Document) bool { return d.Raw == nil })
+	slices.SortFunc(l.objects, compareObjects)
+	documents, secrets := l.filter()
+
+	fleetSecrets := map[string]bool{}
+	for _, o := range secrets {
+		if d, err := o.envoySecret(); l.ok(err) {
+			l.resources, fleetSecrets[o.secretName()] = append(l.resources, d), true
+		}
+	}
+	p, err := NewPlan(l.resources)
+	l.ok(err)
+	for i, o := range documents {
+		switch d, err := o.document(); {
+		case !l.ok(err):
+		case i > 0 && documents[i-1].id() == o.id():
+			l.ok(o.errorf("", "%s already defines %s", documents[i-1].Origin.Position(), o.id()))
+		default:
+			p.Documents = append(p.Documents, d)
+		}
+	}
+	p.NeededSecrets, p.NeededEndpoints = dependencies(documents)
+	l.reportSkipped(len(l.resources)+len(documents) > 0)
+	p.FleetSecrets, p.Warnings, p.Notices = fleetSecrets, l.warnings, l.notices
+	return p, errors.Join(l.errs...)
+}
+
+// loader holds the state of [Input.Load].
+type loader struct {
+	Input
+	read      []Origin // of all documents
+	resources []Document
+	objects   []*object
+	skipped   map[string]int // the number of unsupported objects by kind
+
+	errs              []error
+	warnings, notices []wire.FieldError
+}
+
+// ok records an error, and reports whether it is nil.
+func (l *loader) ok(err error) bool {
+	if err != nil {
+		l.errs = append(l.errs, err)
+	}
+	return err == nil
+}
+
+func (l *loader) notef(format string, args ...any) {
+	l.notices = append(l.notices, wire.FieldError{Detail: fmt.Sprintf(format, args...)})
+}
+
+// expand returns the Envoy messages in a document. It collects Kubernetes objects in l.objects, and
+// returns an empty document for each, so that the reader does not report the input as empty.
+func (l *loader) expand(d Document) ([]Document, error) {
+	l.read = append(l.read, d.Origin)
+	var err error
+	if mayHaveKind(d.Raw) {
+		if field, items := listItems(d.Raw); slices.ContainsFunc(items, func(raw json.RawMessage) bool { return isKubernetes(raw) }) {
+			return expandList(d, field, items, l.expand)
+		}
+	}
+	if !isKubernetes(d.Raw) {
+		var docs []Document
+		if docs, err = Expand(d); err == nil || len(docs) > 0 {
+			return docs, err
+		}
+	}
+	o := newObject(d)
+	switch kind := o.companionKind(); {
+	case kind != "":
+		o.kind, o.companion = kind, true
+	case filepath.Base(d.Origin.file) == "Chart.yaml":
+		return nil, d.Origin.Errorf(`this is a Helm chart: use the output of "helm template %s" with -f -`,
+			wire.ShellWord(filepath.Dir(d.Origin.file)))
+	case o.kind == "" && o.text("apiVersion") != "":
+		return nil, d.Origin.Errorf("the Kubernetes object has no kind")
+	case err != nil:
+		return nil, err
+	}
+	l.objects = append(l.objects, o)
+	return []Document{{}}, nil
+}
+
+// mayHaveKind is a quick test that spares most Envoy resources from being decoded again.
+func mayHaveKind(raw []byte) bool { return bytes.Contains(raw, []byte(`"kind"`)) }
+
+// isKubernetes reports whether a JSON value is a Kubernetes object, or a list of nothing else.
+func isKubernetes(raw []byte) bool {
+	if !mayHaveKind(raw) {
+		return false
+	}
+	if _, items := listItems(raw); items != nil {
+		return len(items) > 0 && !slices.ContainsFunc(items, func(item json.RawMessage) bool { return !isKubernetes(item) })
+	}
+	e := open(raw)
+	return e != nil && e.Type == "" && e.ObjectKind != ""
+}
+
+// listItems returns the items of a list, and the field that holds them, which is "" for an array.
+func listItems(raw []byte) (field string, items []json.RawMessage) {
+	switch e := open(raw); {
+	case e == nil:
+		_ = json.Unmarshal(raw, &items) // a scalar has no items
+		return "", items
+	case e.Type == "" && (e.ObjectKind == "" || strings.HasSuffix(e.ObjectKind, "List")):
+		return "items", e.Items
+	}
+	return "", nil
+}

@@ -1,0 +1,179 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+const gatewayGroup = "gateway.networking.k8s.io"
+
+// fields is a decoded JSON object. Its accessors treat a value of the wrong type as absent, since
+// validation is the API's job.
+type fields map[string]any
+
+func asFields(value any) fields {
+	f, _ := value.(map[string]any)
+	return f
+}
+
+func (f fields) child(name string) fields { return asFields(f[name]) }
+
+func (f fields) text(name string) string {
+	s, _ := f[name].(string)
+	return s
+}
+
+func (f fields) list(name string) []any {
+	items, _ := f[name].([]any)
+	return items
+}
+
+// object is a Kubernetes object in the input.
+type object struct {
+	Document
+	fields
+	// kind is qualified, as in "Gateway.networking.istio.io", if another API uses the name of a
+	// supported kind.
+	kind, group, namespace, name string
+	references                   []reference
+	// companion is set for a file that accompanies objects, such as a kustomization.
+	companion bool
+}
+
+// kindEncrypted replaces a kind that SOPS has encrypted.
+const kindEncrypted = "SOPS-encrypted object"
+
+// freeKey matches a path that ends in a map key, which may itself contain dots.
+var freeKey = regexp.MustCompile(`^(metadata\.(?:annotations|labels)|data)(?:\.(.+)|\[([^"].*)\])$`)
+
+// quoteKey converts a path in Kubernetes' notation to one that a line index can follow.
+func quoteKey(path string) string {
+	if found := freeKey.FindStringSubmatch(path); found != nil {
+		return fmt.Sprintf("%s[%q]", found[1], found[2]+found[3])
+	}
+	return path
+}
+
+func newObject(d Document) *object {
+	o := &object{Document: Document{d.Raw, d.Origin.mapPaths(quoteKey)}}
+	decoder := json.NewDecoder(bytes.NewReader(d.Raw))
+	decoder.UseNumber()
+	_ = decoder.Decode(&o.fields) // an array has no fields
+	o.kind, o.name = o.text("kind"), o.child("metadata").text("name")
+	o.namespace = cmp.Or(o.child("metadata").text("namespace"), "default")
+	if group, _, ok := strings.Cut(o.text("apiVersion"), "/"); ok {
+		o.group = group
+	}
+	switch kind, group := supportedKind(o.kind); {
+	case strings.HasPrefix(o.kind, "ENC["):
+		o.kind = kindEncrypted
+	case o.kind == "XListenerSet": // the API converts it
+		o.kind, o.group = "ListenerSet", gatewayGroup
+	case kind != "" && o.group != group && !isBuiltInGroup(o.group):
+		o.kind += "." + o.group
+	}
+	o.findReferences("spec", o.fields["spec"])
+	return o
+}
+
+func routeKinds() []string {
+	return []string{"HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"}
+}
+
+func gatewayKinds() []string {
+	return append([]string{"Gateway", "ListenerSet", "BackendTLSPolicy", "ReferenceGrant"}, routeKinds()...)
+}
+
+// supportedKind returns the exact name and the API group of a kind that can be applied, ignoring
+// case. Both are empty for any other kind.
+func supportedKind(name string) (kind, group string) {
+	matches := func(kind string) bool { return strings.EqualFold(kind, name) }
+	for group, kinds := range map[string][]string{
+		gatewayGroup: gatewayKinds(), "": {"Service", "Namespace", "ConfigMap", "Secret"},
+	} {
+		if i := slices.IndexFunc(kinds, matches); i >= 0 {
+			return kinds[i], group
+		}
+	}
+	return "", ""
+}
+
+// isBuiltInGroup reports whether an API group is, or is meant to be, one of the Kubernetes project.
+func isBuiltInGroup(group string) bool {
+	return !strings.Contains(group, ".") || strings.HasSuffix(group, ".k8s.io") ||
+		strings.HasPrefix(group, "gateway.networking.")
+}
+
+func (o *object) id() string { return wire.DocumentID(o.kind, o.namespace, o.name) }
+
+func (o *object) is(kinds ...string) bool { return slices.Contains(kinds, o.kind) }
+
+func (o *object) annotation(name string) string {
+	return o.child("metadata").child("annotations").text(name)
+}
+
+// encrypted reports whether SOPS has encrypted some of the object's values.
+func (o *object) encrypted() bool { return o.child("sops") != nil }
+
+// isDocument reports whether the API stores the object as a document.
+func (o *object) isDocument() bool {
+	if o.is("ConfigMap") {
+		return o.child("data")["ca.crt"] != nil
+	}
+	return o.is("Service", "Namespace") || o.is(gatewayKinds()...)
+}
+
+// checkType returns an error if the object is probably meant to be of a supported kind, but is not.
+// Skipping a misspelled route would make --prune delete it.
+func (o *object) checkType() error {
+	kind, group := supportedKind(o.kind)
+	switch {
+	case o.text("apiVersion") == "":
+		return o.errorf("", "the %s has no apiVersion", o.kind)
+	case kind != "" && o.kind != kind:
+		return o.errorf("kind", "unknown kind %q: did you mean %s?", o.kind, kind)
+	case kind != "" && o.group != group:
+		return o.errorf("apiVersion", "the apiVersion of a %s is %s", kind, strings.TrimPrefix(group+"/v1", "/"))
+	case kind == "" && o.group == gatewayGroup && !o.is("GatewayClass") && o.child("spec")["targetRefs"] == nil:
+		return o.errorf("kind", "unknown kind %q: the supported Gateway API kinds are %s; to ignore it, add --skip-kind %s",
+			o.kind, strings.Join(gatewayKinds(), ", "), wire.ShellWord(o.kind))
+	}
+	return nil
+}
+
+// document returns the object as it is sent. It leaves out the fields that are large or may be
+// confidential, and that the API would discard anyway.
+func (o *object) document() (Document, error) {
+	switch {
+	case o.encrypted():
+		return Document{}, o.errorf("sops", `the %s is encrypted: decrypt it first with "sops decrypt"`, o.kind)
+	case o.name == "":
+		return Document{}, o.errorf("metadata.name", "the %s needs a name, which must be a string", o.kind)
+	}
+	delete(o.fields, "status")
+	delete(o.child("metadata"), "managedFields")
+	delete(o.child("metadata").child("annotations"), "kubectl.kubernetes.io/last-applied-configuration")
+	if o.is("ConfigMap") {
+		o.fields["data"] = fields{"ca.crt": o.child("data")["ca.crt"]}
+		delete(o.fields, "binaryData")
+	}
+	raw, err := json.Marshal(o.fields)
+	return Document{raw, o.Origin}, err
+}
+
+func (o *object) errorf(path, format string, args ...any) error {
+	return errors.New(Describe(o.Origin.finding(path, format, args...)))
+}
+
+// compareObjects orders objects independently of the order of the input.
+func compareObjects(a, b *object) int {
+	return cmp.Or(cmp.Compare(a.id(), b.id()), cmp.Compare(a.Origin.label, b.Origin.label))
+}
