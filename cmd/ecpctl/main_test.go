@@ -121,8 +121,8 @@ func TestMisuseExitsWithTwo(t *testing.T) {
 	tests := map[string]string{
 		"":                              "ecpctl requires a subcommand: apply, archive, audit, backup, bindings, bootstrap",
 		"frobnicate":                    `unknown command "frobnicate"`,
-		"get":                           "ecpctl get requires a subcommand: fleets, resources",
-		"get things -x":                 `unknown command "things": ecpctl get requires a subcommand: fleets, resources`,
+		"get":                           "ecpctl get requires a subcommand: documents, fleets, resources",
+		"get things -x":                 `unknown command "things": ecpctl get requires a subcommand: documents, fleets, resources`,
 		"apply":                         "-f is required",
 		"apply --frob":                  "unknown flag: --frob",
 		"apply -f - --wait 30s":         "use --wait=30s",
