@@ -1,50 +1,52 @@
-// Change a fleet: paste resources, see what they would do, and apply them.
-import { useEffect, useState } from "preact/hooks";
+// The editor page: enter documents and resources, preview the change, and apply it.
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { get, path, Problem, send } from "./api";
-import { Changes } from "./diff";
+import { type ChangeSet, changeSet } from "./changeset";
+import { allChanges, Changes } from "./diff";
 import { Editor } from "./editor";
+import { clusterExample, routeExample } from "./examples";
 import { Badge, Button, Command, count, Trouble, useTitle, word } from "./parts";
 import { go, link, parameters } from "./route";
-import type { Changed, Mistake, Resource } from "./wire";
-import { changeSet, toYAML } from "./yaml";
-
-const example = `"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster
-name: web
-type: STRICT_DNS
-`;
+import type { Changed, GatewayDocument, Mistake, Resource } from "./wire";
+import { toYAML } from "./yaml";
 
 /** Refusals that somebody who knows better may pass. */
 const passable = ["would_empty", "would_grow", "would_shrink", "in_use", "rejected_before"];
 
-/** What has been typed and not applied, by fleet. */
+/** Text that has not been applied, by fleet and purpose. */
 const drafts = new Map<string, string>();
 
-interface Trial { of?: string; changed?: Changed; error?: unknown }
+/** The result of a dry run. Its line numbers refer to the change set that was sent. */
+interface Trial { of?: string; set?: ChangeSet; changed?: Changed; error?: unknown }
 
 export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string }) {
   useTitle("Edit " + fleet);
   const base = path("tenants", tenant, "fleets", fleet);
-  const [text, setText] = useState(drafts.get(base) ?? "");
+  const remove = reference(parameters.value.get("remove")), edit = reference(parameters.value.get("edit"));
+  const add = parameters.value.has("add"), retranslate = parameters.value.has("retranslate");
+  const draft = `${base}?${parameters.value}`; // so that a removal never includes an abandoned edit
+  const [text, setText] = useState(drafts.get(draft) || (add ? routeExample(parameters.value.get("gateway") ?? undefined) : ""));
   const [message, setMessage] = useState("");
   const [strategy, setStrategy] = useState("");
   const [force, setForce] = useState(false);
   const [round, setRound] = useState(0);
   const [trial, setTrial] = useState<Trial>({});
-  const remove = reference(parameters.value.get("remove")), edit = reference(parameters.value.get("edit"));
-  const rest = { delete: remove && [remove], strategy: strategy || undefined };
-  const body = text.trim() || remove ? changeSet(text, rest) : "";
+  const removal = remove?.type === "document" ? { delete_documents: [remove.name] } : { delete: remove && [remove] };
+  const rest = { ...removal, retranslate: retranslate || undefined, strategy: strategy || undefined };
+  const set = useMemo(() => changeSet(text, rest), [text, strategy]);
+  const body = text.trim() || remove || retranslate ? set.yaml || "{}" : ""; // a text may have only comments
   const forced = force ? "force=true" : "";
 
   useEffect(() => {
-    if (edit) get<Resource>(`${base}/resources/${encodeURIComponent(edit.type)}/${encodeURIComponent(edit.name)}`).then((r) => setText(toYAML(asWritten(r))), (error) => setTrial({ error }));
+    if (edit) load(base, edit).then((stored) => setText(toYAML(stored)), (error) => setTrial({ error }));
   }, [edit?.type, edit?.name]);
-  useEffect(() => { drafts.set(base, text); }, [text]);
+  useEffect(() => { drafts.set(draft, text); }, [text]);
 
   const attempt = `${round} ${forced} ${body}`;
   useEffect(() => {
     if (!body) { setTrial({}); return; }
     let wanted = true;
-    const settle = (result: Trial) => { if (wanted) setTrial({ of: attempt, ...result }); };
+    const settle = (result: Trial) => { if (wanted) setTrial({ of: attempt, set, ...result }); };
     const timer = setTimeout(() => {
       send<Changed>("POST", `${base}/changes?dry_run=true&content=true&${forced}`, body).then((changed) => settle({ changed }), (error) => settle({ error }));
     }, 400);
@@ -53,28 +55,41 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
 
   const { changed, error } = trial;
   const problem = error instanceof Problem ? error : undefined;
-  const mistakes = problem ? located(problem) : [];
+  const mistakes = problem && trial.set ? located(problem, trial.set) : [];
   const apply = async () => {
     try {
-      await send("POST", `${base}/changes?${forced}`, changeSet(text, { ...rest, message: message || undefined, expect_revision: changed!.revision }));
+      await send("POST", `${base}/changes?${forced}`, changeSet(text, { ...rest, message: message || undefined, expect_revision: changed!.revision }).yaml);
     } catch (e) {
       setRound(round + 1); // somebody else may have changed the fleet
       throw e;
     }
-    drafts.delete(base);
+    drafts.delete(draft);
     go(link(tenant, "fleets", fleet));
   };
+  const command = retranslate ? "retranslate" : remove?.type === "document" && !text ? `delete document ${word(remove.name)}` : "apply -f FILE";
   return (
     <main>
-      <div class="row"><h1>Edit <a href={link(tenant, "fleets", fleet)}>{fleet}</a></h1></div>
+      <div class="row"><h1>{retranslate ? "Retranslate" : "Edit"} <a href={link(tenant, "fleets", fleet)}>{fleet}</a></h1></div>
       {remove && <p>This change removes {remove.type} <b>{remove.name}</b>.</p>}
-      <p class="hint">Enter Envoy resources as YAML or JSON, each with its <code>@type</code>, separated by <code>---</code>. Other resources stay unchanged. Nothing is saved until you click Apply.</p>
-      <Editor text={text} mistakes={mistakes} onText={setText} />
-      {!body && <p><button type="button" onClick={() => setText(example)}>Start with an example</button></p>}
-      {!mistakes.length && <Trouble error={error} />}
+      {retranslate ? <p class="hint">This change generates the Envoy resources again from the stored documents. Nothing is saved until you click Apply.</p> : (
+        <>
+          <p class="hint">
+            Enter Gateway API documents, or Envoy resources with their <code>@type</code>, as YAML or JSON separated by <code>---</code>.
+            Everything else in the fleet stays unchanged. Nothing is saved until you click Apply.
+          </p>
+          <Editor text={text} mistakes={mistakes} onText={setText} />
+        </>
+      )}
+      {!body && (
+        <div class="actions">
+          <button type="button" onClick={() => setText(routeExample())}>Start with a Gateway and a route</button>
+          <button type="button" onClick={() => setText(clusterExample)}>Start with an Envoy cluster</button>
+        </div>
+      )}
+      {(retranslate || !mistakes.length) && <Trouble error={error} />}
       {(force || problem && passable.includes(problem.code)) && <label><input type="checkbox" checked={force} onChange={(e) => setForce(e.currentTarget.checked)} /> Force this change</label>}
-      {changed && <Preview changed={changed} />}
-      {changed && changed.changed.length > 0 && (
+      {changed && <Preview changed={changed} set={trial.set!} />}
+      {changed && allChanges(changed).length > 0 && (
         <section class="card" aria-label="Apply">
           <div class="row filters">
             <label>Message <input value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} /></label>
@@ -89,33 +104,42 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
           </div>
         </section>
       )}
-      <Command text={`ecpctl apply -f FILE --fleet ${word(fleet)} --wait`} />
+      <Command text={`ecpctl ${command} --fleet ${word(fleet)} --wait`} />
     </main>
   );
 }
 
-/** Returns a resource as a change set takes it: with aliases or a time to live, in a wrapper that has them. */
-function asWritten({ name, aliases, ttl, resource }: Resource): unknown {
+/** Reads a document or resource in the form that a change set takes. Aliases and a TTL need a wrapper. */
+async function load(base: string, key: { type: string; name: string }): Promise<unknown> {
+  if (key.type === "document") return { ...await get<GatewayDocument>(`${base}/documents/${encodeURIComponent(key.name)}`), status: undefined };
+  const { name, aliases, ttl, resource } = await get<Resource>(`${base}/resources/${encodeURIComponent(key.type)}/${encodeURIComponent(key.name)}`);
   if (!aliases && !ttl) return resource;
   return { "@type": "type.googleapis.com/envoy.service.discovery.v3.Resource", name, aliases, ttl, resource };
 }
 
-/** Reads "cluster/web". */
+/** Parses "cluster/web" or "document/HTTPRoute/default/shop". */
 function reference(text: string | null) {
   const slash = text?.indexOf("/") ?? -1;
   return slash > 0 ? { type: text!.slice(0, slash), name: text!.slice(slash + 1) } : undefined;
 }
 
-/** Returns the mistakes with the lines of the text, not of the change set made of it. */
-function located({ code, errors, message }: Problem): Mistake[] {
-  if (code === "malformed_yaml") {
-    const line = Number(/line (\d+)/.exec(message)?.[1] ?? 0) - 1;
-    return [{ path: "", detail: message.replace(/^yaml: |line \d+: /g, ""), line: Math.max(line, 0) }];
-  }
-  return errors.map((m) => ({ ...m, line: m.line && m.line - 1, path: m.path.replace(/^upsert\[\d+\]\.?/, "") }));
+/** Returns the errors of a rejected change set, with their lines in the editor. */
+function located({ code, errors, message }: Problem, set: ChangeSet): Mistake[] {
+  if (code !== "malformed_yaml") return errors.map((m) => inEditor(m, set));
+  const line = set.source(Number(/line (\d+)/.exec(message)?.[1]));
+  const detail = message.replace(/^yaml: |line \d+: /g, "").replace(/(?<=on line )\d+/, (n) => String(set.source(Number(n)) ?? n));
+  return [{ path: "", detail, line }];
 }
 
-function Preview({ changed: { changed, affected, warnings } }: { changed: Changed }) {
+/** Makes the line and path of an error or warning relative to the editor's text. */
+function inEditor(m: Mistake, set: ChangeSet): Mistake {
+  return { ...m, line: set.source(m.line), path: m.path.replace(/^(upsert|documents|delete|delete_documents)(\[\d+\]\.?|$)/, "") };
+}
+
+function Preview({ changed: { changed, documents, affected, warnings, notices }, set }: { changed: Changed; set: ChangeSet }) {
+  const remarks = (title: string, state: string, list: Mistake[] = []) => list.map((m) => inEditor(m, set)).map((m) => (
+    <p class="detail"><Badge state={state}>{title}{m.line && `, line ${m.line}`}</Badge> {m.path && <code>{m.path}</code>} {m.detail}</p>
+  ));
   return (
     <section aria-label="Preview">
       <h2>Preview</h2>
@@ -126,8 +150,10 @@ function Preview({ changed: { changed, affected, warnings } }: { changed: Change
           {affected.draining.length > 0 && <> Connections on {affected.draining.length === 1 ? "listener" : "listeners"} <b>{affected.draining.join(", ")}</b> will be drained.</>}
         </p>
       )}
-      {warnings?.map((w) => <p><Badge state="absent">{w.line ? `Line ${w.line - 1}` : "Warning"}</Badge> {w.path && <code>{w.path.replace(/^upsert\[\d+\]\.?/, "")}</code>} {w.detail}</p>)}
-      <Changes changed={changed} />
+      {documents && !changed.length && <p>The generated Envoy resources stay the same, so this change affects no proxies.</p>}
+      {remarks("Warning", "absent", warnings)}
+      {remarks("Note", "", notices)}
+      <Changes changed={changed} documents={documents} />
     </section>
   );
 }

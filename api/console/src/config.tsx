@@ -2,6 +2,8 @@
 import { useState } from "preact/hooks";
 import { mayChange, path, query } from "./api";
 import { address } from "./assignment";
+import { isGenerated } from "./document";
+import { GetStarted } from "./documents";
 import { useData } from "./live";
 import { Badge, Command, count, Pager, Trouble, usePages, word } from "./parts";
 import { link, parameters, setParameter } from "./route";
@@ -11,7 +13,7 @@ import { toYAML } from "./yaml";
 // So many resources beside each other are shown open.
 const fewSiblings = 3;
 
-interface Place { tenant: string; fleet: string }
+interface Place { tenant: string; fleet: string; hasDocuments: boolean }
 interface Reference { type: string; name: string }
 
 export function Configuration({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
@@ -21,6 +23,9 @@ export function Configuration({ tenant, fleet }: { tenant: string; fleet: Fleet 
   const type = parameters.value.get("type") ?? (types.includes("listener") || !types.length ? "listener" : types[0]!);
   const pages = usePages(type);
   const { data, error } = useData<List<Resource>>(query(base + "/resources", { type, limit: 50, cursor: pages.cursor }), { fleet: fleet.name });
+  // In a fleet without documents, names that look generated are ordinary names.
+  const { data: documents } = useData<List<unknown>>(base + "/documents?limit=1", { fleet: fleet.name, kinds: /^revision_/ });
+  const place = { tenant, fleet: fleet.name, hasDocuments: !!documents?.items.length };
   return (
     <section aria-label="Configuration">
       <div class="row filters">
@@ -29,9 +34,9 @@ export function Configuration({ tenant, fleet }: { tenant: string; fleet: Fleet 
         ))}
       </div>
       <Trouble error={error} />
-      {data && !data.items.length && <p>No resources yet. <a href={link(tenant, "fleets", fleet.name, "change")}>Add resources.</a></p>}
+      {data && !data.items.length && <GetStarted fleet={fleet.name} title="No resources yet" />}
       <ul class="tree">
-        {data?.items.map((r) => <Node key={r.name} place={{ tenant, fleet: fleet.name }} resource={r} open={data.items.length <= fewSiblings} />)}
+        {data?.items.map((r) => <Node key={r.name} place={place} resource={r} open={data.items.length <= fewSiblings} />)}
       </ul>
       <Pager pages={pages} next={data?.next} />
       <Command text={`ecpctl get resources --fleet ${word(fleet.name)} -o yaml`} />
@@ -45,10 +50,11 @@ function Node({ place, resource, open }: { place: Place; resource: Resource; ope
   const [shown, setShown] = useState(open ?? false);
   const below = references(resource);
   const staged = resource.type !== "endpoints";
+  const generated = place.hasDocuments && isGenerated(resource);
   return (
     <li>
       <details open={shown} onToggle={(e) => setShown(e.currentTarget.open)}>
-        <summary>{resource.type} <b>{resource.name}</b> <small>{about(resource)}</small></summary>
+        <summary>{resource.type} <b>{resource.name}</b> <small>{about(resource)}</small>{generated && <> <small class="tag">generated, read-only</small></>}</summary>
         {shown && (
           <>
             <div class="actions">
@@ -56,7 +62,8 @@ function Node({ place, resource, open }: { place: Place; resource: Resource; ope
                 <button key={form} type="button" class="quiet" aria-pressed={text === form} onClick={() => setText(text === form ? "" : form)}>{form}</button>
               ))}
               {!staged && <a class="button quiet" href={link(place.tenant, "services", resource.name)}>history</a>}
-              {staged && mayChange(place.tenant, place.fleet) && ["edit", "remove"].map((what) => (
+              {generated && <a class="button quiet" href={link(place.tenant, "fleets", place.fleet, "documents")}>see documents</a>}
+              {staged && !generated && mayChange(place.tenant, place.fleet) && ["edit", "remove"].map((what) => (
                 <a key={what} class="button quiet" href={`${link(place.tenant, "fleets", place.fleet, "change")}?${what}=${encodeURIComponent(resource.type + "/" + resource.name)}`}>{what}</a>
               ))}
             </div>

@@ -1,7 +1,8 @@
 // What differs between two resources, line by line.
-import { useState } from "preact/hooks";
-import { count } from "./parts";
-import type { Change } from "./wire";
+import { useMemo, useState } from "preact/hooks";
+import { isGenerated } from "./document";
+import { count, few } from "./parts";
+import type { Change, Differences } from "./wire";
 import { toYAML } from "./yaml";
 
 type Line = { sign: " " | "+" | "-"; text: string };
@@ -41,15 +42,41 @@ function middle(a: string[], b: string[]): Line[] {
   return out;
 }
 
-/** Shows changed resources, each with its differences. */
-export function Changes({ changed }: { changed: Change[] }) {
+/** Returns all changes, documents first. */
+export function allChanges({ documents, changed }: Partial<Differences>): Change[] { return [...documents ?? [], ...changed ?? []]; }
+
+/** Names the first few changes. Generated resources only repeat what the documents say, so they are left out. */
+export function summary(differences: Partial<Differences>): string {
+  const written = allChanges(differences).filter((c) => !differences.documents?.length || !isGenerated(c));
+  return written.length ? few(written.map((c) => (c.type === "document" ? `${c.op} ${c.name}` : `${c.op} ${c.type} ${c.name}`))) : "";
+}
+
+/** Shows the diff of each change, documents first. The resources generated from them are collapsed. */
+export function Changes({ changed, documents }: Differences) {
+  const [open, setOpen] = useState(false);
+  const generated = documents?.length ? changed.filter(isGenerated) : [];
+  const written = documents?.length ? [...documents, ...changed.filter((c) => !isGenerated(c))] : changed;
+  if (!written.length) return <p>No differences.</p>;
+  return (
+    <>
+      <ChangeList changes={written} />
+      {generated.length > 0 && (
+        <details open={open} onToggle={(e) => setOpen(e.currentTarget.open)}>
+          <summary>{count(generated.length, "generated Envoy resource")}</summary>
+          {open && <ChangeList changes={generated} />}
+        </details>
+      )}
+    </>
+  );
+}
+
+function ChangeList({ changes }: { changes: Change[] }) {
   const [shown, setShown] = useState(20);
-  if (!changed.length) return <p>No differences.</p>;
   return (
     <div class="changes">
-      {changed.slice(0, shown).map((c) => <OneChange key={c.type + "/" + c.name} change={c} />)}
-      {changed.length > shown && (
-        <button type="button" onClick={() => setShown(shown + 100)}>Show more ({count(changed.length, "changed resource")} in total)</button>
+      {changes.slice(0, shown).map((c) => <OneChange key={c.type + "/" + c.name} change={c} />)}
+      {changes.length > shown && (
+        <button type="button" onClick={() => setShown(shown + 100)}>Show more ({count(changes.length, "change")} in total)</button>
       )}
     </div>
   );
@@ -57,7 +84,7 @@ export function Changes({ changed }: { changed: Change[] }) {
 
 function OneChange({ change }: { change: Change }) {
   const text = (value: unknown) => (value === undefined ? [] : toYAML(value).trimEnd().split("\n"));
-  const lines = compare(text(change.before), text(change.after));
+  const lines = useMemo(() => compare(text(change.before), text(change.after)), [change]);
   if (change.omitted) return <p>{change.op} {change.type} <b>{change.name}</b>: too large to display</p>;
   return (
     <details open>

@@ -24,7 +24,7 @@ export function Editor({ text, mistakes, onText }: { text: string; mistakes: Mis
           </div>
         </div>
         <textarea
-          ref={field} value={text} wrap="off" spellcheck={false} autocapitalize="off" aria-label="Resources as YAML" aria-invalid={mistakes.length > 0}
+          ref={field} value={text} wrap="off" spellcheck={false} autocapitalize="off" aria-label="Documents and resources as YAML" aria-invalid={mistakes.length > 0}
           onInput={(e) => onText(e.currentTarget.value)}
           onScroll={(e) => { gutter.current!.style.transform = `translateY(${-e.currentTarget.scrollTop}px)`; }}
         />

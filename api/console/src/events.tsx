@@ -1,9 +1,10 @@
 // What has happened in a tenant, newest first, and what happens now.
 import { path } from "./api";
+import { summary } from "./diff";
 import { events, useData } from "./live";
 import { Ago, Command, few, Trouble, useTitle } from "./parts";
 import { link, parameters, setParameter } from "./route";
-import type { Change, Event, List } from "./wire";
+import type { Event, List } from "./wire";
 
 export function Events({ tenant }: { tenant: string }) {
   useTitle("Events");
@@ -38,7 +39,7 @@ function describe({ kind, data }: Event): string {
   const d = data as Record<string, any>;
   switch (kind) {
     case "revision_created": {
-      const changed = (d.changed as Change[] ?? []).slice(0, 3).map((c) => `${c.op} ${c.type} ${c.name}`).join(", ");
+      const changed = summary(d);
       return `revision ${d.revision}${d.message ? ` “${d.message}”` : ""}${changed && `: ${changed}`}`;
     }
     case "rollout_moved":

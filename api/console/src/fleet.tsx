@@ -1,6 +1,7 @@
 // One fleet: what happens to it now, its proxies, its configuration and its history.
 import { mayChange, path } from "./api";
 import { Configuration } from "./config";
+import { Documents, GetStarted, Retranslation } from "./documents";
 import { History } from "./history";
 import { changes, FleetState } from "./fleets";
 import { useData } from "./live";
@@ -11,7 +12,7 @@ import { link } from "./route";
 import { Traffic } from "./traffic";
 import type { Fleet, FleetStatus } from "./wire";
 
-const tabs: [string, string][] = [["", "Overview"], ["config", "Configuration"], ["history", "History"], ["traffic", "Traffic"]];
+const tabs: [string, string][] = [["", "Overview"], ["documents", "Documents"], ["config", "Configuration"], ["history", "History"], ["traffic", "Traffic"]];
 
 export function FleetPage({ tenant, name, tab }: { tenant: string; name: string; tab: string }) {
   useTitle(name);
@@ -29,12 +30,15 @@ export function FleetPage({ tenant, name, tab }: { tenant: string; name: string;
       </div>
       {status && <Counts status={status} />}
       {fleet.rejected > 0 && <Rejections tenant={tenant} fleet={name} />}
+      {fleet.needs_retranslation && <Retranslation tenant={tenant} fleet={fleet} />}
       <nav class="tabs" aria-label="Fleet sections">
         {tabs.map(([to, title]) => (
           <a key={to} href={to ? link(tenant, "fleets", name, to) : link(tenant, "fleets", name)} aria-current={to === tab ? "page" : undefined}>{title}</a>
         ))}
       </nav>
-      {tab === "config" ? <Configuration tenant={tenant} fleet={fleet} />
+      {!tab && !fleet.revision && <GetStarted fleet={name} title="This fleet is empty" />}
+      {tab === "documents" ? <Documents tenant={tenant} fleet={fleet} />
+        : tab === "config" ? <Configuration tenant={tenant} fleet={fleet} />
         : tab === "history" ? <History tenant={tenant} fleet={fleet} />
         : tab === "traffic" ? <Traffic tenant={tenant} fleet={name} />
         : <><RolloutPanel tenant={tenant} fleet={fleet} /><FleetProxies tenant={tenant} fleet={name} /></>}

@@ -34,7 +34,7 @@ export function Fleets({ tenant }: { tenant: string }) {
       <Rejections tenant={tenant} />
       <div class="row filters"><SearchField label="Search fleets" hint="name, label=value, state, author" /></div>
       <Trouble error={error} />
-      {data?.items.length === 0 && <p>{search ? "No matching fleets." : <>No fleets yet. Create one with <code>ecpctl apply</code>.</>}</p>}
+      {data?.items.length === 0 && <p>{search ? "No matching fleets." : <>No fleets yet. Create one with <code>ecpctl expose</code> or <code>ecpctl apply</code>.</>}</p>}
       {data && data.items.length > 0 && (
         <table>
           <thead><tr><th>Fleet</th><th>State</th><th>Proxies</th><th class="wide">Revision</th><th class="wide">Last change</th></tr></thead>
@@ -51,7 +51,7 @@ function Row({ tenant, fleet: f }: { tenant: string; fleet: Fleet }) {
   return (
     <tr>
       <td><a href={link(tenant, "fleets", f.name)}>{f.name}</a></td>
-      <td><FleetState fleet={f} />{f.reason && <small class="reason">{f.reason}</small>}</td>
+      <td><FleetState fleet={f} />{f.reason && <small class="reason">{f.reason}</small>}{f.needs_retranslation && <small class="reason">needs retranslation</small>}</td>
       <td>
         <span class="whole">{count(f.connected, "connected", "connected")}</span>
         {f.rejected > 0 && <>, <Badge state="rejected">{f.rejected} rejected</Badge></>}

@@ -1,10 +1,10 @@
 // The revisions of a fleet: what each changed, what two differ in, and the way back.
 import { mayChange, path, query, send } from "./api";
-import { Changes } from "./diff";
+import { allChanges, Changes, summary } from "./diff";
 import { useData } from "./live";
 import { Ago, Button, Command, count, Pager, Trouble, usePages, word } from "./parts";
 import { go, link, parameters, setParameter } from "./route";
-import type { Change, Diff, Fleet, List, Revision } from "./wire";
+import type { Diff, Fleet, List, Revision } from "./wire";
 
 export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const base = path("tenants", tenant, "fleets", fleet.name);
@@ -26,7 +26,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
                 <td><Ago at={r.at} /></td>
                 <td class="wide">{r.by}</td>
                 <td>{r.message || <small>–</small>}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}</td>
-                <td class="wide">{summary(r.changed)}</td>
+                <td class="wide">{summary(r)}</td>
                 <td>{r.revision !== fleet.revision && <a href={`${here}?from=${fleet.revision}&to=${r.revision}`}>roll back</a>}</td>
               </tr>
             ))}
@@ -37,11 +37,6 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
       <Command text={`ecpctl get revisions --fleet ${word(fleet.name)}`} />
     </section>
   );
-}
-
-function summary(changed: Change[]): string {
-  const named = changed.slice(0, 3).map((c) => `${c.op} ${c.type} ${c.name}`).join(", ");
-  return changed.length > 3 ? `${named} and ${changed.length - 3} more` : named;
 }
 
 function Comparison({ tenant, fleet, from, to }: { tenant: string; fleet: Fleet; from: number; to: number }) {
@@ -58,11 +53,12 @@ function Comparison({ tenant, fleet, from, to }: { tenant: string; fleet: Fleet;
     <div class="card">
       <div class="row">
         <h2>From revision {number("from", from)} to {number("to", to)}</h2>
-        {data && <small>{count(data.changed.length, "resource")}</small>}
+        {data && <small>{data.documents && count(data.documents.length, "document") + ", "}{count(data.changed.length, "resource")}</small>}
+        {data?.documents && <a href={query(link(tenant, "fleets", fleet.name, "documents"), { revision: to })}>Documents at revision {to}</a>}
       </div>
       <Trouble error={error} />
-      {data && <Changes changed={data.changed} />}
-      {from === fleet.revision && to !== from && mayChange(tenant, fleet.name) && data && data.changed.length > 0 && (
+      {data && <Changes changed={data.changed} documents={data.documents} />}
+      {from === fleet.revision && to !== from && mayChange(tenant, fleet.name) && data && allChanges(data).length > 0 && (
         <>
           <div class="actions"><Button kind="main" work={back}>Roll back to revision {to}</Button></div>
           <Command text={`ecpctl rollback --fleet ${word(fleet.name)} --to ${to} --wait`} />

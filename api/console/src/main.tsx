@@ -10,7 +10,7 @@ import { FleetPage } from "./fleet";
 import { Fleets } from "./fleets";
 import { follow, useData } from "./live";
 import { ProxyPage } from "./proxy";
-import { go, link, route } from "./route";
+import { go, link, parameters, route } from "./route";
 import { SecretPage, Secrets } from "./secrets";
 import { ServicePage } from "./service";
 import { Services } from "./services";
@@ -60,7 +60,7 @@ function Page({ tenant, page, name, part }: { tenant: string; page: string; name
   if (page === "secrets") return name ? <SecretPage tenant={tenant} name={name} /> : <Secrets tenant={tenant} />;
   if (page === "certificates") return <Expiries tenant={tenant} />;
   if (page === "proxies" && name) return <ProxyPage tenant={tenant} id={name} />;
-  if (page === "fleets" && name && part === "change") return <ChangePage tenant={tenant} fleet={name} />;
+  if (page === "fleets" && name && part === "change") return <ChangePage key={`${tenant}?${parameters.value}`} tenant={tenant} fleet={name} />;
   if (page === "fleets" && name) return <FleetPage tenant={tenant} name={name} tab={part} />;
   return <Fleets tenant={tenant} />;
 }

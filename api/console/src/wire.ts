@@ -14,6 +14,7 @@ export interface Fleet {
   /** What the last change waits for, or why it has failed. */
   reason?: string;
   changed?: { at: string; by: string; message: string };
+  needs_retranslation?: boolean;
   /** In a list of those that use something: the resources that do. */
   uses?: { type: string; name: string }[];
 }
@@ -67,15 +68,27 @@ export interface RejectionGroup {
 export interface Mistake { path: string; detail: string; line?: number; code?: string }
 
 export interface Change { op: string; type: string; name: string; before?: unknown; after?: unknown; omitted?: boolean }
-export interface Revision {
-  revision: number; at: string; by: string; message: string; changed: Change[]; rollback_of?: number; resources?: Record<string, number>;
+/** The changed Envoy resources and, separately, the changed documents. */
+export interface Differences { changed: Change[]; documents?: Change[] }
+export interface Revision extends Differences {
+  revision: number; at: string; by: string; message: string; rollback_of?: number; resources?: Record<string, number>;
 }
-export interface Diff { from: number; to: number; changed: Change[] }
-export interface Changed {
-  revision: number; changed: Change[]; warnings?: Mistake[];
+export interface Diff extends Differences { from: number; to: number }
+export interface Changed extends Differences {
+  revision: number; warnings?: Mistake[]; notices?: Mistake[];
   affected?: { connected: number; proxies: string[]; steps: Step[]; bytes: number; draining: string[] };
 }
 export interface Resource { type: string; name: string; resource: unknown; aliases?: string[]; ttl?: string }
+
+/** A Kubernetes object with its standard status. */
+export interface GatewayDocument {
+  kind: string; metadata: { name: string; namespace?: string };
+  spec?: { hostnames?: string[]; listeners?: { hostname?: string }[] };
+  status?: { conditions?: Condition[]; listeners?: { name: string; conditions?: Condition[] }[]; parents?: ParentStatus[]; ancestors?: ParentStatus[] };
+}
+export interface ParentStatus { parentRef?: ParentRef; ancestorRef?: ParentRef; conditions?: Condition[] }
+export interface ParentRef { kind?: string; namespace?: string; name: string; sectionName?: string }
+export interface Condition { type: string; status: "True" | "False" | "Unknown"; reason: string; message?: string }
 
 export interface Proxy {
   id: string; fleet: string; status: string; sync: string; revision: number; due: number; build: string; duplicate_id: boolean;

@@ -206,6 +206,144 @@ func TestConsole(t *testing.T) {
 	b.lacks("does not answer")
 }
 
+// shopRoute is an HTTPRoute for the Gateway of the editor's example. Line 6 has the parent.
+const shopRoute = `apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: shop, annotations: {note: "<img src=x>"}}
+spec:
+  hostnames: [shop.example.com]
+  parentRefs: [{name: example}]
+  rules: [{backendRefs: [{name: shop, port: 80}]}]
+`
+
+// TestConsoleDocuments takes a fleet from its first Gateway API document to thousands.
+func TestConsoleDocuments(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	fleet := c.urls[0] + "/api/v1/tenants/default/fleets/edge"
+	put(t, fleet, "{}")
+	b := openConsole(t, c.nodes[0].URL())
+	b.press("edge")
+	b.sees("ecpctl expose shop.example.com")
+	b.picture("console-empty")
+	b.press("Documents")
+	b.press("Add document")
+	b.sees("added document Gateway/default/example", "generated Envoy resources", "Warning, line 23")
+	b.picture("console-add")
+	b.press("Apply")
+	b.sees("revision 1")
+
+	b.pasteDocuments()
+	b.editDocuments()
+	b.browseManyDocuments(fleet)
+
+	b.does("report the fleet as an upgraded node would", `(() => {
+		const real = fetch;
+		window.fetch = async (url, init) => {
+			const response = await real(url, init);
+			if (init.body === "retranslate: true\n" && response.ok) document.title = "retranslated";
+			if (!/fleets\/edge(\?|$)/.test(url)) return response;
+			return Response.json({...await response.json(), needs_retranslation: true});
+		};
+		return "";
+	})()`)
+	b.press("Fleets")
+	b.press("edge")
+	b.sees("generates different Envoy resources")
+	b.picture("console-retranslate")
+	b.press("Preview retranslation")
+	b.sees("No differences")
+	if title, err := b.eval("document.title"); title != "retranslated" {
+		t.Errorf("the preview did not ask for a retranslation: %s, %v", title, err)
+	}
+}
+
+// pasteDocuments adds shopRoute and a raw cluster as revision 2, after several errors.
+func (b *browser) pasteDocuments() {
+	const cluster = "# raw\n\"@type\": type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: raw\n" +
+		"metadata: {filter_metadata: {app: {kind: 1.10}}}\n---\n"
+	list := "apiVersion: v1\nitems:\n- " + strings.ReplaceAll(strings.TrimSpace(shopRoute), "\n", "\n  ") + "\nkind: List\n"
+	b.press("Edit configuration")
+	for _, paste := range []struct{ text, line, detail string }{
+		{"apiVersion: v1\nkind: Secret\ntype: kubernetes.io/tls\nmetadata: {name: tls}", "Line 2", "ecpctl secrets put"},
+		{cluster + `{"spec": {"@type": "x"},` + "\n" + `"apiVersion": "apps/v1", "kind": "Deployment"}`, "Line 7", "Deployment"},
+		{cluster + strings.Replace(shopRoute, `"<img src=x>"`, "1.10", 1), "Line 8", "metadata.annotations"},
+		{cluster + shopRoute + "kind: Gateway", "Line 13", "first defined on line 7"},
+		{shopRoute + "---\n" + strings.Replace(cluster, "name:", "nome:", 1), "Line 11", "has no such field"},
+		{cluster + strings.Replace(list, "name: example", "name: missing", 1), "Line 13", "spec.parentRefs[0]"},
+	} {
+		b.paste("textarea", paste.text)
+		b.sees(paste.detail, paste.line)
+	}
+	b.picture("console-document-error")
+	b.paste("textarea", cluster+list)
+	b.sees("added document HTTPRoute/default/shop", "added cluster raw", "Warning, line 14")
+	b.accessible()
+	b.press("Apply")
+	b.sees("revision 2")
+}
+
+// editDocuments edits shopRoute, removes it and restores it, ending at revision 5.
+func (b *browser) editDocuments() {
+	b.press("Configuration")
+	b.sees("gateway/tcp-8080", "generated, read-only")
+	b.lacks("remove")
+	b.picture("console-generated")
+	b.press("see documents")
+	b.sees("3 documents", "shop.example.com", "Accepted")
+	b.press("shop")
+	b.sees("ResolvedRefs is true", "<img src=x>")
+	b.accessible()
+	b.picture("console-document")
+	b.press("Edit")
+	b.sees("No differences")
+	b.paste("textarea", strings.Replace(shopRoute, "<img src=x>", "reviewed", 1))
+	b.sees("affects no proxies")
+	b.press("Apply")
+	b.sees("revision 3")
+
+	b.press("Documents")
+	b.press("shop")
+	b.press("Remove")
+	b.sees("removed document HTTPRoute/default/shop")
+	b.press("Apply")
+	b.sees("revision 4")
+	b.press("History")
+	b.sees("removed HTTPRoute/default/shop", "added HTTPRoute/default/shop, added cluster raw")
+	b.press("roll back")
+	b.sees("added document HTTPRoute/default/shop")
+	b.picture("console-document-history")
+	b.press("Documents at revision 3")
+	b.sees("read-only", "shop.example.com")
+	b.lacks("Add document")
+	b.press("History")
+	b.press("roll back")
+	b.press("Roll back to revision 3")
+	b.sees("revision 5")
+}
+
+// browseManyDocuments adds 5,000 routes, of which the last is not accepted, and searches them.
+func (b *browser) browseManyDocuments(fleet string) {
+	routes := make([]string, 5000)
+	for i := range routes {
+		routes[i] = fmt.Sprintf(`{"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"name": "site-%04d"},
+			"spec": {"parentRefs": [{"name": "example"}], "hostnames": ["www%04[1]d.example.com"]}}`, i)
+	}
+	routes[4999] = strings.Replace(routes[4999], `"example"`, `"example", "sectionName": "https"`, 1)
+	status, answer, err := send(http.MethodPost, fleet+"/changes?force=true",
+		`{"semantics": "kubernetes", "documents": [`+strings.Join(routes, ",")+`]}`)
+	if err != nil || status != http.StatusCreated {
+		b.t.Fatalf("%d %.500s %v", status, answer, err)
+	}
+	b.press("Documents")
+	b.sees("5,003 documents", "site-4999", "Accepted is false: NoMatchingParent")
+	b.accessible()
+	b.picture("console-documents")
+	b.paste("[type=search]", "www2777.")
+	b.sees("site-2777", "1 of 5,003 documents")
+	b.logSlowest()
+}
+
 // logSlowest logs how long the page has waited for answers.
 func (b *browser) logSlowest() {
 	b.t.Helper()
