@@ -134,6 +134,9 @@ func checkRefused(t *testing.T, v *Validator, raw []byte, want string) {
 	if doc != nil || len(errs) == 0 || !strings.HasPrefix(errs[0].Path+": "+errs[0].Detail, want) {
 		t.Errorf("%s:\n got %v\nwant %s", shorten(string(raw)), errs, want)
 	}
+	if _, again := v.Admit(t.Context(), raw); !slices.Equal(again, errs) {
+		t.Errorf("the errors changed from %v to %v", errs, again)
+	}
 	if strings.Contains(fmt.Sprint(errs), "hunter2") {
 		t.Errorf("the errors quote a secret: %v", errs)
 	}
@@ -221,8 +224,17 @@ func testLimits(t *testing.T, v *Validator) {
 		strings.Repeat("<", maxDocumentBytes/5)+`"}}`), ": the document has 1258")
 
 	_, errs := v.Admit(t.Context(), rules(50, "{"+strings.Repeat("a", 1000)+": 1}"))
-	if len(errs) != maxErrors+1 || errs[maxErrors].Detail != "and 30 more errors in this document" || len(errs[0].Path) > 300 {
+	if len(errs) != maxErrors+1 || errs[maxErrors].Detail != "the document has more errors" || len(errs[0].Path) > 300 {
 		t.Errorf("50 unknown fields: got %v", errs)
+	}
+
+	s, err := v.schemas["ReferenceGrant"]()
+	if err != nil {
+		t.Fatal(err)
+	}
+	grant := map[string]any{"spec": map[string]any{"from": slices.Repeat([]any{map[string]any{}}, 1000)}}
+	if n := len(s.validate(t.Context(), grant)); n == 0 || n > 4*maxInvalidValues {
+		t.Errorf("1,000 items with three errors each: validation stopped after %d errors", n)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -336,11 +348,15 @@ func FuzzAdmit(f *testing.F) {
 
 // BenchmarkAdmit admits HTTPRoutes that differ in their hostname, path and backend.
 func BenchmarkAdmit(b *testing.B) {
-	v, route := NewValidator(), object(b, "v1", "HTTPRoute", typicalRoute)
-	v.Admit(b.Context(), route) // compiles the schema
-	for i := 0; b.Loop(); i++ {
-		if _, errs := v.Admit(b.Context(), bytes.ReplaceAll(route, []byte("-N"), fmt.Append(nil, i))); errs != nil {
-			b.Fatal(errs)
-		}
+	for name, step := range map[string]int{"new": 1, "repeated": 0} {
+		b.Run(name, func(b *testing.B) {
+			v, route := NewValidator(), object(b, "v1", "HTTPRoute", typicalRoute)
+			v.Admit(b.Context(), route) // compiles the schema
+			for i := 0; b.Loop(); i += step {
+				if _, errs := v.Admit(b.Context(), bytes.ReplaceAll(route, []byte("-N"), fmt.Append(nil, i))); errs != nil {
+					b.Fatal(errs)
+				}
+			}
+		})
 	}
 }

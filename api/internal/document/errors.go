@@ -35,8 +35,8 @@ func firstErrors(errs []wire.FieldError) []wire.FieldError {
 		return cmp.Or(strings.Compare(a.Path, b.Path), strings.Compare(a.Detail, b.Detail))
 	})
 	errs = slices.Compact(errs)
-	if more := len(errs) - maxErrors; more > 0 {
-		errs = append(errs[:maxErrors], refuse("", "and %d more errors in this document", more)...)
+	if len(errs) > maxErrors {
+		errs = append(errs[:maxErrors], refuse("", "the document has more errors")...)
 	}
 	for i := range errs {
 		errs[i].Path = shorten(errs[i].Path)

@@ -18,8 +18,6 @@ import (
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/validation"
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
-	"k8s.io/kube-openapi/pkg/validation/strfmt"
-	"k8s.io/kube-openapi/pkg/validation/validate"
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/api/internal/lint"
@@ -43,13 +41,6 @@ type schema struct {
 	openAPI      openAPIValidator
 	rules        *cel.Validator // nil if there are none
 	experimental []string
-}
-
-// openAPIValidator omits the API server's support for updates, which slows down validation.
-type openAPIValidator struct{ validator *validate.SchemaValidator }
-
-func (v openAPIValidator) Validate(value any, _ ...validation.ValidationOption) *validate.Result {
-	return v.validator.Validate(value)
 }
 
 func readSchema(name string) (file schemaFile, err error) {
@@ -85,16 +76,14 @@ func compileSchema(kind string) (*schema, error) {
 	}
 	return &schema{
 		structural:   structural,
-		openAPI:      openAPIValidator{validate.NewSchemaValidator(structural.ToKubeOpenAPI(), nil, "", strfmt.Default)},
+		openAPI:      openAPIValidator{structural.ToKubeOpenAPI()},
 		rules:        cel.NewValidator(structural, false, celconfig.PerCallLimit),
 		experimental: file.Experimental,
 	}, nil
 }
 
-// apply adds the defaults to an object and validates it. It returns the errors of the first step
-// that fails, because later steps would report their consequences.
-func (s *schema) apply(ctx context.Context, object map[string]any) []wire.FieldError {
-	// Defaults add values, and the stored form must be within the limit too.
+// normalize adds the defaults to an object and removes its nulls. It reports unknown fields.
+func (s *schema) normalize(object map[string]any) []wire.FieldError {
 	if errs := checkValueCount(object); errs != nil {
 		return errs
 	}
@@ -103,10 +92,12 @@ func (s *schema) apply(ctx context.Context, object map[string]any) []wire.FieldE
 	}
 	defaulting.PruneNonNullableNullsWithoutDefaults(object, s.structural)
 	defaulting.Default(object, s.structural)
-	if errs := checkValueCount(object); errs != nil {
-		return errs
-	}
+	return checkValueCount(object) // defaults count too, or the stored form could not be admitted again
+}
 
+// validate checks a normalized object. It returns the errors of the first step that fails, because
+// later steps would report their consequences.
+func (s *schema) validate(ctx context.Context, object map[string]any) []wire.FieldError {
 	errs := validation.ValidateCustomResource(nil, object, s.openAPI)
 	if len(errs) == 0 {
 		errs = listtype.ValidateListSetsAndMaps(nil, s.structural, object)
