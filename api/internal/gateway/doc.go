@@ -1,2 +1,16 @@
 // Package gateway translates Gateway API documents into Envoy resources.
+//
+// Translation is a pure function of an [Input]: it uses no clock, randomness or I/O, and the order of
+// the documents does not matter. It has two phases:
+//
+//   - The builder runs one processor per kind, in dependency order (builder.go). Each processor checks
+//     its documents, records conditions and problems, and extends a graph of ports, listeners,
+//     routes and backends.
+//   - The generator walks the valid part of that graph and produces the resources (generator.go).
+//
+// An invalid document never fails a translation. It gets a [Problem], and the caller decides whether
+// to refuse the change. Whatever cannot be resolved fails closed.
+//
+// The output is stored in revisions and compared with later translations, so any change to it
+// reaches every fleet with its next change. Change it only to fix a bug, and say so in the changelog.
 package gateway

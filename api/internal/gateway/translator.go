@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -16,27 +18,6 @@ type Input struct {
 	// false conditions.
 	KubernetesSemantics bool
 	Environment         Environment
-}
-
-// Environment describes the fleet and its tenant. The answers are recorded in [Result.Inputs].
-type Environment interface {
-	// HasSecret reports whether the fleet can use a secret as a TLS certificate.
-	HasSecret(name string) bool
-	// ChallengeNames returns the names of the certificate in a secret if ACME validates them by
-	// HTTP-01, and otherwise nil.
-	ChallengeNames(secret string) []string
-	// Thumbprint returns the thumbprint of the tenant's ACME account.
-	Thumbprint() string
-	// HasCluster reports whether the fleet has a raw cluster.
-	HasCluster(name string) bool
-	// FilterType returns the type URL of the configuration in a raw TypedExtensionConfig, or "" if
-	// the fleet has none with that name.
-	FilterType(name string) string
-}
-
-// Replay returns the input of an earlier translation.
-func Replay(documents []*document.Document, recorded *fsmpb.TranslationInputs) Input {
-	return Input{Documents: documents, KubernetesSemantics: recorded.GetKubernetesSemantics()}
 }
 
 // Severity says how a [Problem] affects a change.
@@ -88,22 +69,42 @@ type Result struct {
 	Problems []Problem
 	// Endpoints maps each service whose endpoints are used to the first backendRef that uses it.
 	Endpoints map[string]Location
+
+	status  map[string]func() any
+	sources map[resourceKey][]string
 }
 
 // Status returns the standard status of a document for encoding as JSON, or nil if its kind has none.
-func (r *Result) Status(id string) any { return nil }
+func (r *Result) Status(id string) any {
+	if status := r.status[id]; status != nil {
+		return status()
+	}
+	return nil
+}
 
 // Sources returns the sorted IDs of the documents that a generated resource was built from.
-func (r *Result) Sources(typeURL, name string) []string { return nil }
+func (r *Result) Sources(typeURL, name string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(r.sources[resourceKey{typeURL, name}])))
+}
 
-// Translator translates the documents of one fleet. It caches encoded routes by the address of
-// their Document, so callers should reuse unchanged ones. The zero value is ready to use. It is not
-// safe for concurrent use.
+// Translator translates the documents of one fleet. The zero value is ready to use.
 type Translator struct{}
 
 // Translate generates Envoy resources from documents. Invalid documents produce problems rather than
 // an error, and are handled as the Gateway API specifies. The only errors are the context's and
 // [ErrTooLarge].
 func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
-	return nil, errors.ErrUnsupported
+	b := newBuilder(ctx, in)
+	if err := b.build(); err != nil {
+		return nil, err
+	}
+	g := newGenerator(b)
+	if err := g.generate(); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(b.problems, func(x, y Problem) int { return cmp.Compare(x.Document, y.Document) })
+	return &Result{
+		Resources: g.resources, Inputs: b.env.inputs(in.KubernetesSemantics), Problems: b.problems,
+		Endpoints: b.endpoints, status: b.status, sources: g.sources,
+	}, nil
 }

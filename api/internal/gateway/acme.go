@@ -1,0 +1,57 @@
+package gateway
+
+import (
+	"net/http"
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	luav3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/lua/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// challengeFilter answers ACME HTTP-01 challenges. One Lua filter per port serves all hostnames. The
+// alternative, a formatted direct response, needs Envoy 1.37 and makes Envoy compile a CEL expression
+// for each hostname on every route change.
+const challengeFilter = fsm.GeneratedPrefix + "acme-challenge"
+
+// challengeScript returns the token from the path, followed by the account's thumbprint. Anyone can
+// choose the path, so the script repeats only the characters that a token can have.
+func challengeScript() *luav3.Lua {
+	return &luav3.Lua{DefaultSourceCode: inline(`function envoy_on_request(request)
+  local token = string.match(request:headers():get(":path"), "^/%.well%-known/acme%-challenge/([%w_-]+)$")
+  if not token then
+    request:respond({[":status"] = "404"}, "")
+    return
+  end
+  request:respond({[":status"] = "200", ["content-type"] = "text/plain"}, token .. "." .. request:metadata():get("thumbprint"))
+end
+`)}
+}
+
+// challengeRoute has the thumbprint, so that rotating the account key changes no listener.
+func (g *generator) challengeRoute() *routev3.Route {
+	thumbprint := &structpb.Struct{Fields: map[string]*structpb.Value{"thumbprint": structpb.NewStringValue(g.env.Thumbprint())}}
+	return &routev3.Route{
+		Name: "acme-challenge", Match: prefixMatch("/.well-known/acme-challenge/"), Action: respond(http.StatusOK),
+		Metadata:             &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{challengeFilter: thumbprint}},
+		TypedPerFilterConfig: map[string]*anypb.Any{challengeFilter: g.enableFilter()},
+	}
+}
+
+// challengeNames returns the hostnames that get the challenge route: only those of the certificates
+// that the fleet's listeners use. On other hostnames, it would intercept other ACME clients.
+func (g *generator) challengeNames() map[string]bool {
+	out := map[string]bool{}
+	for _, names := range g.env.challenges {
+		for _, name := range names {
+			if !strings.ContainsAny(name, "*:") {
+				out[strings.ToLower(name)] = true
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,115 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/org/envoy-control-plane/api/internal/document"
+)
+
+// ownGroup is the API group of references to raw resources, and the prefix of our annotations.
+const ownGroup = "ecp.internal"
+
+// builder turns documents into a graph whose roots are ports.
+type builder struct {
+	ctx        context.Context
+	kubernetes bool
+	env        recorder
+	// byKind has the documents of each kind in order of precedence.
+	byKind map[string][]*document.Document
+	byID   map[string]*document.Document
+
+	grants    map[grant]bool
+	caBundles map[string]string // by ID of the ConfigMap; "" if it is invalid
+	services  map[string]*service
+	parents   map[string]*parent // Gateways and ListenerSets by ID
+	ports     map[portKey]*port
+	bound     map[portKey]*port // by the port that Envoy binds
+	// hostnames counts the hostnames of all attachments.
+	hostnames int
+
+	problems  []Problem
+	endpoints map[string]Location
+	status    map[string]func() any
+}
+
+func newBuilder(ctx context.Context, in Input) *builder {
+	b := &builder{
+		ctx: ctx, kubernetes: in.KubernetesSemantics, env: recorder{newAnswers(), in.Environment},
+		byKind: map[string][]*document.Document{}, byID: make(map[string]*document.Document, len(in.Documents)),
+		grants: map[grant]bool{}, caBundles: map[string]string{}, services: map[string]*service{},
+		parents: map[string]*parent{}, ports: map[portKey]*port{}, bound: map[portKey]*port{},
+		endpoints: map[string]Location{}, status: make(map[string]func() any, len(in.Documents)),
+	}
+	for _, doc := range in.Documents {
+		kind := kindOf(doc.ID)
+		b.byKind[kind], b.byID[doc.ID] = append(b.byKind[kind], doc), doc
+	}
+	for _, docs := range b.byKind {
+		slices.SortFunc(docs, func(x, y *document.Document) int {
+			return cmp.Or(cmp.Compare(created(x), created(y)), cmp.Compare(x.ID, y.ID))
+		})
+	}
+	return b
+}
+
+// created returns a document's creation time. A document without one counts as the newest, as it
+// would be if it were applied to the cluster that the others came from.
+func created(doc *document.Document) int64 {
+	if t := doc.Object.GetCreationTimestamp(); !t.IsZero() {
+		return t.Unix()
+	}
+	return math.MaxInt64
+}
+
+func kindOf(id string) string {
+	kind, _, _ := strings.Cut(id, "/")
+	return kind
+}
+
+// processor adds the documents of one kind to the graph.
+type processor struct {
+	kind    string
+	process func(*document.Document)
+}
+
+func processorOf[T metav1.Object](kind string, process func(id string, object T)) processor {
+	return processor{kind, func(doc *document.Document) {
+		if object, ok := doc.Object.(T); ok {
+			process(doc.ID, object)
+		}
+	}}
+}
+
+// build runs the processors. Each may use the results of those before it.
+func (b *builder) build() error {
+	for _, p := range []processor{
+		{"Namespace", func(*document.Document) {}}, // only looked up
+		{"ConfigMap", func(*document.Document) {}},
+		processorOf("ReferenceGrant", b.addReferenceGrant),
+		processorOf("Service", b.addService),
+		processorOf("BackendTLSPolicy", b.addBackendTLSPolicy),
+		processorOf("Gateway", b.addGateway),
+		processorOf("ListenerSet", b.addListenerSet),
+		processorOf("GRPCRoute", b.addGRPCRoute),
+		processorOf("HTTPRoute", b.addHTTPRoute),
+		processorOf("TLSRoute", b.addTLSRoute),
+		processorOf("TCPRoute", b.addTCPRoute),
+		processorOf("UDPRoute", b.addUDPRoute),
+	} {
+		for _, doc := range b.byKind[p.kind] {
+			b.checkAnnotationNames(doc)
+			p.process(doc)
+			if err := b.checkLimits(); err != nil {
+				return err
+			}
+		}
+	}
+	b.noteUnusedPolicies()
+	return nil
+}

@@ -1,0 +1,202 @@
+package gateway
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	corsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/cors/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+// applyFilters configures the filters that do not depend on a route's action.
+func (g *generator) applyFilters(t *routeTable, e *routev3.Route, f *filters) {
+	e.RequestHeadersToAdd, e.RequestHeadersToRemove = headerChanges(f.request)
+	e.ResponseHeadersToAdd, e.ResponseHeadersToRemove = headerChanges(f.response)
+	if f.cors == nil && f.raw == nil {
+		return
+	}
+	e.TypedPerFilterConfig = map[string]*anypb.Any{}
+	if f.cors != nil {
+		e.TypedPerFilterConfig[corsFilter] = g.pack(corsPolicy(f.cors))
+	}
+	for _, name := range f.raw {
+		e.TypedPerFilterConfig[name], t.rawFilters[name] = g.enableFilter(), true
+	}
+}
+
+// enableFilter returns the per-route configuration that enables a filter without overriding its own.
+func (g *generator) enableFilter() *anypb.Any {
+	return g.pack(&routev3.FilterConfig{Config: &anypb.Any{}})
+}
+
+// headerChanges combines header filters. Envoy removes headers before it adds any, so a removal must
+// cancel the additions of earlier filters.
+func headerChanges(filters []*gatewayv1.HTTPHeaderFilter) (add []*corev3.HeaderValueOption, remove []string) {
+	appendAll := func(headers []gatewayv1.HTTPHeader, action corev3.HeaderValueOption_HeaderAppendAction) {
+		for i, h := range headers {
+			repeated := slices.ContainsFunc(headers[:i], func(x gatewayv1.HTTPHeader) bool { return strings.EqualFold(string(x.Name), string(h.Name)) })
+			if !repeated {
+				value := strings.ReplaceAll(h.Value, "%", "%%") // Envoy reads it as a format string
+				add = append(add, &corev3.HeaderValueOption{Header: &corev3.HeaderValue{Key: string(h.Name), Value: value}, AppendAction: action})
+			}
+		}
+	}
+	for _, f := range filters {
+		for _, name := range f.Remove {
+			add = slices.DeleteFunc(add, func(h *corev3.HeaderValueOption) bool { return strings.EqualFold(h.Header.Key, name) })
+		}
+		remove = append(remove, f.Remove...)
+		appendAll(f.Set, corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD)
+		appendAll(f.Add, corev3.HeaderValueOption_APPEND_IF_EXISTS_OR_ADD)
+	}
+	return add, remove
+}
+
+// replacePrefix returns how Envoy replaces the prefix that a match has matched: with a string, or
+// with a regular expression where a string would yield two slashes.
+func replacePrefix(m *routev3.RouteMatch, replacement string) (string, *matcherv3.RegexMatchAndSubstitute) {
+	prefix, replacement := m.GetPathSeparatedPrefix(), strings.TrimRight(replacement, "/")
+	switch {
+	case prefix == "": // the match is for "/"
+		return replacement + "/", nil
+	case replacement == "":
+		return "", substitute("^"+regexp.QuoteMeta(prefix)+"/*", "/")
+	}
+	return replacement, nil
+}
+
+func substitute(pattern, text string) *matcherv3.RegexMatchAndSubstitute {
+	return &matcherv3.RegexMatchAndSubstitute{Pattern: regexMatcher(pattern), Substitution: strings.ReplaceAll(text, `\`, `\\`)}
+}
+
+func setRewrite(action *routev3.RouteAction, m *routev3.RouteMatch, f gatewayv1.HTTPURLRewriteFilter) {
+	if f.Hostname != nil {
+		action.HostRewriteSpecifier = &routev3.RouteAction_HostRewriteLiteral{HostRewriteLiteral: string(*f.Hostname)}
+	}
+	switch path := f.Path; {
+	case path == nil:
+	case path.ReplaceFullPath != nil:
+		action.RegexRewrite = substitute("^/.*$", cmp.Or(*path.ReplaceFullPath, "/"))
+	case path.ReplacePrefixMatch != nil:
+		action.PrefixRewrite, action.RegexRewrite = replacePrefix(m, *path.ReplacePrefixMatch)
+	}
+}
+
+// redirectRoutes sets the action of e to a redirect, and returns the routes that implement it.
+func redirectRoutes(l *listener, e *routev3.Route, f *gatewayv1.HTTPRequestRedirectFilter) []*routev3.Route {
+	action := &routev3.RedirectAction{HostRedirect: string(ptr.Deref(f.Hostname, "")), ResponseCode: redirectCode(f.StatusCode)}
+	e.Action = &routev3.Route_Redirect{Redirect: action}
+	switch path := f.Path; {
+	case path == nil:
+	case path.ReplaceFullPath != nil:
+		action.PathRewriteSpecifier = &routev3.RedirectAction_PathRedirect{PathRedirect: cmp.Or(*path.ReplaceFullPath, "/")}
+	case path.ReplacePrefixMatch != nil:
+		prefix, regex := replacePrefix(e.Match, *path.ReplacePrefixMatch)
+		if action.PathRewriteSpecifier = (&routev3.RedirectAction_PrefixRewrite{PrefixRewrite: prefix}); regex != nil {
+			action.PathRewriteSpecifier = &routev3.RedirectAction_RegexRewrite{RegexRewrite: regex}
+		}
+	}
+	ownScheme := strings.ToLower(string(l.Protocol))
+	scheme, port := ownScheme, l.port.number
+	if f.Scheme != nil {
+		scheme, port = *f.Scheme, defaultPort(*f.Scheme)
+		action.SchemeRewriteSpecifier = &routev3.RedirectAction_SchemeRedirect{SchemeRedirect: scheme}
+	}
+	if f.Port != nil {
+		port = uint32(*f.Port) //nolint:gosec // the schema limits it
+	}
+	if port != defaultPort(scheme) {
+		action.PortRedirect = port
+		return []*routev3.Route{e}
+	}
+	if f.Hostname != nil || f.Scheme == nil && f.Port == nil || l.port.boundPort() == defaultPort(ownScheme) {
+		return []*routev3.Route{e}
+	}
+	// The default port is omitted, but Envoy would keep the port in the request's Host header. It can
+	// only be replaced, so such requests get a redirect that spells out the default port.
+	explicit := proto.CloneOf(e)
+	explicit.GetRedirect().PortRedirect = port
+	hasPort := &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Contains{Contains: ":"}}
+	explicit.Match.Headers = append(explicit.Match.Headers, headerMatcher(":authority", hasPort))
+	return []*routev3.Route{explicit, e}
+}
+
+func defaultPort(scheme string) uint32 {
+	if scheme == "https" {
+		return 443
+	}
+	return 80
+}
+
+func redirectCode(status *int) routev3.RedirectAction_RedirectResponseCode {
+	switch ptr.Deref(status, http.StatusFound) {
+	case http.StatusMovedPermanently:
+		return routev3.RedirectAction_MOVED_PERMANENTLY
+	case http.StatusSeeOther:
+		return routev3.RedirectAction_SEE_OTHER
+	case http.StatusTemporaryRedirect:
+		return routev3.RedirectAction_TEMPORARY_REDIRECT
+	case http.StatusPermanentRedirect:
+		return routev3.RedirectAction_PERMANENT_REDIRECT
+	}
+	return routev3.RedirectAction_FOUND
+}
+
+func (g *generator) setMirrors(t *routeTable, l *listener, action *routev3.RouteAction, mirrors []mirror) {
+	for _, m := range mirrors {
+		policy := &routev3.RouteAction_RequestMirrorPolicy{Cluster: g.cluster(m.backend, l, t.uses), DisableShadowHostSuffixAppend: true}
+		numerator, denominator := ptr.Deref(m.Percent, 100), int32(100)
+		if m.Fraction != nil {
+			numerator, denominator = m.Fraction.Numerator, ptr.Deref(m.Fraction.Denominator, 100)
+		}
+		if numerator < denominator {
+			policy.RuntimeFraction = millionths(uint32(int64(numerator) * million / int64(denominator))) //nolint:gosec // below a million
+		}
+		if policy.Cluster != "" {
+			action.RequestMirrorPolicies = append(action.RequestMirrorPolicies, policy)
+		}
+	}
+}
+
+// corsPolicy relies on Envoy to echo the request's origin, method and headers for "*", which is
+// required for requests with credentials.
+func corsPolicy(f *gatewayv1.HTTPCORSFilter) *corsv3.CorsPolicy {
+	p := &corsv3.CorsPolicy{
+		AllowMethods: joinNames(f.AllowMethods), AllowHeaders: joinNames(f.AllowHeaders), ExposeHeaders: joinNames(f.ExposeHeaders),
+		MaxAge: strconv.Itoa(int(cmp.Or(f.MaxAge, 5))), ForwardNotMatchingPreflights: wrapperspb.Bool(false),
+	}
+	if ptr.Deref(f.AllowCredentials, false) {
+		p.AllowCredentials = wrapperspb.Bool(true)
+		p.ExposeHeaders = joinNames(slices.DeleteFunc(slices.Clone(f.ExposeHeaders), func(h gatewayv1.HTTPHeaderName) bool { return h == "*" }))
+	}
+	for _, allowed := range f.AllowOrigins {
+		origin := strings.ToLower(string(allowed))
+		scheme, _, _ := strings.Cut(origin, ":")
+		origin = strings.TrimSuffix(origin, ":"+strconv.Itoa(int(defaultPort(scheme)))) // browsers omit it
+		m := exactString(origin)
+		if origin != "*" && strings.Contains(origin, "*") {
+			m.MatchPattern = &matcherv3.StringMatcher_SafeRegex{SafeRegex: regexMatcher(strings.Replace(regexp.QuoteMeta(origin), `\*`, "[a-z0-9._-]+", 1))}
+		}
+		p.AllowOriginStringMatch = append(p.AllowOriginStringMatch, m)
+	}
+	return p
+}
+
+func joinNames[T ~string](names []T) string {
+	var out []string
+	for _, name := range names {
+		out = append(out, string(name))
+	}
+	return strings.Join(out, ", ")
+}

@@ -1,0 +1,201 @@
+package gateway
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	previoushostsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/retry/host/previous_hosts/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+const (
+	// connectionFailures are safe to retry for any method, because the backend has seen no request.
+	connectionFailures = "connect-failure,refused-stream"
+	defaultRetries     = 2
+	// hostSelections is how often a retry selects a host before it accepts one that has failed.
+	hostSelections = 5
+)
+
+// compiledMatch has the Envoy routes for one match of a rule. They all have the name ID/RULE/MATCH.
+type compiledMatch struct {
+	rank              rank
+	routes            []*routev3.Route
+	size              int
+	needsDefaultRetry bool
+}
+
+// branch is what happens to a share of a rule's requests.
+type branch struct {
+	filters *filters
+	// shares is empty if the requests are redirected, or must fail.
+	shares []share
+	// upTo is the share of this branch and those before it, in millionths.
+	upTo uint32
+}
+
+const million = 1_000_000
+
+// compileRoute returns the matches of an HTTPRoute or GRPCRoute.
+func (g *generator) compileRoute(t *routeTable, l *listener, r *route) []compiledMatch {
+	out, done := t.compiled[r]
+	if done {
+		return out
+	}
+	t.uses.documents = append(t.uses.documents, r.id)
+	pending := 0
+	for i, x := range r.rules {
+		branches := g.branches(t, l, x)
+		for j, m := range x.matches {
+			if m == nil || g.size+pending > maxGeneratedBytes { // the caller's charge then fails
+				continue
+			}
+			c, name := compiledMatch{rank: m.rank}, r.id+"/"+strconv.Itoa(i)+"/"+strconv.Itoa(j)
+			for _, br := range branches {
+				c.routes = append(c.routes, g.envoyRoutes(t, l, x, br, &routev3.Route{Name: name, Match: m.envoy})...)
+			}
+			for _, e := range c.routes {
+				c.size += proto.Size(e)
+				c.needsDefaultRetry = c.needsDefaultRetry || e.GetRoute() != nil && e.GetRoute().RetryPolicy == nil
+			}
+			out, pending = append(out, c), pending+c.size
+		}
+	}
+	t.compiled[r] = out
+	return out
+}
+
+// branches splits the requests of a rule. Usually one Envoy route with weighted clusters suffices.
+// If a backend is invalid or has its own filters, each backend gets a route that matches a fraction of
+// the requests. Envoy draws one random number per request, so the fractions are cumulative.
+func (g *generator) branches(t *routeTable, l *listener, x *rule) []branch {
+	if x.invalid != nil {
+		return []branch{{filters: &filters{}, upTo: million}}
+	}
+	whole, split, total := branch{filters: &x.filters, upTo: million}, false, uint64(0)
+	clusters := make([]string, len(x.backends))
+	for i, w := range x.backends {
+		clusters[i] = g.cluster(w.backend, l, t.uses)
+		whole.shares = addShare(whole.shares, clusters[i], w.weight)
+		split, total = split || clusters[i] == "" || w.filters != nil, total+uint64(w.weight)
+	}
+	if !split {
+		return []branch{whole}
+	}
+	var out []branch
+	var sum uint64
+	for i, w := range x.backends {
+		sum += uint64(w.weight)
+		br := branch{filters: cmp.Or(w.filters, &x.filters), upTo: uint32(sum * million / total)} //nolint:gosec // at most a million
+		if clusters[i] != "" {
+			br.shares = []share{{clusters[i], w.weight}}
+		}
+		out = append(out, br)
+	}
+	return out
+}
+
+// envoyRoutes completes a route that has only its name and match.
+func (g *generator) envoyRoutes(t *routeTable, l *listener, x *rule, br branch, e *routev3.Route) []*routev3.Route {
+	if br.upTo < million {
+		e.Match = proto.CloneOf(e.Match)
+		e.Match.RuntimeFraction = millionths(br.upTo)
+	}
+	f := br.filters
+	g.applyFilters(t, e, f)
+	switch {
+	case f.unresolved || f.redirect == nil && len(br.shares) == 0:
+		e.Action = respond(http.StatusInternalServerError)
+		if x.route.kind == "GRPCRoute" {
+			e.Action = respond(http.StatusServiceUnavailable) // the gRPC status UNAVAILABLE
+		}
+	case f.redirect != nil:
+		return redirectRoutes(l, e, f.redirect)
+	default:
+		action := forwardTo(br.shares)
+		g.setTimeoutsAndRetries(action, x)
+		setRewrite(action, e.Match, f.rewrite)
+		g.setMirrors(t, l, action, f.mirrors)
+		e.Action = &routev3.Route_Route{Route: action}
+	}
+	return []*routev3.Route{e}
+}
+
+func millionths(n uint32) *corev3.RuntimeFractionalPercent {
+	return &corev3.RuntimeFractionalPercent{DefaultValue: &typev3.FractionalPercent{Numerator: n, Denominator: typev3.FractionalPercent_MILLION}}
+}
+
+func forwardTo(shares []share) *routev3.RouteAction {
+	if len(shares) == 1 {
+		return &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_Cluster{Cluster: shares[0].cluster}}
+	}
+	weighted := &routev3.WeightedCluster{}
+	for _, s := range shares {
+		weighted.Clusters = append(weighted.Clusters, &routev3.WeightedCluster_ClusterWeight{Name: s.cluster, Weight: wrapperspb.UInt32(s.weight)})
+	}
+	return &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_WeightedClusters{WeightedClusters: weighted}}
+}
+
+// setTimeoutsAndRetries turns off Envoy's default timeout of 15 s, which would break streaming.
+func (g *generator) setTimeoutsAndRetries(action *routev3.RouteAction, x *rule) {
+	timeouts := ptr.Deref(x.timeouts, gatewayv1.HTTPRouteTimeouts{})
+	total, attempt := duration(timeouts.Request), duration(timeouts.BackendRequest)
+	if x.retry == nil && attempt > 0 {
+		total = attempt // only connections are retried, so there is one request to the backend
+	}
+	action.Timeout = durationpb.New(total)
+	switch longest := max(total, attempt); { // the idle timeout must not end a request earlier
+	case longest > streamIdleTimeout:
+		action.IdleTimeout = durationpb.New(longest)
+	case longest == 0 && (timeouts.Request != nil || timeouts.BackendRequest != nil):
+		action.IdleTimeout = durationpb.New(0)
+	}
+	if x.retry == nil {
+		return
+	}
+	on := []string{connectionFailures, "reset"}
+	if len(x.retry.Codes) > 0 {
+		on = append(on, "retriable-status-codes")
+	}
+	policy := g.retryPolicy(strings.Join(on, ","), uint32(min(ptr.Deref(x.retry.Attempts, defaultRetries), million))) //nolint:gosec // positive
+	for _, code := range slices.Compact(slices.Sorted(slices.Values(x.retry.Codes))) {
+		policy.RetriableStatusCodes = append(policy.RetriableStatusCodes, uint32(code)) //nolint:gosec // the schema limits it
+	}
+	if attempt > 0 {
+		policy.PerTryTimeout = durationpb.New(attempt)
+	}
+	if backoff := duration(x.retry.Backoff); backoff > 0 {
+		policy.RetryBackOff = &routev3.RetryPolicy_RetryBackOff{BaseInterval: durationpb.New(backoff)}
+	}
+	action.RetryPolicy = policy
+}
+
+// retryPolicy returns a policy that retries on another host if possible.
+func (g *generator) retryPolicy(on string, retries uint32) *routev3.RetryPolicy {
+	return &routev3.RetryPolicy{
+		RetryOn: on, NumRetries: wrapperspb.UInt32(retries), HostSelectionRetryMaxAttempts: hostSelections,
+		RetryHostPredicate: []*routev3.RetryPolicy_RetryHostPredicate{{
+			Name:       "previous_hosts",
+			ConfigType: &routev3.RetryPolicy_RetryHostPredicate_TypedConfig{TypedConfig: g.pack(&previoushostsv3.PreviousHostsPredicate{})},
+		}},
+	}
+}
+
+// duration returns 0 for nil. The schema allows only a subset of Go's syntax.
+func duration(d *gatewayv1.Duration) time.Duration {
+	if d == nil {
+		return 0
+	}
+	parsed, _ := time.ParseDuration(string(*d))
+	return parsed
+}

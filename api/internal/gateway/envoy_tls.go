@@ -1,0 +1,94 @@
+package gateway
+
+import (
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// systemCAFile is the CA bundle on Debian, Ubuntu and Alpine, and in Envoy's images. Envoy cannot
+// find the system's bundle by itself.
+const systemCAFile = "/etc/ssl/certs/ca-certificates.crt"
+
+func (g *generator) downstreamTLS(l *listener, uses *usage) *corev3.TransportSocket {
+	config := &tlsv3.DownstreamTlsContext{CommonTlsContext: commonTLS(uses, l.secrets...)}
+	if l.Protocol == gatewayv1.HTTPSProtocolType {
+		config.CommonTlsContext.AlpnProtocols = []string{"h2", "http/1.1"}
+	}
+	if l.clientCA != "" {
+		validation := &tlsv3.CertificateValidationContext{TrustedCa: inline(l.clientCA)}
+		if l.insecureFallback {
+			validation.TrustChainVerification = tlsv3.CertificateValidationContext_ACCEPT_UNTRUSTED
+		}
+		config.RequireClientCertificate = wrapperspb.Bool(!l.insecureFallback)
+		config.CommonTlsContext.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: validation}
+	}
+	return g.tlsSocket(config)
+}
+
+func (g *generator) upstreamTLS(p *tlsPolicy, protocol string, gw *gateway, uses *usage) *corev3.TransportSocket {
+	config := &tlsv3.UpstreamTlsContext{Sni: string(p.Hostname), CommonTlsContext: commonTLS(uses)}
+	if gw.clientCertificate != "" {
+		config.CommonTlsContext = commonTLS(uses, gw.clientCertificate)
+	}
+	switch protocol {
+	case protocolHTTP:
+		config.CommonTlsContext.AlpnProtocols = []string{"http/1.1"}
+	case protocolHTTP2:
+		config.CommonTlsContext.AlpnProtocols = []string{"h2"}
+	}
+	validation := &tlsv3.CertificateValidationContext{TrustedCa: inline(p.ca), MatchTypedSubjectAltNames: subjectAltNames(p)}
+	if p.ca == "" {
+		validation.TrustedCa = &corev3.DataSource{Specifier: &corev3.DataSource_Filename{Filename: systemCAFile}}
+	}
+	config.CommonTlsContext.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: validation}
+	return g.tlsSocket(config)
+}
+
+// subjectAltNames returns the names of which a backend's certificate must have one. Without them,
+// Envoy would accept any certificate from the CA.
+func subjectAltNames(p *tlsPolicy) (out []*tlsv3.SubjectAltNameMatcher) {
+	names := p.SubjectAltNames
+	if len(names) == 0 {
+		names = []gatewayv1.SubjectAltName{{Hostname: gatewayv1.Hostname(p.Hostname)}}
+	}
+	for _, name := range names {
+		m := &tlsv3.SubjectAltNameMatcher{SanType: tlsv3.SubjectAltNameMatcher_DNS, Matcher: exactString(string(name.Hostname))}
+		if name.Type == gatewayv1.URISubjectAltNameType {
+			m = &tlsv3.SubjectAltNameMatcher{SanType: tlsv3.SubjectAltNameMatcher_URI, Matcher: exactString(string(name.URI))}
+		} else if suffix, ok := strings.CutPrefix(string(name.Hostname), "*"); ok {
+			m.Matcher.MatchPattern = &matcherv3.StringMatcher_Suffix{Suffix: suffix}
+		}
+		out = append(out, m)
+	}
+	return out
+}
+
+// commonTLS sets the maximum version too, because Envoy's default for clients is TLS 1.2.
+func commonTLS(uses *usage, secrets ...string) *tlsv3.CommonTlsContext {
+	c := &tlsv3.CommonTlsContext{TlsParams: &tlsv3.TlsParameters{
+		TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3,
+	}}
+	for _, name := range secrets {
+		uses.refer(fsmpb.Reference_SECRET, name)
+		c.TlsCertificateSdsSecretConfigs = append(c.TlsCertificateSdsSecretConfigs, &tlsv3.SdsSecretConfig{Name: name, SdsConfig: ads()})
+	}
+	return c
+}
+
+func (g *generator) tlsSocket(config proto.Message) *corev3.TransportSocket {
+	return &corev3.TransportSocket{
+		Name: "envoy.transport_sockets.tls", ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: g.pack(config)},
+	}
+}
+
+func inline(text string) *corev3.DataSource {
+	return &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: text}}
+}

@@ -1,0 +1,140 @@
+package gateway
+
+import (
+	"strconv"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// portKey identifies a port in a fleet.
+type portKey struct {
+	transport string // "tcp" or "udp"
+	number    uint32
+}
+
+func portOf(l *listener) portKey {
+	key := portKey{"tcp", uint32(l.Port)} //nolint:gosec // the schema limits it
+	if l.Protocol == gatewayv1.UDPProtocolType {
+		key.transport = "udp"
+	}
+	return key
+}
+
+// resourceName returns the name of the port's Envoy listener.
+func (k portKey) resourceName() string {
+	return fsm.GeneratedPrefix + k.transport + "-" + strconv.FormatUint(uint64(k.number), 10)
+}
+
+// port is an Envoy listener. It belongs to one Gateway: merging an internal Gateway with a public
+// one would publish its routes.
+type port struct {
+	portKey
+
+	gateway *gateway
+	// first is the first listener that claimed the port. All others have a compatible protocol.
+	first *listener
+	// claims has the listeners by hostname. A listener keeps its claim while its certificate is
+	// missing, so that a ListenerSet cannot take over the hostname meanwhile.
+	claims map[string]*listener
+	// covered counts, for each wildcard, the claims that it covers other than its own.
+	covered map[string]int
+	serving []*listener
+}
+
+// boundPort returns the port that Envoy listens on.
+func (p *port) boundPort() uint32 { return p.number + p.gateway.portOffset }
+
+// listenerFor returns the most specific listener that serves a hostname, or nil. Only its routes
+// receive that hostname's traffic.
+func (p *port) listenerFor(hostname string) *listener {
+	for pattern := range covering(hostname) {
+		if l := p.claims[pattern]; l != nil && l.serves() {
+			return l
+		}
+	}
+	return nil
+}
+
+// overlaps reports whether another listener on the port matches some of the same names.
+func (p *port) overlaps(l *listener) bool {
+	for pattern := range covering(l.hostname) {
+		if other := p.claims[pattern]; other != nil && other != l {
+			return true
+		}
+	}
+	return p.covered[l.hostname] > 0
+}
+
+// conflict returns why two listeners on one port cannot be told apart, or nil if they can.
+func conflict(l, other *listener) *failure {
+	switch {
+	case other == nil:
+	case l.Protocol != other.Protocol && (!l.usesTLS() || !other.usesTLS()):
+		return failuref(gatewayv1.ListenerReasonProtocolConflict,
+			"listener %s of %s uses port %d for protocol %s", other.Name, other.parent.id, l.Port, other.Protocol)
+	case l.hostname == other.hostname:
+		return failuref(gatewayv1.ListenerReasonHostnameConflict,
+			"listener %s of %s has the same port and hostname", other.Name, other.parent.id)
+	}
+	return nil
+}
+
+func (b *builder) rejectConflict(l *listener, f *failure) {
+	b.fail(&l.conditions, accepted, l.at, f)
+	l.conditions.set(programmed, metav1.ConditionFalse, f.reason, f.detail)
+	l.conditions.set(string(gatewayv1.ListenerConditionConflicted), metav1.ConditionTrue, f.reason, f.detail)
+}
+
+// rejectSiblingConflicts rejects all listeners of one document that conflict with each other.
+func (b *builder) rejectSiblingConflicts(listeners []*listener) {
+	for _, l := range listeners {
+		for _, other := range listeners {
+			if other == l || portOf(other) != portOf(l) || routeKinds(other.Protocol) == nil || l.conditions.failed(accepted) {
+				continue
+			}
+			if f := conflict(l, other); f != nil {
+				b.rejectConflict(l, f)
+			}
+		}
+	}
+}
+
+// claimPort reserves a listener's port and hostname, unless a document with precedence has them.
+func (b *builder) claimPort(l *listener) {
+	g, key := l.parent.gateway, portOf(l)
+	bound := portKey{key.transport, key.number + g.portOffset}
+	if bound.number > maxPort {
+		b.fail(&l.conditions, accepted, l.at.field("port"), failuref(gatewayv1.ListenerReasonUnsupportedValue,
+			"port %d plus the port offset %d is greater than %d", key.number, g.portOffset, maxPort))
+		return
+	}
+	for _, p := range []*port{b.ports[key], b.bound[bound]} {
+		if p != nil && p.gateway != g {
+			b.fail(&l.conditions, accepted, l.at.field("port"), failuref(ReasonAddressConflict,
+				"%[1]s already uses %[2]s port %[3]d. Gateways in one fleet cannot share a port: "+
+					"attach the routes or a ListenerSet to %[1]s, or use another port or fleet", p.gateway.id, key.transport, p.number))
+			return
+		}
+	}
+	p := b.ports[key]
+	if p == nil {
+		p = &port{portKey: key, gateway: g, first: l, claims: map[string]*listener{}, covered: map[string]int{}}
+		b.ports[key], b.bound[bound] = p, p
+	} else {
+		for _, other := range []*listener{p.first, p.claims[l.hostname]} {
+			if f := conflict(l, other); f != nil {
+				b.rejectConflict(l, f)
+				return
+			}
+		}
+	}
+	l.port, p.claims[l.hostname] = p, l
+	for pattern := range covering(l.hostname) {
+		if pattern != l.hostname {
+			p.covered[pattern]++
+		}
+	}
+}

@@ -1,0 +1,202 @@
+package gateway
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// service is a Service that has a document, or that something refers to.
+type service struct {
+	target
+	serviceSettings
+
+	// spec is nil without a document.
+	spec    *corev1.ServiceSpec
+	invalid *failure
+	// policies has the BackendTLSPolicies by port name; "" is the whole Service.
+	policies map[string]*tlsPolicy
+	// gateways are those whose routes use the Service.
+	gateways map[*gateway]bool
+	// usedPort is the port of the first reference, and usedBy is its document.
+	usedPort int32
+	usedBy   string
+}
+
+// The protocols that Envoy speaks to backends. They are part of cluster names.
+const (
+	protocolHTTP  = "http"
+	protocolHTTP2 = "http2"
+	protocolTCP   = "tcp"
+	protocolTLS   = "tls" // TCP with a BackendTLSPolicy
+	protocolUDP   = "udp"
+)
+
+// backend is the valid target of a backendRef.
+type backend struct {
+	// rawCluster is the name of a raw cluster. If it is set, the other fields are not.
+	rawCluster string
+
+	service  *service
+	port     int32
+	protocol string
+	policy   *tlsPolicy
+	// Either endpoints is the name of the tenant's endpoints, or there are addresses.
+	endpoints string
+	addresses []address
+}
+
+func (b *builder) service(t target) *service {
+	id := t.id()
+	if b.services[id] == nil {
+		b.services[id] = &service{target: t, policies: map[string]*tlsPolicy{}, gateways: map[*gateway]bool{}}
+	}
+	return b.services[id]
+}
+
+func (b *builder) addService(id string, object *corev1.Service) {
+	s := b.service(target{kind: "Service", namespace: object.Namespace, name: object.Name})
+	s.spec, s.invalid = &object.Spec, b.parseAnnotations(id, object.Annotations, s.annotations())
+	if s.isExternal() && s.invalid == nil && (s.endpoints != nil || s.addresses != nil) {
+		s.invalid = failuref(gatewayv1.GatewayReasonInvalidParameters, "externalName cannot be combined with %s annotations", ownGroup)
+		b.reportError(specOf(id).field("externalName"), s.invalid)
+	}
+}
+
+func (s *service) isExternal() bool {
+	return s.spec != nil && s.spec.Type == corev1.ServiceTypeExternalName
+}
+
+// resolveBackend returns the backend that a route refers to, or nil after recording why it is
+// invalid.
+func (b *builder) resolveBackend(r *route, at Location, ref gatewayv1.BackendObjectReference) *backend {
+	be, f := b.lookUpBackend(r, ref)
+	if f != nil {
+		b.fail(&r.conditions, resolvedRefs, at, f)
+		return nil
+	}
+	if be.service != nil {
+		r.services = append(r.services, be.service)
+	}
+	if _, seen := b.endpoints[be.endpoints]; !seen && be.endpoints != "" {
+		b.endpoints[be.endpoints] = at
+	}
+	return be
+}
+
+func (b *builder) lookUpBackend(r *route, ref gatewayv1.BackendObjectReference) (*backend, *failure) {
+	const notFound = gatewayv1.RouteReasonBackendNotFound
+	to := r.resolve(ref.Group, ptr.Deref(ref.Kind, "Service"), ref.Namespace, ref.Name)
+	if to.group == ownGroup && to.kind == "Cluster" {
+		if ref.Namespace != nil || ref.Port != nil {
+			b.advise(Notice, specOf(r.id), "the namespace and port in the reference to the raw cluster %q have no effect", to.name)
+		}
+		if !b.env.lookUpCluster(to.name) {
+			return nil, failuref(notFound, "the fleet has no raw cluster %q", to.name)
+		}
+		return &backend{rawCluster: to.name}, nil
+	}
+	if !to.is("Service") {
+		return nil, failuref(gatewayv1.RouteReasonInvalidKind,
+			"a backend must be a Service, or a Cluster in group %s, not a %s", ownGroup, to.qualifiedKind())
+	}
+	if f := b.checkGrant(r.referrer, to); f != nil {
+		return nil, f
+	}
+	if !to.hasValidName() {
+		return nil, failuref(notFound, "%q is not a valid Service name", to.name)
+	}
+	switch s := b.service(to); {
+	case s.spec == nil && b.kubernetes:
+		return nil, failuref(notFound, "%s does not exist", to.id())
+	case s.invalid != nil:
+		return nil, failuref(notFound, "%s is invalid: %s", to.id(), s.invalid.detail)
+	default:
+		return s.backend(r, ptr.Deref(ref.Port, 0))
+	}
+}
+
+// backend returns one port of the Service as the backend of a route.
+func (s *service) backend(r *route, number int32) (*backend, *failure) {
+	port, f := s.port(number, r.kind == "UDPRoute")
+	if f != nil {
+		return nil, f
+	}
+	be := &backend{service: s, port: number, policy: s.policies[""]}
+	if p := s.policies[port.Name]; p != nil {
+		be.policy = p
+	}
+	switch app := strings.ToLower(ptr.Deref(port.AppProtocol, "")); {
+	case r.kind == "UDPRoute":
+		be.protocol, be.policy = protocolUDP, nil
+	case r.kind == "TCPRoute" || r.kind == "TLSRoute":
+		be.protocol = protocolTCP
+	case be.policy == nil && (app == "https" || app == "kubernetes.io/wss"):
+		return nil, failuref(gatewayv1.RouteReasonUnsupportedProtocol,
+			"port %d of %s has appProtocol %s; add a BackendTLSPolicy that says how to verify its certificate", number, s.id(), app)
+	case r.kind == "GRPCRoute" || app == "kubernetes.io/h2c" || app == "h2c" || app == "http2" || app == "grpc":
+		be.protocol = protocolHTTP2
+	default:
+		be.protocol = protocolHTTP
+	}
+	return be, s.selectEndpoints(be, r)
+}
+
+// port returns a port of the Service. A Service that lists none has every port.
+func (s *service) port(number int32, udp bool) (corev1.ServicePort, *failure) {
+	if s.spec == nil || len(s.spec.Ports) == 0 {
+		return corev1.ServicePort{}, nil
+	}
+	want, f := corev1.ProtocolTCP, (*failure)(nil)
+	if udp {
+		want = corev1.ProtocolUDP
+	}
+	for _, p := range s.spec.Ports {
+		if p.Port != number {
+			continue
+		}
+		if p.Protocol == want || p.Protocol == "" && !udp {
+			return p, nil
+		}
+		f = failuref(gatewayv1.RouteReasonUnsupportedProtocol, "port %d of %s has protocol %s, not %s", number, s.id(), p.Protocol, want)
+	}
+	if f == nil {
+		f = failuref(gatewayv1.RouteReasonBackendNotFound, "%s has no port %d", s.id(), number)
+	}
+	return corev1.ServicePort{}, f
+}
+
+// selectEndpoints decides where a backend's traffic goes. Endpoints and addresses have their own
+// ports, so the port of a reference can only select among several sets of them.
+func (s *service) selectEndpoints(be *backend, r *route) *failure {
+	const notFound = gatewayv1.RouteReasonBackendNotFound
+	switch {
+	case s.isExternal():
+		be.addresses = []address{{s.spec.ExternalName, uint32(be.port)}} //nolint:gosec // the schema limits it
+	case s.endpoints != nil:
+		if be.endpoints = s.endpoints[be.port]; be.endpoints == "" {
+			return failuref(notFound, "the annotation %sendpoints of %s has no entry for port %d", annotationPrefix, s.id(), be.port)
+		}
+	case s.usedBy != "" && s.usedPort != be.port:
+		advice := fmt.Sprintf(`name the endpoints of each port in the annotation %sendpoints of that Service, as in "%d=%s,%d=%[3]s-%[4]d"`,
+			annotationPrefix, s.usedPort, s.name, be.port)
+		if s.addresses != nil {
+			advice = "use one Service per port"
+		}
+		return failuref(notFound, "%s uses %s with port %d, and port %d would reach the same endpoints, which have their own ports; %s",
+			s.usedBy, s.id(), s.usedPort, be.port, advice)
+	default:
+		if s.usedBy == "" {
+			s.usedPort, s.usedBy = be.port, r.id
+		}
+		if be.addresses = s.addresses; be.addresses == nil {
+			be.endpoints = wire.ScopedName(s.namespace, s.name)
+		}
+	}
+	return nil
+}

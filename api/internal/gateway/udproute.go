@@ -1,0 +1,73 @@
+package gateway
+
+import (
+	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
+	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	udpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/udp/udp_proxy/v3"
+	networkinputsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
+	hashingv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/input_matchers/consistent_hashing/v3"
+	"google.golang.org/protobuf/proto"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+func (b *builder) addUDPRoute(id string, object *gatewayv1.UDPRoute) {
+	r := b.newRoute(id, object.Namespace)
+	for _, rule := range object.Spec.Rules {
+		b.addBackends(r, rule.BackendRefs)
+	}
+	b.attach(r, object.Spec.ParentRefs, nil)
+}
+
+// udpProxy returns the listener filter of a listener with protocol UDP, or nil if it has no backend.
+func (g *generator) udpProxy(l *listener, uses *usage) *listenerv3.ListenerFilter {
+	r := g.soleRoute(l, anyHost)
+	if r == nil || len(r.backends) == 0 {
+		return nil
+	}
+	filter := g.listenerFilter("envoy.filters.udp_listener.udp_proxy", &udpproxyv3.UdpProxyConfig{
+		StatPrefix: r.id + "/0", AccessLog: g.accessLog(l.port.gateway),
+		RouteSpecifier: &udpproxyv3.UdpProxyConfig_Matcher{Matcher: g.udpMatcher(g.streamShares(l, r, uses))},
+	})
+	g.chargeMessage(filter)
+	return filter
+}
+
+// udpMatcher splits sessions by a hash of their source port, because the UDP proxy has no weighted
+// clusters. A hashing predicate holds if the hash modulo the total weight is at least its threshold.
+func (g *generator) udpMatcher(shares []share) *xdsmatcherv3.Matcher {
+	extension := func(name string, m proto.Message) *xdscorev3.TypedExtensionConfig {
+		return &xdscorev3.TypedExtensionConfig{Name: name, TypedConfig: g.pack(m)}
+	}
+	forward := func(s share) *xdsmatcherv3.Matcher_OnMatch {
+		action := extension("route", &udpproxyv3.Route{Cluster: s.cluster})
+		return &xdsmatcherv3.Matcher_OnMatch{OnMatch: &xdsmatcherv3.Matcher_OnMatch_Action{Action: action}}
+	}
+	last := len(shares) - 1
+	matcher := &xdsmatcherv3.Matcher{OnNoMatch: forward(shares[last])}
+	if last == 0 {
+		return matcher
+	}
+	var total uint32
+	for _, s := range shares {
+		total += s.weight
+	}
+	list, threshold := &xdsmatcherv3.Matcher_MatcherList{}, total
+	for _, s := range shares[:last] {
+		threshold -= s.weight
+		predicate := &xdsmatcherv3.Matcher_MatcherList_Predicate_SinglePredicate{
+			Input: extension("source_port", &networkinputsv3.SourcePortInput{}),
+			Matcher: &xdsmatcherv3.Matcher_MatcherList_Predicate_SinglePredicate_CustomMatch{
+				CustomMatch: extension("hash", &hashingv3.ConsistentHashing{Threshold: threshold, Modulo: total}),
+			},
+		}
+		list.Matchers = append(list.Matchers, &xdsmatcherv3.Matcher_MatcherList_FieldMatcher{
+			Predicate: &xdsmatcherv3.Matcher_MatcherList_Predicate{
+				MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_SinglePredicate_{SinglePredicate: predicate},
+			},
+			OnMatch: forward(s),
+		})
+	}
+	matcher.MatcherType = &xdsmatcherv3.Matcher_MatcherList_{MatcherList: list}
+	return matcher
+}
