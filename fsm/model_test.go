@@ -37,6 +37,7 @@ type model struct {
 	certificates map[string]*modelledCertificate // "tenant/name"
 	restricted   map[string]string               // "tenant/name" of a secret: its only fleet
 	written      map[string]uint64               // "tenant/name" of a secret: its index
+	revised      map[string]uint64               // "tenant/fleet": the index of its newest revision
 }
 
 // modelledCertificate has the row's index, and the fields that commands of the test differ in.
@@ -53,7 +54,7 @@ func newModel(level uint32) *model {
 		endpoints: map[string]string{}, secrets: map[string]string{}, streams: map[string]map[string]bool{}, events: 1,
 		bindings: map[string]string{}, labels: map[string]string{},
 		accounts: map[string]string{}, issuers: map[string]string{}, certificates: map[string]*modelledCertificate{},
-		restricted: map[string]string{}, written: map[string]uint64{},
+		restricted: map[string]string{}, written: map[string]uint64{}, revised: map[string]uint64{},
 	}
 }
 
@@ -329,6 +330,7 @@ func (m *model) apply(c *fsmpb.Command) fsm.Code {
 		}
 		delete(m.fleets, op.DeleteFleet.Tenant+"/"+op.DeleteFleet.Name)
 		delete(m.labels, op.DeleteFleet.Tenant+"/"+op.DeleteFleet.Name)
+		delete(m.revised, op.DeleteFleet.Tenant+"/"+op.DeleteFleet.Name)
 		m.dropBindings(op.DeleteFleet.Tenant, op.DeleteFleet.Name)
 		m.events++
 	case *fsmpb.Command_ChangeFleet:
@@ -405,7 +407,7 @@ func (m *model) batch(b *fsmpb.Batch) fsm.Code {
 	next := *m
 	next.fleets, next.labels, next.endpoints = maps.Clone(m.fleets), maps.Clone(m.labels), maps.Clone(m.endpoints)
 	next.secrets, next.restricted, next.written = maps.Clone(m.secrets), maps.Clone(m.restricted), maps.Clone(m.written)
-	next.certificates = map[string]*modelledCertificate{}
+	next.revised, next.certificates = maps.Clone(m.revised), map[string]*modelledCertificate{}
 	for k, row := range m.certificates {
 		next.certificates[k] = new(*row)
 	}
@@ -461,9 +463,13 @@ func (m *model) change(c *fsmpb.ChangeFleet) fsm.Code {
 	if c.ExpectRevision != nil && *c.ExpectRevision != uint64(len(revisions)-1) {
 		return fsm.CodeRevisionConflict
 	}
-	base, next := revisions[len(revisions)-1], map[string]string{}
-	if c.Mode == fsmpb.ChangeFleet_MERGE {
-		next = maps.Clone(base)
+	if m.level >= fsm.LevelDocuments && c.TranslatedFrom != nil && *c.TranslatedFrom != m.revised[c.Tenant+"/"+c.Fleet] {
+		return fsm.CodeTranslationStale
+	}
+	base := revisions[len(revisions)-1]
+	next := maps.Clone(base)
+	if c.Mode == fsmpb.ChangeFleet_REPLACE {
+		maps.DeleteFunc(next, func(k, _ string) bool { return m.level < fsm.LevelDocuments || c.Translated || !protected(base, k) })
 	}
 	for _, k := range c.Delete {
 		delete(next, k.TypeUrl+" "+k.Name)
@@ -471,7 +477,35 @@ func (m *model) change(c *fsmpb.ChangeFleet) fsm.Code {
 	for _, r := range c.Upsert {
 		next[r.TypeUrl+" "+r.Name] = string(r.Body)
 	}
+	if m.level >= fsm.LevelDocuments && violatesOwnership(c, base, next) {
+		return fsm.CodeGeneratedResource
+	}
 	return m.advance(c.Tenant+"/"+c.Fleet, next)
+}
+
+// anyKey reports whether the key of a resource in a revision, "type name", contains a text.
+func anyKey(revision map[string]string, text string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(revision)), func(k string) bool { return strings.Contains(k, text) })
+}
+
+// protected reports whether only a translated command may change the resource with a key.
+func protected(revision map[string]string, k string) bool {
+	return strings.HasPrefix(k, fsm.TypeDocument) || strings.Contains(k, " gateway/") && anyKey(revision, fsm.TypeDocument)
+}
+
+func violatesOwnership(c *fsmpb.ChangeFleet, base, next map[string]string) bool {
+	if c.Translated {
+		first := !anyKey(base, fsm.TypeDocument) && anyKey(next, fsm.TypeDocument)
+		return first && c.Mode == fsmpb.ChangeFleet_MERGE && anyKey(base, " gateway/")
+	}
+	keys := slices.Clone(c.Delete)
+	for _, r := range c.Upsert {
+		keys = append(keys, removal(r.TypeUrl, r.Name))
+	}
+	return slices.ContainsFunc(keys, func(x *fsmpb.ResourceKey) bool {
+		k := x.TypeUrl + " " + x.Name
+		return x.TypeUrl == fsm.TypeDocument || protected(base, k) && base[k] != next[k]
+	})
 }
 
 func (m *model) rollback(c *fsmpb.RollbackFleet) fsm.Code {
@@ -488,7 +522,7 @@ func (m *model) rollback(c *fsmpb.RollbackFleet) fsm.Code {
 func (m *model) advance(fleet string, next map[string]string) fsm.Code {
 	revisions := m.fleets[fleet]
 	if !maps.Equal(revisions[len(revisions)-1], next) {
-		m.fleets[fleet] = append(revisions, next)
+		m.fleets[fleet], m.revised[fleet] = append(revisions, next), m.index
 		m.events++
 	}
 	return ""
@@ -754,10 +788,13 @@ func drawLabels(t *rapid.T) map[string]string {
 }
 
 func drawChange(t *rapid.T, tenant, fleet string) *fsmpb.Command {
-	keys := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "ab", "b", "c"}), 0, 4, rapid.ID).Draw(t, "names")
-	c := &fsmpb.ChangeFleet{Tenant: tenant, Fleet: fleet, Force: true}
+	keys := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "ab", "gateway/b", "gateway/c"}), 0, 4, rapid.ID).Draw(t, "names")
+	c := &fsmpb.ChangeFleet{Tenant: tenant, Fleet: fleet, Force: true, Translated: rapid.Bool().Draw(t, "translated")}
 	for _, name := range keys {
 		url := rapid.SampledFrom([]string{fsm.TypeCluster, fsm.TypeListener}).Draw(t, "type")
+		if name == "ab" && (c.Translated || rapid.IntRange(0, 3).Draw(t, "document") == 0) {
+			url = fsm.TypeDocument
+		}
 		if rapid.Bool().Draw(t, "delete") {
 			c.Delete = append(c.Delete, removal(url, name))
 		} else {
@@ -767,6 +804,9 @@ func drawChange(t *rapid.T, tenant, fleet string) *fsmpb.Command {
 	c.Mode = fsmpb.ChangeFleet_Mode(rapid.IntRange(0, 1).Draw(t, "mode"))
 	if rapid.IntRange(0, 3).Draw(t, "expects") == 0 {
 		c.ExpectRevision = proto.Uint64(rapid.Uint64Range(0, 4).Draw(t, "expect"))
+	}
+	if rapid.IntRange(0, 3).Draw(t, "has a base") == 0 {
+		c.TranslatedFrom = proto.Uint64(rapid.Uint64Range(0, 4).Draw(t, "base"))
 	}
 	return &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: c}}
 }
@@ -813,5 +853,29 @@ func TestStateAgreesWithModel(t *testing.T) {
 			t.Fatal(err)
 		}
 		want.same(t, restored)
+	})
+}
+
+// Few of the sequences above write to one fleet often enough to mix raw and generated resources.
+func TestOwnershipAgreesWithModel(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(rt *rapid.T) {
+		level := rapid.Uint32Range(fsm.LevelDocuments-1, fsm.LevelDocuments).Draw(rt, "level")
+		m, want := founded(t, level), newModel(level)
+		for range 40 {
+			c := drawChange(rt, "default", "edge")
+			if change := c.GetChangeFleet(); change.TranslatedFrom != nil && rapid.Bool().Draw(rt, "fresh") {
+				change.TranslatedFrom = proto.Uint64(want.revised["default/edge"])
+			}
+			if c = batch(c); rapid.IntRange(0, 9).Draw(rt, "rolls back") == 0 {
+				c = rollback("edge", rapid.Uint64Range(1, 9).Draw(rt, "to"))
+				c.GetRollbackFleet().Force = true
+			}
+			want.index = m.state.Index() + 1
+			if got, code := m.do(c), want.apply(c); fsm.Code(got.Code) != code {
+				rt.Fatalf("%v: got %q, want %q", c, got.Code, code)
+			}
+		}
+		want.same(rt, m.reread(m.state))
 	})
 }

@@ -522,7 +522,7 @@ func TestRolloutInvariants(t *testing.T) {
 		for range rapid.IntRange(1, 40).Draw(rt, "steps") {
 			id := fmt.Sprintf("p%02d", rapid.IntRange(0, 13).Draw(rt, "proxy"))
 			r := m.rollout()
-			switch rapid.SampledFrom([]string{"change", "advance", "advance", "bake", "reject", "restart", "connect", "asks", "control", "strategy", "verdict", "secret"}).Draw(rt, "do") {
+			switch rapid.SampledFrom([]string{"change", "advance", "advance", "bake", "reject", "restart", "connect", "asks", "control", "strategy", "verdict", "secret", "document"}).Draw(rt, "do") {
 			case "change":
 				c := change("edge", resource(fsm.TypeListener, "l", fmt.Sprint(rapid.IntRange(1, 4).Draw(rt, "body"))))
 				c.GetChangeFleet().Force = true
@@ -530,6 +530,8 @@ func TestRolloutInvariants(t *testing.T) {
 					c.GetChangeFleet().Upsert[0].References = []*fsmpb.Reference{{Kind: fsmpb.Reference_SECRET, Name: secret, Ours: true}}
 				}
 				m.ok(c)
+			case "document":
+				m.label(fmt.Sprint(rapid.IntRange(1, 3).Draw(rt, "label")))
 			case "secret":
 				name := rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "secret")
 				gone := deleteSecret(name)
