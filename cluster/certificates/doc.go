@@ -7,7 +7,7 @@
 // anyone with the account's private key could pass challenges for the domains at any time. The key
 // is therefore encrypted like a secret, never leaves the nodes, and is never shared between
 // tenants. If an issuer is configured for DNS-01, the leader writes the challenge records to DNS
-// and needs no proxy.
+// and needs no proxy. An HTTP-01 order waits until proxies have the route; see gate.
 //
 // A renewal writes to the log twice: first the order URL and the private key, then the certificate
 // as a secret. If the leader dies at any step, nothing is lost, because the next leader resumes the

@@ -26,9 +26,6 @@ import (
 // maxAttempt is the time limit of one attempt. The next attempt resumes the order.
 const maxAttempt = 5 * time.Minute
 
-// noRoute means that nothing would answer the authority.
-const noRoute = "no fleet has proxies with the route that answers the authority: ecpctl certificates route --fleet FLEET --apply"
-
 // job is one attempt at a certificate. Its steps are in the log, so that another leader can resume.
 type job struct {
 	*Renewer
@@ -48,6 +45,9 @@ func (r *Renewer) work(ctx context.Context, in inputs) error {
 	attempt, cancel := context.WithTimeout(ctx, maxAttempt)
 	defer cancel()
 	j := &job{Renewer: r, inputs: in, progress: progressOf(in.of)}
+	if j.progress.Failures == 0 {
+		j.progress.Detail = "" // the order no longer waits for its challenge route
+	}
 	err := j.step(attempt)
 	switch {
 	case ctx.Err() != nil || errors.Is(err, errStale):

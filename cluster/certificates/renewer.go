@@ -25,9 +25,6 @@ const (
 	// maxRunning and maxRunningPerTenant limit all attempts, including slow ones.
 	maxRunning          = 256
 	maxRunningPerTenant = 64
-	// lookForRoute is the polling interval while the challenge route is missing. No event reports
-	// that all proxies have a revision.
-	lookForRoute = 3 * time.Second
 	// maxPause is the longest time between two passes over all certificates.
 	maxPause = time.Hour
 )
@@ -197,27 +194,36 @@ func (r *Renewer) pass(ctx context.Context, working *sync.WaitGroup) time.Durati
 func (r *Renewer) due(ctx context.Context, st *fsm.State) (due []inputs, pause time.Duration) {
 	now, pause := r.Now(), maxPause
 	for t := range st.Tenants("") {
-		answered := sync.OnceValue(func() bool {
-			own, ok := st.Account(t.GetName())
-			return ok && r.isAnswered(ctx, st, t.GetName(), own.GetThumbprint())
-		})
+		routes := sync.OnceValue(func() *gate { return newGate(r.Cluster, st, t.GetName()) })
 		for c := range st.Certificates(t.GetName(), "") {
 			in, order, question := inputsOf(st, c), nextOrder(st, c), r.nextQuestion(st, c)
 			switch {
 			case r.isRunning(c): // its end triggers another pass
 			case now.Before(order) && now.Before(question):
 				pause = min(pause, order.Sub(now), question.Sub(now))
-			case !now.Before(order) && in.issuer.GetSpec().GetDns() == nil && !answered():
-				progress := progressOf(c)
-				progress.Detail = noRoute
-				_ = r.record(ctx, in, &fsmpb.RecordCertificate{Progress: progress}) // it is logged
-				pause = min(pause, lookForRoute)
-			default:
+			case now.Before(order) || in.issuer.GetSpec().GetDns() != nil:
 				due = append(due, in)
+			default:
+				if o := routes().check(ctx, c, now); o != nil {
+					r.reportObstacle(ctx, in, o, now)
+					pause = min(pause, o.poll(now))
+				} else {
+					due = append(due, in)
+				}
 			}
 		}
 	}
 	return due, pause
+}
+
+// reportObstacle records why an order waits, unless the wait is still an ordinary part of a change.
+func (r *Renewer) reportObstacle(ctx context.Context, in inputs, o *obstacle, now time.Time) {
+	progress := progressOf(in.of)
+	if o.transient && o.isRecent(now) && progress.Detail == "" {
+		return
+	}
+	progress.Detail = o.detail
+	_ = r.record(ctx, in, &fsmpb.RecordCertificate{Progress: progress}) // it is logged
 }
 
 func (r *Renewer) isRunning(c *fsmpb.ManagedCertificate) bool {
