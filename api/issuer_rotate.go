@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/gateway"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -79,7 +81,7 @@ func (s *Server) rotateAccount(c *call) (*answer, error) {
 	account, _ := st.Account(tenant)
 	out.Index, out.Thumbprint = r.GetIndex(), account.GetThumbprint()
 	for f := range st.Fleets(tenant, "") {
-		if len(containing(st, f, out.Thumbprint)) > 0 {
+		if rev, _ := st.Revision(tenant, f.GetName(), 0); len(containing(rev, out.Thumbprint)) > 0 {
 			out.Fleets = append(out.Fleets, wire.RouteRevision{Fleet: f.GetName(), Revision: f.GetRevision()})
 		}
 	}
@@ -253,19 +255,31 @@ func (s *Server) replaceThumbprint(c *call, tenant, old, now string) (failed []w
 	return failed
 }
 
-// replaceIn replaces a thumbprint in a fleet's resources, also if somebody else changes the fleet at the same time.
+// replaceIn replaces a thumbprint in a fleet's resources. It retries if the fleet changes meanwhile.
 func (s *Server) replaceIn(c *call, tenant, fleet, old, now string) error {
 	for {
-		st := s.deps.Cluster.State()
-		f, _ := st.Fleet(tenant, fleet)
-		change := &fsmpb.ChangeFleet{
-			Tenant: tenant, Fleet: fleet, ExpectRevision: proto.Uint64(f.GetRevision()), Message: "new ACME account key",
+		rev, ok := s.deps.Cluster.State().Revision(tenant, fleet, 0)
+		if !ok {
+			return nil
 		}
-		for _, res := range containing(st, f, old) {
-			res = proto.CloneOf(res)
-			res.Body = bytes.ReplaceAll(res.Body, []byte(old), []byte(now)) // all thumbprints have the same length
-			res.Hash = fsm.ResourceHash(res.Body, res.Aliases, res.TtlMs)
-			change.Upsert = append(change.Upsert, res)
+		// The generated routes and the inputs of their translation change together, so they stay
+		// consistent with the documents.
+		change := &fsmpb.ChangeFleet{
+			Tenant: tenant, Fleet: fleet, ExpectRevision: proto.Uint64(rev.Info.GetRevision()), Message: "new ACME account key",
+			Translated: translation.HasDocuments(rev),
+		}
+		for _, res := range containing(rev, old) {
+			var body []byte
+			if change.Translated && strings.HasPrefix(res.Name, fsm.GeneratedPrefix) {
+				body = gateway.ReplaceThumbprint(res.Body, old, now)
+			} else {
+				body = bytes.ReplaceAll(res.Body, []byte(old), []byte(now)) // all thumbprints have the same length
+			}
+			if !bytes.Equal(body, res.Body) {
+				res = proto.CloneOf(res)
+				res.Body, res.Hash = body, fsm.ResourceHash(body, res.Aliases, res.TtlMs)
+				change.Upsert = append(change.Upsert, res)
+			}
 		}
 		if change.Upsert == nil {
 			return nil
@@ -280,13 +294,13 @@ func (s *Server) replaceIn(c *call, tenant, fleet, old, now string) error {
 	}
 }
 
-// containing returns the resources of a fleet's newest revision that have a text.
-func containing(st *fsm.State, f *fsmpb.Fleet, text string) (found []*fsmpb.Resource) {
-	rev, ok := st.Revision(f.GetTenant(), f.GetName(), 0)
-	if !ok {
-		return nil
-	}
+// containing returns the resources of a revision that contain a text, except for documents, which
+// only their authors change. rev may be nil.
+func containing(rev *fsm.Revision, text string) (found []*fsmpb.Resource) {
 	for _, url := range rev.Types() {
+		if url == fsm.TypeDocument {
+			continue
+		}
 		for res := range rev.Resources(url) {
 			if bytes.Contains(res.GetBody(), []byte(text)) {
 				found = append(found, res)

@@ -129,7 +129,9 @@ func (s *Server) previewChange(c *call, ch *changeRequest, commands ...*fsmpb.Co
 		if ch.plan != nil && before.FeatureLevel() < fsm.LevelDocuments {
 			commands = slices.Insert(commands, 0, raiseLevel(fsm.LevelDocuments))
 			advice := problemOf(notFinalized(fsm.LevelDocuments, before)).Detail
-			ch.plan.Notices = append(ch.plan.Notices, wire.FieldError{Detail: "documents cannot be stored yet; " + advice})
+			ch.plan.Notices = append(ch.plan.Notices, wire.FieldError{
+				Code: wire.CodeNotFinalized, Detail: "documents cannot be stored yet; " + advice,
+			})
 		}
 	}
 	after, r, err = c.simulate(before, commands...)

@@ -1,12 +1,14 @@
 package gateway
 
 import (
+	"bytes"
 	"net/http"
 	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	luav3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/lua/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 
@@ -34,12 +36,25 @@ end
 
 // challengeRoute has the thumbprint, so that rotating the account key changes no listener.
 func (g *generator) challengeRoute() *routev3.Route {
-	thumbprint := &structpb.Struct{Fields: map[string]*structpb.Value{"thumbprint": structpb.NewStringValue(g.env.Thumbprint())}}
+	thumbprint := challengeMetadata(g.env.Thumbprint())
 	return &routev3.Route{
 		Name: "acme-challenge", Match: prefixMatch("/.well-known/acme-challenge/"), Action: respond(http.StatusOK),
 		Metadata:             &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{challengeFilter: thumbprint}},
 		TypedPerFilterConfig: map[string]*anypb.Any{challengeFilter: g.enableFilter()},
 	}
+}
+
+func challengeMetadata(thumbprint string) *structpb.Struct {
+	return &structpb.Struct{Fields: map[string]*structpb.Value{"thumbprint": structpb.NewStringValue(thumbprint)}}
+}
+
+// ReplaceThumbprint updates the body of a generated resource for a new ACME account key. It needs no
+// translation, which could bring other changes with it, and leaves a thumbprint that comes from a
+// document alone. The result stays a valid encoding because all thumbprints have the same length.
+func ReplaceThumbprint(body []byte, old, current string) []byte {
+	from, _ := proto.Marshal(challengeMetadata(old)) // thumbprints are valid UTF-8
+	to, _ := proto.Marshal(challengeMetadata(current))
+	return bytes.ReplaceAll(body, from, to)
 }
 
 // challengeNames returns the hostnames that get the challenge route: only those of the certificates
