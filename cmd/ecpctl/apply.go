@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -299,8 +300,14 @@ func (f *applyFlags) changeSet(p *plan) wire.ChangeSet {
 		Message: f.message, ExpectRevision: f.expect, Strategy: f.strategyOf(),
 		Upsert: p.messages(), DeleteDocuments: p.deleteDocuments, Retranslate: p.retranslate,
 	}
+	if p.refresh {
+		set.Documents = []json.RawMessage{}
+	}
 	for _, d := range p.documents {
 		set.Documents = append(set.Documents, d.raw)
+	}
+	if len(p.pendingSecrets) > 0 {
+		set.With = &wire.LiveNames{Secrets: p.pendingSecrets}
 	}
 	if f.prune {
 		set.Mode = wire.ModeReplace

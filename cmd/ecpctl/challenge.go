@@ -67,7 +67,10 @@ With --apply, the route is added to a fleet as a normal revision, with all HTTP 
 that route, so that it needs no authentication. If require_tls would redirect the challenges, that
 setting is replaced by an equivalent redirect after the route. The command reports any remaining
 problems, such as domains that no plaintext listener serves. Run the command again after you add
-virtual hosts or filters.`,
+virtual hosts or filters.
+
+Gateway API documents get the route automatically. For them, --apply only brings the route up to
+date, which is needed after you change a certificate's names.`,
 		Example: `  ecpctl certificates route
   ecpctl certificates route --fleet edge --apply --wait`,
 		Args: noArguments,
@@ -117,9 +120,9 @@ func challengeRouteOf(ctx context.Context, c *client.Client, route string) ([]by
 	return nil, fmt.Errorf(`tenant %s has no issuer, and therefore no ACME account; create one with "ecpctl issuers put"`, c.Tenant())
 }
 
-// namesOverHTTP returns the names of the tenant's certificates that proxies prove, in order.
-func namesOverHTTP(ctx context.Context, c *client.Client) (names []string, err error) {
-	inDNS := map[string]bool{}
+// namesOverHTTP returns the names of the tenant's certificates that use HTTP-01, by certificate.
+func namesOverHTTP(ctx context.Context, c *client.Client) (map[string][]string, error) {
+	names, inDNS := map[string][]string{}, map[string]bool{}
 	for issuer, err := range c.Issuers(ctx) {
 		if err != nil {
 			return nil, err
@@ -131,19 +134,21 @@ func namesOverHTTP(ctx context.Context, c *client.Client) (names []string, err e
 			return nil, err
 		}
 		if !inDNS[x.Issuer] {
-			names = append(names, x.Names...)
+			names[x.Name] = x.Names
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names), nil
+	return names, nil
 }
 
 // applyChallengeRoute puts the route first into each virtual host of a fleet that serves a name of the tenant's certificates.
 func (a *app) applyChallengeRoute(ctx context.Context, c *client.Client, f *applyFlags) error {
-	names, err := namesOverHTTP(ctx, c)
+	bySecret, err := namesOverHTTP(ctx, c)
 	if err != nil {
 		return err
 	}
+	names := slices.Concat(slices.Collect(maps.Values(bySecret))...)
+	slices.Sort(names)
+	names = slices.Compact(names)
 	if len(names) == 0 {
 		return fmt.Errorf(`tenant %s has no certificate that uses HTTP-01 challenges; order one with "ecpctl certificates put"`, c.Tenant())
 	}
@@ -175,25 +180,38 @@ func (a *app) applyChallengeRoute(ctx context.Context, c *client.Client, f *appl
 		return err
 	}
 	a.advise(r.notices)
-	if len(p.staged) == 0 && len(served) > 0 {
+	switch {
+	case f.stages(p):
+	case len(served) > 0:
 		return fmt.Errorf("the challenge route cannot be added to any virtual host in fleet %s; nothing was written", f.fleet)
-	}
-	if len(p.staged) == 0 {
+	default:
 		return fmt.Errorf("no virtual host in fleet %s serves %s", f.fleet, strings.Join(names, ", "))
 	}
-	for _, name := range names {
-		switch ports := served[name]; {
-		case slices.Contains(ports, 80):
-		case len(ports) == 0:
-			a.note("warning: %s: no listener in fleet %s serves this domain without TLS, but the CA sends HTTP-01 challenges to port 80", clean(name), f.fleet)
-		default:
-			a.note("warning: %s: fleet %s serves this domain without TLS on port %d; the CA sends HTTP-01 challenges to port 80, which must be forwarded to that port", clean(name), f.fleet, ports[0])
+	for _, secret := range r.generatedSecrets {
+		for _, name := range bySecret[secret] {
+			served[name] = append(served[name], r.generatedPorts...)
 		}
 	}
+	for _, name := range names {
+		a.warnOfPorts(f.fleet, name, served[name])
+	}
 	if f.message == "" {
-		f.message = "route that answers authorities"
+		f.message = "HTTP-01 challenge route"
 	}
 	return a.write(ctx, c, f, p)
+}
+
+// warnOfPorts warns if port 80 is not among those on which a fleet serves a name without TLS.
+func (a *app) warnOfPorts(fleet, name string, ports []int) {
+	switch {
+	case slices.Contains(ports, defaultHTTPPort):
+	case len(ports) == 0:
+		a.note("warning: %s: no listener in fleet %s serves this domain without TLS, "+
+			"but the CA sends HTTP-01 challenges to port 80", clean(name), fleet)
+	default:
+		a.note("warning: %s: fleet %s serves this domain without TLS on port %d; "+
+			"the CA sends HTTP-01 challenges to port 80, which must be forwarded to that port", clean(name), fleet, ports[0])
+	}
 }
 
 // hasOldEnvoys reports whether a fleet has connected proxies that would reject the route in its usual form.
@@ -223,6 +241,12 @@ type fleetRoutes struct {
 	configs map[string]*routeConfig
 	inline  []*routeConfig
 	notices []wire.FieldError
+
+	// hasDocuments is true if some resources are generated. The node adds the route to those, on
+	// generatedPorts and for the certificates in generatedSecrets.
+	hasDocuments     bool
+	generatedPorts   []int
+	generatedSecrets []string
 }
 
 // routeDoc is a resource that may have virtual hosts.
@@ -267,6 +291,13 @@ func (u routeUser) addLua() {
 }
 
 func (r *fleetRoutes) read(ctx context.Context, c *client.Client, fleet string, revision uint64) error {
+	if revision > 0 {
+		documents, err := collectUpTo(c.Documents(ctx, fleet, revision), 1)
+		if err != nil && client.CodeOf(err) != wire.CodeUnknownPath { // older nodes have none
+			return err
+		}
+		r.hasDocuments = len(documents) > 0
+	}
 	var listeners []*routeDoc
 	for _, kind := range []string{"listener", "route"} {
 		for x, err := range c.Resources(ctx, fleet, client.ResourceQuery{Type: kind, Revision: revision}) {
@@ -278,6 +309,10 @@ func (r *fleetRoutes) read(ctx context.Context, c *client.Client, fleet string, 
 			numbers.UseNumber()
 			if err := numbers.Decode(&doc.message); err != nil {
 				return fmt.Errorf("%s: %w", doc.origin, err)
+			}
+			if r.hasDocuments && strings.HasPrefix(x.Name, generatedPrefix) {
+				r.readGenerated(doc.message)
+				continue
 			}
 			r.docs = append(r.docs, doc)
 			if kind == "route" {
@@ -293,14 +328,35 @@ func (r *fleetRoutes) read(ctx context.Context, c *client.Client, fleet string, 
 	return nil
 }
 
-// listener notes which route configurations a listener uses.
-func (r *fleetRoutes) listener(l *routeDoc) {
-	port := 0
-	if n, ok := get(l.message, "address", "socket_address", "port_value").(json.Number); ok {
+// portAndChains returns the port of a listener and its filter chains. The last chain may be nil.
+func portAndChains(listener fields) (port int, chains []any) {
+	if n, ok := get(listener, "address", "socket_address", "port_value").(json.Number); ok {
 		port, _ = strconv.Atoi(n.String())
 	}
-	chains, _ := l.message["filter_chains"].([]any)
-	for _, chain := range append(slices.Clone(chains), l.message["default_filter_chain"]) {
+	chains, _ = listener["filter_chains"].([]any)
+	return port, append(slices.Clone(chains), listener["default_filter_chain"])
+}
+
+// readGenerated notes a generated listener's plain HTTP port or its certificates.
+func (r *fleetRoutes) readGenerated(resource fields) {
+	port, chains := portAndChains(resource)
+	for _, chain := range chains {
+		socket := get(chain, "transport_socket")
+		secrets, _ := get(socket, "typed_config", "common_tls_context", "tls_certificate_sds_secret_configs").([]any)
+		for _, secret := range secrets {
+			r.generatedSecrets = append(r.generatedSecrets, text(get(secret, "name")))
+		}
+		filters, _ := get(chain, "filters").([]any)
+		if socket == nil && slices.ContainsFunc(filters, func(f any) bool { return get(f, "typed_config", "rds") != nil }) {
+			r.generatedPorts = append(r.generatedPorts, port)
+		}
+	}
+}
+
+// listener notes which route configurations a listener uses.
+func (r *fleetRoutes) listener(l *routeDoc) {
+	port, chains := portAndChains(l.message)
+	for _, chain := range chains {
 		filters, _ := get(chain, "filters").([]any)
 		for _, filter := range filters {
 			manager, _ := get(filter, "typed_config").(fields)
@@ -351,7 +407,7 @@ func (r *fleetRoutes) plan(names []string, route []byte) (p *plan, served map[st
 			r.addRoute(config, host, own, servedOverHTTPS(configs, chosen[i]))
 		}
 	}
-	p = &plan{}
+	p = &plan{refresh: r.hasDocuments}
 	var errs []error
 	for _, doc := range r.docs {
 		if doc.changed {

@@ -99,11 +99,15 @@ type plan struct {
 	fleetSecrets map[string]bool
 	// warnings and notices are about the input itself. They are printed as soon as it is read.
 	warnings, notices []wire.FieldError
+	// refresh translates the stored documents with the tenant's current certificates.
+	refresh bool
+	// pendingSecrets do not exist yet, but a dry run assumes that they do.
+	pendingSecrets []string
 }
 
 // changesDocuments reports whether the plan makes the node translate the fleet's documents.
 func (p *plan) changesDocuments() bool {
-	return len(p.documents)+len(p.deleteDocuments) > 0 || p.retranslate
+	return len(p.documents)+len(p.deleteDocuments) > 0 || p.retranslate || p.refresh
 }
 
 // needsDocumentSupport reports whether only nodes that support documents can write the plan.

@@ -55,6 +55,28 @@ func unwritten(err error) error {
 	return unwrittenError{err}
 }
 
+// hintedError has advice that is printed after the error, in place of the advice for its code.
+type hintedError struct {
+	error
+
+	hint string
+}
+
+func (e hintedError) Unwrap() error { return e.error }
+
+// withHint adds advice to an error, unless the advice is empty.
+func withHint(err error, hint string) error {
+	if hint == "" {
+		return err
+	}
+	return hintedError{err, hint}
+}
+
+// refusal is an error that ecpctl has found before writing anything. hint says what to do.
+func refusal(problem, hint string) error {
+	return withHint(unwrittenError{errors.New(problem)}, hint)
+}
+
 // misuse makes an error about the command line.
 func misuse(format string, args ...any) error {
 	return &exitError{code: exitUsage, err: fmt.Errorf(format, args...)}
@@ -129,6 +151,9 @@ func hintFor(err error) string {
 	}
 	if strings.Contains(summary(err), "even with force") {
 		return ""
+	}
+	if e, ok := errors.AsType[hintedError](err); ok {
+		return e.hint
 	}
 	switch client.CodeOf(err) {
 	case wire.CodeUnauthenticated:

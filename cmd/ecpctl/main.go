@@ -80,6 +80,7 @@ rollout paused, 4 configuration rejected by a proxy, 5 diff --exit-code found a 
 	root.SetHelpCommandGroupID(otherCommands)
 	return group(root, slices.Concat(
 		section(root, "Configuration Commands:",
+			a.exposeCommand(),
 			a.applyCommand(), a.importCommand(), a.diffCommand(), a.getCommand(), a.createCommand(), a.deleteCommand()),
 		section(root, "Rollout Commands:", a.rolloutCommand(), a.rollbackCommand(), a.retranslateCommand()),
 		section(root, "Proxy Commands:", a.bootstrapCommand(), a.proxiesCommand()),

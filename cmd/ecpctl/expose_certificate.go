@@ -1,0 +1,243 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// firstIssuer is the name of the issuer that --accept-terms creates. The nodes decide which CA it is.
+const firstIssuer = "default"
+
+// orderCertificate ensures that the site has a managed certificate that the fleet may use.
+func (e *exposure) orderCertificate(ctx context.Context) error {
+	name := e.site.host
+	old, err := e.c.GetCertificate(ctx, name)
+	if client.CodeOf(err) == wire.CodeCertificateNotFound {
+		return e.createCertificate(ctx)
+	}
+	switch {
+	case err != nil:
+		return err
+	case !covers(old.Names, name):
+		return refusal("the certificate "+name+" exists, but does not include that name",
+			fmt.Sprintf("Add the name first: ecpctl certificates put %s --names %s",
+				wire.ShellWord(name), wire.ShellWord(strings.Join(append(old.Names, name), ","))))
+	case e.f.issuer != "" && e.f.issuer != old.Issuer:
+		e.advise([]wire.FieldError{{Detail: fmt.Sprintf(
+			"certificate %s keeps its issuer %s; to change it, run: ecpctl certificates put %s --issuer %s",
+			name, old.Issuer, wire.ShellWord(name), wire.ShellWord(e.f.issuer))}})
+	}
+	if fleets := includingFleet(old.Fleets, e.f.fleet); len(fleets) > len(old.Fleets) {
+		in := wire.ManagedCertificatePut{Names: old.Names, Issuer: old.Issuer, Profile: old.Profile, Fleets: fleets}
+		return e.putSiteCertificate(ctx, in, "extended to fleet "+e.f.fleet)
+	}
+	return nil
+}
+
+// includingFleet returns a secret's list of fleets with another one. The empty list means all.
+func includingFleet(fleets []string, fleet string) []string {
+	if len(fleets) == 0 || slices.Contains(fleets, fleet) {
+		return fleets
+	}
+	return append(slices.Clone(fleets), fleet)
+}
+
+// createCertificate orders a new certificate. If its secret exists, the fleets that may use the
+// secret keep their access.
+func (e *exposure) createCertificate(ctx context.Context) error {
+	name := e.site.host
+	in := wire.ManagedCertificatePut{Names: []string{name}, Fleets: []string{e.f.fleet}}
+	switch secret, err := e.c.GetSecret(ctx, name); {
+	case client.CodeOf(err) == wire.CodeSecretNotFound:
+	case err != nil:
+		return unwritten(err)
+	case secret.Kind != "tls_certificate":
+		return refusal("the secret "+name+" is not a TLS certificate, and the new certificate would replace it",
+			`Order a certificate under another name with "ecpctl certificates put", and pass that name to --secret.`)
+	default:
+		in.Fleets = includingFleet(secret.Fleets, e.f.fleet)
+	}
+	var err error
+	if in.Issuer, err = e.chooseIssuer(ctx); err != nil {
+		return err
+	}
+	return e.putSiteCertificate(ctx, in, "ordered from issuer "+in.Issuer)
+}
+
+func (e *exposure) putSiteCertificate(ctx context.Context, in wire.ManagedCertificatePut, outcome string) error {
+	if e.f.dryRun {
+		e.say("certificate %s would be %s", e.site.host, clean(outcome))
+		return nil
+	}
+	if _, err := e.c.PutCertificate(ctx, e.site.host, in); err != nil {
+		return err
+	}
+	e.wrote = true
+	e.say("certificate %s %s", e.site.host, clean(outcome))
+	return nil
+}
+
+// chooseIssuer returns the issuer for a new certificate, and creates the tenant's first one.
+func (e *exposure) chooseIssuer(ctx context.Context) (string, error) {
+	all, err := client.Collect(e.c.Issuers(ctx))
+	if client.CodeOf(err) == wire.CodeForbidden {
+		return "", withHint(unwritten(err), "Ordering a certificate needs the operator role for the whole tenant. "+
+			"Without it, use --secret or --no-tls.")
+	} else if err != nil {
+		return "", err
+	}
+	var names []string
+	usesDNS := map[string]bool{}
+	for _, x := range all {
+		names, usesDNS[x.Name] = append(names, x.Name), x.DNS != nil
+	}
+	name := e.f.issuer
+	if name == "" && len(names) == 1 {
+		name = names[0]
+	}
+	switch {
+	case len(names) > 0 && name == "":
+		return "", misuse("--issuer is required, because the tenant has several issuers: %s", strings.Join(names, ", "))
+	case len(names) > 0 && !slices.Contains(names, name):
+		return "", misuse("there is no issuer %q; use one of: %s", name, strings.Join(names, ", "))
+	case strings.HasPrefix(e.site.host, "*.") && !usesDNS[name]:
+		return "", refusal("a certificate for the wildcard "+e.site.host+" needs an issuer with DNS-01 settings",
+			`Create one (see "ecpctl issuers put --help") and pass it to --issuer, or use --secret.`)
+	case len(names) > 0:
+		if e.f.email != "" && !slices.ContainsFunc(all, func(x wire.Issuer) bool { return x.Email == e.f.email }) {
+			e.advise([]wire.FieldError{{Detail: fmt.Sprintf("--email has no effect on the existing issuer; "+
+				"run: ecpctl issuers put %s --accept-terms --email %s", wire.ShellWord(name), wire.ShellWord(e.f.email))}})
+		}
+		return name, nil
+	case !e.f.acceptTerms:
+		return "", misuse("the tenant has no certificate issuer yet: add --accept-terms to create one and accept the terms of " +
+			"service of its CA (usually Let's Encrypt), or use --secret or --no-tls")
+	}
+	name = cmp.Or(name, firstIssuer)
+	if e.f.dryRun {
+		e.say("issuer %s would be created", clean(name))
+		return name, nil
+	}
+	if _, err := e.c.PutIssuer(ctx, name, wire.IssuerPut{Email: e.f.email, AcceptTerms: true}); err != nil {
+		return "", err
+	}
+	e.done.IssuerCreated, e.wrote = name, true
+	e.say("issuer %s created", clean(name))
+	return name, nil
+}
+
+// followCertificate records the state of the site's certificate. With --wait, it first waits until
+// the certificate is issued and the proxies have it.
+func (e *exposure) followCertificate(ctx context.Context) (err error) {
+	if !e.site.acme {
+		return nil
+	}
+	if !e.f.wait.on {
+		e.done.Certificate, err = e.c.GetCertificate(ctx, e.site.host)
+		if err == nil && e.done.Certificate.Status.Detail != "" {
+			e.note("certificate %s: %s", e.site.host, clean(e.done.Certificate.Status.Detail))
+		}
+		return err
+	}
+	wait, _ := time.ParseDuration(defaultCertificateWait)
+	if limit := e.f.wait.limit; limit > 0 {
+		wait = max(limit-time.Since(e.started), 0).Round(pollEvery)
+	}
+	if e.done.Certificate, err = e.awaitCertificate(ctx, e.c, e.site.host, wait); err != nil {
+		return err
+	}
+	e.say("certificate %s is valid until %s, and is renewed automatically", e.site.host, instant(orNone(e.done.Certificate.Status.Expires)))
+	_, err = e.c.FleetStatus(ctx, e.f.fleet, client.StatusQuery{Revision: e.done.Change.Revision, Wait: maxHold})
+	return err
+}
+
+// releaseCertificate stops renewing the certificate that the site no longer uses, unless something
+// else does. This comes last, so that a site never outlives its renewals.
+func (e *exposure) releaseCertificate(ctx context.Context) error {
+	name := e.site.host
+	if e.site.secret == name {
+		return nil
+	}
+	x, err := e.c.GetCertificate(ctx, name)
+	if client.CodeOf(err) == wire.CodeCertificateNotFound {
+		return nil
+	}
+	// After an interrupted run, only its settings show that the certificate is from expose.
+	if err == nil && !e.plan.usedSecret(name) && (!slices.Equal(x.Names, []string{name}) || !slices.Contains(x.Fleets, e.f.fleet)) {
+		return nil
+	}
+	if err == nil && e.f.dryRun {
+		e.say("certificate %s would no longer be renewed, unless something else uses it", name)
+		return nil
+	}
+	user := ""
+	if err == nil {
+		user, err = fleetUsingSecret(ctx, e.c, name)
+	}
+	if err == nil && user != "" {
+		e.say("certificate %s is still renewed, because fleet %s uses it", name, user)
+		return nil
+	}
+	if err == nil {
+		_, err = e.c.DeleteCertificate(ctx, name)
+	}
+	if err != nil && client.CodeOf(err) != wire.CodeCertificateNotFound {
+		return withHint(err, "The fleet is up to date, but the site's certificate may still be renewed. "+
+			"Run the command again, or: ecpctl certificates delete "+wire.ShellWord(name))
+	}
+	e.done.CertificateDeleted = name
+	e.say("certificate %s is no longer renewed; its secret is kept for rollbacks", name)
+	return nil
+}
+
+// usedSecret reports whether the site used a secret before the change.
+func (p *sitePlan) usedSecret(name string) bool {
+	return p.before != nil && slices.ContainsFunc(p.before.Spec.Listeners, func(l storedListener) bool {
+		return slices.ContainsFunc(l.TLS.CertificateRefs, func(ref objectRef) bool { return ref.Name == name })
+	})
+}
+
+// fleetUsingSecret returns a fleet whose newest revision references a secret, or "". The list of
+// fleets also has those in which only an older revision does, until its successor is stable.
+func fleetUsingSecret(ctx context.Context, c *client.Client, secret string) (string, error) {
+	for fleet, err := range c.FleetsWithSecret(ctx, secret) {
+		if err != nil {
+			return "", err
+		}
+		for _, key := range fleet.Uses {
+			x, err := c.GetResource(ctx, fleet.Name, key, 0)
+			if client.CodeOf(err) == wire.CodeResourceNotFound {
+				continue
+			}
+			var message any
+			if err == nil {
+				err = json.Unmarshal(x.Resource, &message)
+			}
+			if err != nil || referencesSecret(message, secret) {
+				return fleet.Name, err
+			}
+		}
+	}
+	return "", nil
+}
+
+// referencesSecret reports whether an Envoy message contains an SdsSecretConfig for a secret.
+func referencesSecret(message any, secret string) bool {
+	children, _ := message.([]any)
+	if object, ok := message.(fields); ok {
+		if object["name"] == secret && object["sds_config"] != nil {
+			return true
+		}
+		children = slices.Collect(maps.Values(object))
+	}
+	return slices.ContainsFunc(children, func(child any) bool { return referencesSecret(child, secret) })
+}

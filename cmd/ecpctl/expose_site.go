@@ -1,0 +1,265 @@
+package main
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/net/idna"
+)
+
+// Kubernetes' limits for the names of objects and the values of labels.
+const (
+	maxObjectName = 253
+	maxLabelValue = 63
+)
+
+// website is what the arguments of expose ask for.
+type website struct {
+	// host is in lower case and ASCII, and may start with "*.".
+	host string
+	// A site has either addresses, which are sorted, or a service.
+	addresses []string
+	service   string
+	// secret is empty without TLS. With acme, it is also the name of the managed certificate.
+	secret string
+	acme   bool
+}
+
+// newSite validates the arguments and flags of expose.
+func newSite(f *exposeFlags, args []string) (*website, error) {
+	if err := f.validate(args); err != nil {
+		return nil, err
+	}
+	host, err := parseSiteHost(args[0], f)
+	if err != nil {
+		return nil, err
+	}
+	s := &website{host: host}
+	if f.remove {
+		return s, nil
+	}
+	if !f.noTLS {
+		s.secret, s.acme = cmp.Or(f.secret, host), f.secret == ""
+	}
+	if _, err := time.ParseDuration(args[len(args)-1]); err == nil && f.wait.on {
+		return nil, misuse("unexpected argument %q; use --wait=%[1]s", args[len(args)-1])
+	}
+	if len(args) == 2 && isServiceName(args[1]) {
+		s.service = args[1]
+		return s, nil
+	}
+	for _, arg := range args[1:] {
+		for target := range strings.SplitSeq(arg, ",") {
+			address, err := parseTarget(target)
+			if err != nil {
+				return nil, err
+			}
+			s.addresses = append(s.addresses, address)
+		}
+	}
+	slices.Sort(s.addresses)
+	s.addresses = slices.Compact(s.addresses)
+	return s, nil
+}
+
+var gatewayName = regexp.MustCompile(`^([^/]+/)?[^/]+$`)
+
+// validate checks the number of arguments and the combination of flags.
+func (f *exposeFlags) validate(args []string) error {
+	for _, pair := range []struct {
+		both  bool
+		flags string
+	}{
+		{f.noTLS && f.secret != "", "--no-tls or --secret"},
+		{f.noTLS && f.issuer != "", "--no-tls or --issuer"},
+		{f.secret != "" && f.issuer != "", "--secret or --issuer"},
+		{f.dryRun && f.wait.on, "--dry-run or --wait"},
+		{f.print && f.wait.on, "--print or --wait"},
+		{f.print && f.remove, "--print or --delete"},
+	} {
+		if pair.both {
+			return misuse("specify either %s, not both", pair.flags)
+		}
+	}
+	bind, err := netip.ParseAddr(f.bind)
+	switch {
+	case len(args) == 0:
+		return misuse("specify a hostname and its targets, as in: ecpctl expose shop.example.com 10.0.0.5:8080")
+	case f.remove && len(args) > 1:
+		return misuse("--delete removes the whole site and takes no targets; to remove a target, list the others without --delete")
+	case !f.remove && len(args) == 1:
+		return misuse("specify the targets after the hostname: addresses such as 10.0.0.5:8080, or the name of a service")
+	case f.bind != "" && (err != nil || bind.Zone() != ""):
+		return misuse("--bind must be an IP address without a port, such as 127.0.0.1 or ::, got %q", f.bind)
+	case f.gateway != "" && !gatewayName.MatchString(f.gateway):
+		return misuse("--gateway must have the form NAMESPACE/NAME, got %q", f.gateway)
+	case f.bind != "":
+		f.bind = bind.String()
+	}
+	return nil
+}
+
+// parseSiteHost returns the normalized hostname in an argument, which may also be a URL.
+func parseSiteHost(arg string, f *exposeFlags) (string, error) {
+	scheme, authority, rest := splitURL(arg)
+	portFlag := "--https-port"
+	if f.noTLS {
+		portFlag = "--http-port"
+	}
+	host, port, err := net.SplitHostPort(authority)
+	if err != nil {
+		host = authority
+	}
+	_, notIP := netip.ParseAddr(strings.Trim(host, "[]"))
+	switch {
+	case notIP == nil:
+		return "", misuse("%s is an IP address, but the first argument must be the site's hostname; "+
+			"for a local test, use a name such as app.localhost, and --bind to choose the address", host)
+	case scheme != "" && scheme != "http" && scheme != "https":
+		return "", misuse("%q: expose serves only HTTP and HTTPS; for other protocols, apply Gateway API documents", arg)
+	case scheme == "http" && !f.noTLS && !f.remove:
+		return "", misuse("%q is an HTTP URL; add --no-tls to serve plain HTTP, or omit the scheme to serve HTTPS", arg)
+	case scheme == "https" && f.noTLS:
+		return "", misuse("%q is an HTTPS URL, which contradicts --no-tls", arg)
+	case rest != "":
+		return "", misuse("%q has a path, but expose serves whole hostnames; to route by path, edit and apply the output of --print", arg)
+	case port != "" && !f.remove:
+		return "", misuse("%q has a port; specify only the hostname, and use %s %s", arg, portFlag, port)
+	}
+	domain, wildcard := strings.CutPrefix(host, "*.")
+	if strings.Contains(domain, "*") {
+		return "", misuse("%q: a wildcard must be the whole first label, as in *.example.com", arg)
+	}
+	if host, err = normalizeHostname(domain); wildcard {
+		host = "*." + host
+	}
+	if err == nil && len(host) > maxObjectName {
+		return "", misuse("the hostname has %d characters, but DNS allows at most %d", len(host), maxObjectName)
+	}
+	return host, err
+}
+
+// splitURL splits text that may be a URL. rest is whatever follows the authority, except a lone "/".
+func splitURL(text string) (scheme, authority, rest string) {
+	authority = strings.TrimSpace(text)
+	if before, after, ok := strings.Cut(authority, "://"); ok {
+		scheme, authority = strings.ToLower(before), after
+	}
+	if i := strings.IndexAny(authority, "/?#"); i >= 0 {
+		authority, rest = authority[:i], strings.TrimPrefix(authority[i:], "/")
+	}
+	return scheme, authority, rest
+}
+
+var (
+	hostnameLabel = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+	numericName   = regexp.MustCompile(`^[0-9.]+$`)
+)
+
+// normalizeHostname returns a DNS name in lower case and ASCII, without a trailing dot.
+func normalizeHostname(name string) (string, error) {
+	ascii := strings.ToLower(name)
+	if strings.ContainsFunc(name, func(r rune) bool { return r > '~' }) {
+		var err error
+		if ascii, err = idna.Lookup.ToASCII(name); err != nil {
+			return "", misuse("%q is not a valid internationalized hostname: %w", name, err)
+		}
+	}
+	ascii = strings.TrimSuffix(ascii, ".")
+	for label := range strings.SplitSeq(ascii, ".") {
+		if !hostnameLabel.MatchString(label) {
+			return "", misuse("%q is not a valid hostname: each part between dots must have 1 to 63 letters, digits or "+
+				"hyphens, and must not start or end with a hyphen", name)
+		}
+	}
+	if numericName.MatchString(ascii) {
+		return "", misuse("%q is neither a hostname nor a valid IP address", name)
+	}
+	return ascii, nil
+}
+
+// isServiceName reports whether a sole target names a service rather than an address.
+func isServiceName(target string) bool {
+	return target != "" && !strings.ContainsAny(target, ":,") && !numericName.MatchString(target)
+}
+
+// looksLikeHost reports whether a service name may be an address whose port was forgotten.
+func looksLikeHost(service string) bool {
+	return strings.Contains(service, ".") || service == "localhost"
+}
+
+// parseTarget returns a target, which may also be an HTTP URL, as a normalized HOST:PORT.
+func parseTarget(target string) (string, error) {
+	scheme, authority, rest := splitURL(target)
+	if scheme == "http" && strings.LastIndex(authority, ":") <= strings.LastIndex(authority, "]") {
+		authority += ":80"
+	}
+	host, portText, err := net.SplitHostPort(authority)
+	port, badPort := strconv.ParseUint(portText, 10, 16)
+	_, notNumber := strconv.Atoi(strings.TrimPrefix(authority, ":"))
+	switch {
+	case scheme != "" && scheme != "http":
+		return "", misuse("the target %q must use plain HTTP; for TLS to backends, apply the output of --print with a BackendTLSPolicy", target)
+	case rest != "":
+		return "", misuse("the target %q has a path; specify only HOST:PORT", target)
+	case notNumber == nil:
+		return "", misuse("the target %q has no host; for an application on the proxy's own machine, use 127.0.0.1:%s",
+			target, strings.TrimPrefix(authority, ":"))
+	case err != nil && strings.Count(authority, ":") > 1:
+		return "", misuse("the target %q is not a valid address; write IPv6 addresses as [2001:db8::5]:8080", target)
+	case err != nil:
+		return "", misuse("the target %q has no port; specify addresses as HOST:PORT, or the name of a single service", target)
+	case badPort != nil || port == 0:
+		return "", misuse("the port of the target %q must be a number between 1 and 65535", target)
+	}
+	if ip, notIP := netip.ParseAddr(host); notIP == nil {
+		if ip.IsUnspecified() || ip.Zone() != "" {
+			return "", misuse("proxies cannot connect to the target %q; specify the address of the application's machine", target)
+		}
+		return netip.AddrPortFrom(ip.Unmap(), uint16(port)).String(), nil
+	}
+	// The names of containers often have underscores, and resolvers accept them.
+	if !strings.Contains(host, "_") {
+		host, err = normalizeHostname(host)
+	} else if _, err = normalizeHostname(strings.ReplaceAll(host, "_", "x")); err == nil {
+		host = strings.ToLower(host)
+	}
+	return net.JoinHostPort(host, strconv.FormatUint(port, 10)), err
+}
+
+// documentName returns the name of a site's documents, with a suffix. Names cannot contain "*".
+func (s *website) documentName(suffix string) string {
+	return shorten(strings.Replace(s.host, "*", "wildcard", 1), maxObjectName-len(suffix)) + suffix
+}
+
+// label returns the value of [wire.LabelExpose] on the site's documents. Unlike their names, it
+// differs between *.example.com and wildcard.example.com.
+func (s *website) label() string {
+	return shorten(strings.Replace(s.host, "*.", "wildcard_", 1), maxLabelValue)
+}
+
+// shorten replaces the end of a name that is longer than limit with a hash.
+func shorten(name string, limit int) string {
+	if len(name) <= limit {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	hash := "-" + hex.EncodeToString(sum[:8])
+	return strings.TrimRight(name[:limit-len(hash)], ".-") + hash
+}
+
+// covers reports whether a certificate with these DNS names is valid for a host.
+func covers(names []string, host string) bool {
+	_, parent, _ := strings.Cut(host, ".")
+	return slices.ContainsFunc(names, func(name string) bool {
+		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent)
+	})
+}

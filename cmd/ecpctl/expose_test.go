@@ -1,0 +1,308 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// exposeTest runs commands against the real API.
+type exposeTest struct {
+	t      *testing.T
+	server string
+	node   *singleNode
+	client *client.Client
+}
+
+func newExposeTest(t *testing.T) *exposeTest {
+	t.Helper()
+	x := &exposeTest{t: t}
+	x.server, x.node = startAPI(t, "")
+	var err error
+	if x.client, err = client.New(client.Options{Servers: []string{x.server}}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(x.client.Close)
+	return x
+}
+
+func (x *exposeTest) run(line string) *result {
+	x.t.Helper()
+	return ecpctl(x.t, x.server, "", strings.Fields(line)...)
+}
+
+// converges runs a command twice, and checks that the second run writes nothing.
+func (x *exposeTest) converges(line string) *result {
+	x.t.Helper()
+	first := x.run(line).exits(exitDone)
+	if again := x.run(line).exits(exitDone); !strings.Contains(again.out, "no difference") && !strings.Contains(again.out, "is not exposed") ||
+		strings.Contains(again.out, "certificate "+strings.Fields(line)[1]) {
+		x.t.Errorf("repeating %q prints:\n%s", line, again.out)
+	}
+	return first
+}
+
+// leavesAlone runs a command and checks that it proposes nothing.
+func (x *exposeTest) leavesAlone(line string) *result {
+	x.t.Helper()
+	index := x.node.State().Index()
+	r := x.run(line)
+	if x.node.State().Index() != index {
+		x.t.Errorf("%q has written something:\n%s%s", line, r.out, r.stderr)
+	}
+	return r
+}
+
+func (x *exposeTest) apply(text string) {
+	x.t.Helper()
+	var set wire.ChangeSet
+	for line := range strings.Lines(strings.TrimSpace(text)) {
+		set.Documents = append(set.Documents, json.RawMessage(`{"apiVersion": "gateway.networking.k8s.io/v1", `+line+`}`))
+	}
+	if _, err := x.client.Apply(x.t.Context(), "edge", wire.Bundle{ChangeSet: set}, client.ChangeOptions{Create: true}); err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+// hasDocuments checks the IDs of the documents in the fleet edge. Their namespace is omitted.
+func (x *exposeTest) hasDocuments(want string) {
+	x.t.Helper()
+	stored, err := readFleetDocuments(x.t.Context(), x.client, "edge")
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	var ids []string
+	for _, d := range stored.all {
+		ids = append(ids, strings.Replace(d.id(), "/default/", "/", 1))
+	}
+	if got := strings.Join(ids, " "); got != want {
+		x.t.Errorf("the documents are %q, want %q", got, want)
+	}
+}
+
+// hasCertificates checks the managed certificates, written as NAME@FLEET,FLEET.
+func (x *exposeTest) hasCertificates(want string) {
+	x.t.Helper()
+	var got []string
+	for _, c := range decode[wire.List[wire.ManagedCertificate]](x.run("certificates list -o json")).Items {
+		got = append(got, c.Name+"@"+strings.Join(c.Fleets, ","))
+	}
+	if strings.Join(got, " ") != want {
+		x.t.Errorf("the certificates are %q, want %q", got, want)
+	}
+}
+
+func (x *exposeTest) resources() *result {
+	x.t.Helper()
+	return x.run("get resources --fleet edge -o yaml").exits(exitDone)
+}
+
+func TestExposeConverges(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	const all = "Gateway/expose HTTPRoute/a.test HTTPRoute/a.test-redirect ListenerSet/a.test Service/a.test"
+	x.leavesAlone("expose a.test 10.0.0.5:80").exits(exitUsage).complains("--accept-terms")
+	x.leavesAlone("expose *.a.test 10.0.0.5:80 --accept-terms").exits(exitFailed).complains("DNS-01")
+	x.leavesAlone("expose a.test app.test --no-tls").exits(exitUsage).complains("app.test:8080")
+	x.leavesAlone("expose a.test web --secret none").exits(exitFailed).complains("ecpctl secrets put none")
+	x.leavesAlone("expose a.test 10.0.0.5:80 --accept-terms --dry-run").exits(exitDone).
+		prints("issuer default would be created", "certificate a.test would be ordered", "fleet edge would be created")
+
+	x.converges("expose A.test. 10.0.0.5:80 --accept-terms --email ops@a.test").prints(
+		"issuer default created", "certificate a.test ordered", "fleet edge created", "https://a.test/ -> 10.0.0.5:80",
+		"none connected", "DNS record for a.test", "ports 80 and 443", "ecpctl explain https://a.test/ --fleet edge")
+	x.hasDocuments(all)
+	x.hasCertificates("a.test@edge")
+	x.resources().prints("acme-challenge", "PERMANENT_REDIRECT")
+
+	x.converges("expose a.test [2001:db8::5]:80 app.test:80 --https-port 8443")
+	x.resources().prints("2001:db8::5", "app.test", "port_redirect: 8443")
+	x.converges("expose a.test team/web").prints("https://a.test:8443/ -> service team/web")
+	x.resources().prints("service_name: team/web")
+	x.converges("expose a.test web")
+	x.hasDocuments(strings.TrimSuffix(all, " Service/a.test"))
+
+	x.converges("expose a.test web --no-tls").prints("no longer renewed")
+	x.hasDocuments("Gateway/expose HTTPRoute/a.test ListenerSet/a.test")
+	x.hasCertificates("")
+
+	x.run("certificates put infra/all --names a.test").exits(exitDone)
+	x.converges("expose a.test 10.0.0.5:80 --secret infra/all")
+	x.converges("expose a.test 10.0.0.5:80")
+	x.hasDocuments(all)
+	x.leavesAlone("expose a.test --delete --dry-run").exits(exitDone).prints("would no longer be renewed")
+	if done := decode[exposed](x.run("expose a.test --delete -o json").exits(exitDone)); done.CertificateDeleted != "a.test" {
+		t.Errorf("the result is %+v", done)
+	}
+	x.hasDocuments("")
+	x.hasCertificates("infra/all@")
+	x.leavesAlone("expose a.test --delete").exits(exitDone).prints("is not exposed")
+}
+
+func TestExposeUnusualHosts(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	long := strings.Repeat("abcdefgh.", 27) + "example.io"
+	x.converges("expose " + long + " 10.0.0.5:80 --accept-terms")
+	x.converges("expose *.a.test 10.0.0.5:80 --secret " + long).complains("not valid for *.a.test")
+	x.leavesAlone("expose wildcard.a.test web --no-tls").exits(exitFailed).complains("did not create it for wildcard.a.test")
+	x.converges("expose wildcard.a.test --delete")
+	x.run("expose " + long + " --delete").exits(exitDone).prints("still renewed, because fleet edge uses it")
+	x.hasDocuments("Gateway/expose HTTPRoute/wildcard.a.test HTTPRoute/wildcard.a.test-redirect " +
+		"ListenerSet/wildcard.a.test Service/wildcard.a.test")
+}
+
+func TestExposeInSeveralFleets(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	x.run("issuers put ca --accept-terms").exits(exitDone)
+	x.run("certificates put a.test --names www.a.test --fleets other").exits(exitDone)
+	x.leavesAlone("expose a.test web").exits(exitFailed).complains("--names www.a.test,a.test")
+	x.run("certificates put a.test --names www.a.test,a.test").exits(exitDone)
+	x.converges("expose a.test web --fleet other")
+	x.converges("expose a.test web --fleet edge").prints("extended to fleet edge")
+	x.hasCertificates("a.test@edge,other")
+	x.resources().prints("www.a.test")
+	x.leavesAlone("expose b.test web").exits(exitUsage).complains("edge, other")
+	x.run("expose a.test --delete --fleet edge").exits(exitDone).prints("fleet other uses it")
+	x.run("expose a.test --delete --fleet other").exits(exitDone)
+	x.hasCertificates("")
+}
+
+func TestExposeSharesGateways(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	x.converges("expose a.test web --no-tls")
+	x.converges("expose a.test web --no-tls --bind 127.0.0.1 --http-port 10090").prints("curl --resolve a.test:10090:127.0.0.1")
+	if out := x.resources().prints("127.0.0.1", "gateway/tcp-10090").out; strings.Contains(out, "gateway/tcp-80") {
+		t.Errorf("the Gateway has kept its port:\n%s", out)
+	}
+	x.converges("expose b.test web --no-tls").prints("http://b.test:10090/")
+	x.leavesAlone("expose b.test web --no-tls --bind ::").exits(exitFailed).complains("all of its sites")
+
+	const gateway = `"kind": "Gateway", "metadata": {"namespace": "infra", "name": "public"}, "spec": {%s` +
+		`"gatewayClassName": "x", "listeners": [{"name": "http", "protocol": "HTTP", "port": 80}]}`
+	x.apply(fmt.Sprintf(gateway, ""))
+	x.leavesAlone("expose b.test web --no-tls --http-port 80").exits(exitFailed).complains("Gateway/infra/public", "allowedListeners")
+	x.apply(fmt.Sprintf(gateway, `"allowedListeners": {"namespaces": {"from": "All"}}, `))
+	x.leavesAlone("expose b.test web --accept-terms --http-port 80 --gateway new").exits(exitFailed).complains("address_conflict", "--gateway")
+	x.converges("expose b.test web --no-tls --http-port 80")
+	x.converges("expose a.test web --no-tls --gateway infra/public --http-port 80")
+	x.hasDocuments("Gateway/infra/public HTTPRoute/a.test HTTPRoute/b.test ListenerSet/a.test ListenerSet/b.test")
+
+	x.apply(`"kind": "HTTPRoute", "metadata": {"name": "c.test"}, "spec": {"parentRefs": [{"kind": "ListenerSet", "name": "a.test"}], ` +
+		`"rules": [{"matches": [{"path": {"value": "/api"}}], "backendRefs": [{"name": "api", "port": 8080}]}]}`)
+	x.converges("expose b.test api --no-tls")
+	x.leavesAlone("expose c.test web --no-tls").exits(exitFailed).complains("HTTPRoute/default/c.test already exists")
+	x.leavesAlone("expose a.test --delete").exits(exitFailed).complains("HTTPRoute/default/c.test references it")
+	x.converges("expose b.test --delete")
+	x.hasDocuments("Gateway/infra/public HTTPRoute/a.test HTTPRoute/c.test ListenerSet/a.test")
+}
+
+func TestExposeConcurrently(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	together := func(format string) {
+		t.Helper()
+		results := make([]*result, 4)
+		var group sync.WaitGroup
+		for i := range results {
+			group.Go(func() { results[i] = x.run(fmt.Sprintf(format, i)) })
+		}
+		group.Wait()
+		for _, r := range results {
+			r.exits(exitDone)
+		}
+	}
+	together("expose %d.test web --accept-terms")
+	x.hasCertificates("0.test@edge 1.test@edge 2.test@edge 3.test@edge")
+	x.resources().prints("0.test", "1.test", "2.test", "3.test")
+	together("expose %d.test --delete")
+	x.hasDocuments("")
+	x.hasCertificates("")
+}
+
+// TestExposeResumes fails each write in turn, and runs the command again.
+func TestExposeResumes(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	target, err := url.Parse(x.server)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var allowed atomic.Int32
+	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet && !r.URL.Query().Has("dry_run") && allowed.Add(-1) < 0 {
+			reply(w, http.StatusConflict, wire.Problem{Status: http.StatusConflict, Code: wire.CodeQuotaExceeded, Detail: "full"})
+			return
+		}
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	defer flaky.Close()
+	withWrites := func(n int32, line string) *result {
+		allowed.Store(n)
+		return ecpctl(t, flaky.URL, "", strings.Fields(line)...)
+	}
+	for range 2 {
+		r := withWrites(1, "expose a.test web --accept-terms").exits(exitFailed).complains("Run the command again")
+		if strings.Contains(r.stderr, "Nothing was written") {
+			t.Error(r.stderr)
+		}
+	}
+	withWrites(1, "expose a.test web --accept-terms").exits(exitDone)
+	x.resources().prints("acme-challenge")
+	withWrites(1, "expose a.test --delete").exits(exitFailed).complains("ecpctl certificates delete a.test")
+	withWrites(1, "expose a.test --delete").exits(exitDone)
+	x.hasCertificates("")
+}
+
+func TestExposePrint(t *testing.T) {
+	t.Parallel()
+	const line = "expose a.test 10.0.0.5:80 --no-tls --bind 127.0.0.1"
+	printed := ecpctl(t, deadServer(t), "", strings.Fields(line+" --print")...).exits(exitDone).out
+	x := newExposeTest(t)
+	ecpctl(t, x.server, printed, "apply", "-f", "-", "--fleet", "edge").exits(exitDone)
+	x.run(line).exits(exitDone).prints("no difference")
+
+	list := decode[struct{ Items []storedDocument }](x.leavesAlone("expose a.test web --gateway infra/public --print -o json").exits(exitDone))
+	if len(list.Items) != 3 || slices.ContainsFunc(list.Items, func(d storedDocument) bool { return d.Kind == "Gateway" }) {
+		t.Errorf("printed %+v", list.Items)
+	}
+}
+
+// TestGeneratedChallengeRouteFollowsChanges covers "certificates route" and "issuers rotate".
+func TestGeneratedChallengeRouteFollowsChanges(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	thumbprint := func() string {
+		return decode[wire.List[wire.Issuer]](x.run("issuers list -o json")).Items[0].Thumbprint
+	}
+	x.converges("expose a.test 10.0.0.5:80 --accept-terms")
+	x.run("certificates put a.test --names a.test,www.a.test").exits(exitDone)
+	if r := x.run("certificates route --fleet edge --apply").exits(exitDone).prints("revision 2"); r.stderr != "" {
+		t.Error(r.stderr)
+	}
+	x.resources().prints("www.a.test")
+
+	old := thumbprint()
+	x.apply(`"kind": "HTTPRoute", "metadata": {"name": "echo"}, "spec": {"parentRefs": [{"name": "expose"}], "rules": [{"filters": [` +
+		`{"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": "x-key", "value": "token.` + old + `"}]}}], ` +
+		`"backendRefs": [{"name": "a.test", "port": 80}]}]}`)
+	x.run("issuers rotate").exits(exitDone).prints("fleet edge: revision 4")
+	if out := x.resources().prints(thumbprint(), "token."+old).out; strings.Count(out, old) != strings.Count(out, "token."+old) {
+		t.Errorf("the old thumbprint must remain in the header only:\n%s", out)
+	}
+	x.run("retranslate --fleet edge").exits(exitDone).prints("no difference")
+	x.run("certificates route --fleet edge --apply").exits(exitDone).prints("no difference")
+}
