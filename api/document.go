@@ -2,7 +2,6 @@ package api
 
 import (
 	"github.com/org/envoy-control-plane/api/internal/lint"
-	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -14,13 +13,11 @@ func listDocuments(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var snapshot *translation.Snapshot
-	if translation.HasDocuments(rev) {
-		if snapshot, err = s.translations.Snapshot(c.ctx, st, rev); err != nil {
-			return nil, err
-		}
+	statuses, err := s.translations.Statuses(c.ctx, st, rev)
+	if err != nil {
+		return nil, err
 	}
-	return resourcePage(p, rev, func(url string) bool { return url == fsm.TypeDocument }, snapshot.ObjectWithStatus)
+	return resourcePage(p, rev, func(url string) bool { return url == fsm.TypeDocument }, statuses.Object)
 }
 
 func getDocument(s *Server, c *call, st *fsm.State) (any, error) {
@@ -38,9 +35,9 @@ func getDocument(s *Server, c *call, st *fsm.State) (any, error) {
 		closest := lint.ClosestName(id, mapped(rev.Resources(fsm.TypeDocument), (*fsmpb.Resource).GetName))
 		return nil, refuse(wire.CodeDocumentNotFound, "fleet %q has no document %q%s", c.param("fleet"), id, lint.Suggestion(closest))
 	}
-	snapshot, err := s.translations.Snapshot(c.ctx, st, rev)
+	statuses, err := s.translations.Statuses(c.ctx, st, rev)
 	if err != nil {
 		return nil, err
 	}
-	return snapshot.ObjectWithStatus(res)
+	return statuses.Object(res)
 }

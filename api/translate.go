@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -34,23 +35,13 @@ type changeRequest struct {
 // translate rewrites a change's command for the fleet's latest revision in st.
 func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error) {
 	req, to := ch.request, ch.command
-	// Apply checks these too, but errors in the documents would hide the cause.
-	if _, err := tenantOf(c, st); err != nil {
-		return err
-	}
-	f, exists := st.Fleet(req.Tenant, req.Fleet)
-	if !exists && !ch.create {
-		return errNoFleet(req.Tenant, req.Fleet)
-	}
-	if to.ExpectRevision != nil && *to.ExpectRevision != f.GetRevision() {
-		return refuse(wire.CodeRevisionConflict, "fleet %q is at revision %d, not %d", req.Fleet, f.GetRevision(), *to.ExpectRevision)
-	}
 	if ch.plan, err = s.translations.Plan(c.ctx, st, req); err != nil {
-		return err
+		return cmp.Or(ch.checkFleet(c, st), err)
 	}
 	to.Mode, to.Translated = fsmpb.ChangeFleet_MERGE, ch.plan != nil
 	if ch.plan == nil {
-		if to.Upsert, to.Delete, to.TranslatedFrom = req.Upsert, req.Delete, nil; req.Replace {
+		to.Upsert, to.Delete, to.TranslatedFrom = req.Upsert, req.Delete, nil
+		if req.Replace {
 			to.Mode = fsmpb.ChangeFleet_REPLACE
 		}
 		return nil
@@ -59,6 +50,23 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 	if size := proto.Size(to); size > maxTranslatedBytes {
 		return refuse(wire.CodeBodyTooLarge, "with its generated resources, the change has %d bytes, and the limit is %d; "+
 			"nothing was stored: apply fewer documents at a time, or split the fleet", size, maxTranslatedBytes)
+	}
+	return nil
+}
+
+// checkFleet repeats the first checks of Apply. If the change is for the wrong fleet or revision,
+// errors in its documents would only hide that cause.
+func (ch *changeRequest) checkFleet(c *call, st *fsm.State) error {
+	if _, err := tenantOf(c, st); err != nil {
+		return err
+	}
+	to := ch.command
+	f, exists := st.Fleet(to.Tenant, to.Fleet)
+	switch {
+	case !exists && !ch.create:
+		return errNoFleet(to.Tenant, to.Fleet)
+	case to.ExpectRevision != nil && *to.ExpectRevision != f.GetRevision():
+		return refuse(wire.CodeRevisionConflict, "fleet %q is at revision %d, not %d", to.Fleet, f.GetRevision(), *to.ExpectRevision)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (c *Cache) findCause(ctx context.Context, st *fsm.State, rev *fsm.Revision,
 		affected = affected || reserved(x.GetName()) && (typeURL == "" || typeURL == x.GetTypeUrl())
 	}
 	if resourceName.MatchString(message) {
-		s, _ := c.Snapshot(ctx, st, rev) // without it, the changed documents are the best guess
+		s, _ := c.snapshot(ctx, st, rev) // without it, the changed documents are the best guess
 		if res := s.mentioned(message); res != nil {
 			sources := s.result.Sources(res.GetTypeUrl(), res.GetName())
 			// Thousands of routes can share a resource, and the changed ones are the suspects.
@@ -85,7 +85,7 @@ func (c *Cache) findCause(ctx context.Context, st *fsm.State, rev *fsm.Revision,
 
 // mentioned returns the first generated resource that a message names, or nil. A listener takes
 // precedence over the route configuration of the same name. The snapshot may be nil.
-func (s *Snapshot) mentioned(message string) *fsmpb.Resource {
+func (s *snapshot) mentioned(message string) *fsmpb.Resource {
 	for _, name := range resourceName.FindAllString(message, maxListed) {
 		for _, url := range []string{fsm.TypeListener, fsm.TypeRoute, fsm.TypeCluster} {
 			if res := s.generated(url, name); res != nil {

@@ -60,7 +60,7 @@ type fleet struct {
 	// current belongs to the latest revision. planned is the outcome of the last change or dry run,
 	// and becomes current if it is stored. past belongs to the last older revision that was read.
 	// Each may be nil.
-	current, planned, past *Snapshot
+	current, planned, past *snapshot
 }
 
 // writers is the queue of requests that change one fleet.
@@ -164,9 +164,9 @@ func (c *Cache) close(key fleetKey, f *fleet) {
 // HasDocuments reports whether a revision, which may be nil, has documents.
 func HasDocuments(rev *fsm.Revision) bool { return rev.Len(fsm.TypeDocument) > 0 }
 
-// Snapshot returns the translation of a revision that has documents. The revision may come from st
+// snapshot returns the translation of a revision that has documents. The revision may come from st
 // or from the archive.
-func (c *Cache) Snapshot(ctx context.Context, st *fsm.State, rev *fsm.Revision) (*Snapshot, error) {
+func (c *Cache) snapshot(ctx context.Context, st *fsm.State, rev *fsm.Revision) (*snapshot, error) {
 	key := fleetKey{rev.Info.GetTenant(), rev.Info.GetFleet()}
 	f, err := c.open(ctx, key)
 	if err != nil {
@@ -194,7 +194,7 @@ func (c *Cache) NeedsRetranslation(ctx context.Context, st *fsm.State, tenant, n
 	if v, ok := c.verdicts.Get(key); ok && v.revision == id {
 		return v.outdated
 	}
-	s, err := c.Snapshot(ctx, st, rev)
+	s, err := c.snapshot(ctx, st, rev)
 	if ctx.Err() != nil {
 		return false
 	}

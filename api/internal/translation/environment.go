@@ -7,6 +7,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -20,8 +21,19 @@ type environment struct {
 	base          *fsm.Revision // nil before the fleet's first revision
 	// edits holds the raw resources that the change upserts, and nil for those that it deletes.
 	edits map[resourceID]*fsmpb.Resource
-	// secrets overrides the state; see [Request.pendingSecrets].
-	secrets map[string]bool
+}
+
+// withSecrets overrides the availability of some secrets in an environment.
+type withSecrets struct {
+	gateway.Environment
+	usable map[string]bool
+}
+
+func (e withSecrets) HasSecret(name string) bool {
+	if usable, ok := e.usable[name]; ok {
+		return usable
+	}
+	return e.Environment.HasSecret(name)
 }
 
 // isCertificateFor reports whether a fleet can use a secret as a TLS certificate.
@@ -30,9 +42,6 @@ func isCertificateFor(x *fsmpb.Secret, fleet string) bool {
 }
 
 func (e *environment) HasSecret(name string) bool {
-	if usable, ok := e.secrets[name]; ok {
-		return usable
-	}
 	x, ok := e.st.Secret(e.tenant, name)
 	return ok && isCertificateFor(x, e.fleet)
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -32,7 +33,7 @@ type Plan struct {
 	rawIndex []int
 	// position holds the position of each document in the request, by ID.
 	position map[string]int
-	after    *Snapshot // nil if no documents remain
+	after    *snapshot // nil if no documents remain
 }
 
 // planner holds the intermediate results of planning one request.
@@ -44,7 +45,7 @@ type planner struct {
 	st       *fsm.State
 	base     *fsm.Revision
 	recorded *fsmpb.TranslationInputs // of base
-	before   *Snapshot                // of base; nil if it has no documents
+	before   *snapshot                // of base; nil if it has no documents
 	// changed holds the IDs of the documents that the request adds or updates.
 	changed map[string]bool
 }
@@ -84,16 +85,17 @@ func (p *planner) run(ctx context.Context) error {
 		return err
 	}
 	edits := p.rawEdits()
-	if len(entries) > 0 {
-		if p.after, err = p.translate(ctx, entries, edits); err != nil {
-			return err
-		}
-		p.fleet.planned = p.after
+	in := p.input(entries, edits)
+	if err := p.translate(ctx, entries, in); err != nil {
+		return err
 	}
 	if err := p.addRaw(); err != nil {
 		return err
 	}
 	if err := p.report(ctx); err != nil {
+		return err
+	}
+	if err := p.keepLostSecrets(ctx, in); err != nil {
 		return err
 	}
 	p.Upsert = append(p.Upsert, upserts...)
@@ -195,26 +197,57 @@ func (p *planner) rawEdits() map[resourceID]*fsmpb.Resource {
 	return edits
 }
 
-// translate returns the snapshot of the new revision.
-func (p *planner) translate(ctx context.Context, entries []entry, edits map[resourceID]*fsmpb.Resource) (*Snapshot, error) {
-	in := gateway.Input{
-		Documents: documentsOf(entries), KubernetesSemantics: p.req.kubernetesSemantics(p.recorded),
-		Environment: &environment{
-			st: p.st, tenant: p.req.Tenant, fleet: p.req.Fleet, base: p.base, edits: edits, secrets: p.req.pendingSecrets(p.st),
-		},
-	}
+// input returns the translator's input for the new revision.
+func (p *planner) input(entries []entry, edits map[resourceID]*fsmpb.Resource) gateway.Input {
 	if p.req.onlyRetranslates() {
-		in = gateway.Replay(in.Documents, p.recorded)
+		return gateway.Replay(documentsOf(entries), p.recorded)
+	}
+	env := &environment{st: p.st, tenant: p.req.Tenant, fleet: p.req.Fleet, base: p.base, edits: edits}
+	return gateway.Input{
+		Documents: documentsOf(entries), KubernetesSemantics: p.req.kubernetesSemantics(p.recorded),
+		Environment: withSecrets{env, p.req.pendingSecrets(p.st)},
+	}
+}
+
+// translate sets the snapshot of the new revision, unless that has no documents.
+func (p *planner) translate(ctx context.Context, entries []entry, in gateway.Input) error {
+	if len(entries) == 0 {
+		return nil
 	}
 	result, err := p.fleet.translate(ctx, &p.fleet.translator, in)
 	if errors.Is(err, gateway.ErrTooLarge) {
-		return nil, problem.New(wire.CodeInvalidDocument, "%v; nothing was stored", err)
+		return problem.New(wire.CodeInvalidDocument, "%v; nothing was stored", err)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	inputs := newResource(fsm.TypeTranslationInputs, inputsName, result.Inputs)
-	return &Snapshot{entries: entries, inputs: inputs, result: result}, nil
+	p.after = &snapshot{entries: entries, inputs: inputs, result: result}
+	p.fleet.planned = p.after
+	return nil
+}
+
+// keepLostSecrets keeps using the secrets that have become unavailable since the last translation.
+// Running proxies still have them, so with strict semantics an unrelated change must not remove the
+// listeners that work with them. Raw resources behave in the same way.
+func (p *planner) keepLostSecrets(ctx context.Context, in gateway.Input) error {
+	if p.before == nil || p.after == nil || in.KubernetesSemantics {
+		return nil
+	}
+	lost := map[string]bool{}
+	for _, name := range p.after.result.Inputs.GetMissingSecrets() {
+		if !slices.Contains(p.recorded.GetMissingSecrets(), name) {
+			lost[name] = true
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	p.Notices = append(p.Notices, wire.FieldError{Detail: fmt.Sprintf(
+		"the fleet still uses secrets that are no longer available to it (%s), and its proxies will lose them when they restart; "+
+			"store them again with `ecpctl secrets put`", list(slices.Sorted(maps.Keys(lost))))})
+	in.Environment = withSecrets{in.Environment, lost}
+	return p.translate(ctx, p.after.entries, in)
 }
 
 // addRaw adds the raw upserts to the plan, and refuses any use of the reserved prefix. A copy of a

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,8 +21,8 @@ import (
 // inputsName is the name of a revision's only resource of type [fsm.TypeTranslationInputs].
 const inputsName = "inputs"
 
-// Snapshot is a set of documents together with this node's translation of them.
-type Snapshot struct {
+// snapshot is a set of documents together with this node's translation of them.
+type snapshot struct {
 	entries []entry // ordered by ID
 	inputs  *fsmpb.Resource
 	// result is nil if stored documents exceed a limit that an upgrade has introduced. They can still
@@ -50,7 +49,7 @@ func documentsOf(entries []entry) []*document.Document {
 }
 
 // decoded returns a version of a document if the snapshot, which may be nil, has it.
-func (s *Snapshot) decoded(v version) *document.Document {
+func (s *snapshot) decoded(v version) *document.Document {
 	if s == nil {
 		return nil
 	}
@@ -61,7 +60,7 @@ func (s *Snapshot) decoded(v version) *document.Document {
 }
 
 // describes reports whether the snapshot, which may be nil, has the documents and inputs of rev.
-func (s *Snapshot) describes(rev *fsm.Revision) bool {
+func (s *snapshot) describes(rev *fsm.Revision) bool {
 	inputs, _ := rev.Resource(fsm.TypeTranslationInputs, inputsName)
 	if s == nil || len(s.entries) != rev.Len(fsm.TypeDocument) || !bytes.Equal(s.inputs.GetHash(), inputs.GetHash()) {
 		return false
@@ -77,7 +76,7 @@ func (s *Snapshot) describes(rev *fsm.Revision) bool {
 }
 
 // bytes estimates the memory of the snapshot, which may be nil.
-func (s *Snapshot) bytes() (n int) {
+func (s *snapshot) bytes() (n int) {
 	if s == nil {
 		return 0
 	}
@@ -90,7 +89,7 @@ func (s *Snapshot) bytes() (n int) {
 	return n
 }
 
-func (s *Snapshot) resources() []*fsmpb.Resource {
+func (s *snapshot) resources() []*fsmpb.Resource {
 	if s == nil || s.result == nil {
 		return nil
 	}
@@ -98,7 +97,7 @@ func (s *Snapshot) resources() []*fsmpb.Resource {
 }
 
 // generated returns a generated resource, or nil if there is none with that name.
-func (s *Snapshot) generated(typeURL, name string) *fsmpb.Resource {
+func (s *snapshot) generated(typeURL, name string) *fsmpb.Resource {
 	all := s.resources()
 	i, ok := slices.BinarySearchFunc(all, name, func(res *fsmpb.Resource, name string) int {
 		return cmp.Or(strings.Compare(res.GetTypeUrl(), typeURL), strings.Compare(res.GetName(), name))
@@ -111,7 +110,7 @@ func (s *Snapshot) generated(typeURL, name string) *fsmpb.Resource {
 
 // diff returns the changes that replace the generated resources of rev with those of the snapshot.
 // Both may be nil.
-func (s *Snapshot) diff(rev *fsm.Revision) (upsert []*fsmpb.Resource, remove []*fsmpb.ResourceKey) {
+func (s *snapshot) diff(rev *fsm.Revision) (upsert []*fsmpb.Resource, remove []*fsmpb.ResourceKey) {
 	if !HasDocuments(rev) {
 		return s.resources(), nil
 	}
@@ -134,7 +133,7 @@ func (s *Snapshot) diff(rev *fsm.Revision) (upsert []*fsmpb.Resource, remove []*
 }
 
 // drift returns the generated resources in which a revision differs from its snapshot.
-func (s *Snapshot) drift(rev *fsm.Revision) []*fsmpb.ResourceKey {
+func (s *snapshot) drift(rev *fsm.Revision) []*fsmpb.ResourceKey {
 	if s == nil || s.result == nil {
 		return nil
 	}
@@ -169,32 +168,6 @@ func CompactReferences(refs []*fsmpb.Reference) (out []*fsmpb.Reference) {
 // reserved reports whether a name belongs to the translator in a fleet that has documents.
 func reserved(name string) bool { return strings.HasPrefix(name, fsm.GeneratedPrefix) }
 
-// Object returns the Kubernetes object in a resource of type [fsm.TypeDocument].
-func Object(res *fsmpb.Resource) ([]byte, error) {
-	var stored fsmpb.Document
-	if err := proto.Unmarshal(res.GetBody(), &stored); err != nil {
-		return nil, fmt.Errorf("decode document %s: %w", res.GetName(), err)
-	}
-	return stored.GetJson(), nil
-}
-
-// ObjectWithStatus is like [Object], but adds the status if the document's kind has one.
-func (s *Snapshot) ObjectWithStatus(res *fsmpb.Resource) (json.RawMessage, error) {
-	object, err := Object(res)
-	if err != nil || s.result == nil {
-		return object, err
-	}
-	status := s.result.Status(res.GetName())
-	if status == nil {
-		return object, nil
-	}
-	encoded, err := json.Marshal(status)
-	if err != nil {
-		return nil, fmt.Errorf("encode the status of %s: %w", res.GetName(), err)
-	}
-	return fmt.Appendf(nil, `%s,"status":%s}`, object[:bytes.LastIndexByte(object, '}')], encoded), nil
-}
-
 // recordedInputs returns the inputs of a revision's translation. They are empty if it has none.
 func recordedInputs(rev *fsm.Revision) (*fsmpb.TranslationInputs, error) {
 	res, _ := rev.Resource(fsm.TypeTranslationInputs, inputsName)
@@ -206,7 +179,7 @@ func recordedInputs(rev *fsm.Revision) (*fsmpb.TranslationInputs, error) {
 }
 
 // loadCurrent returns the snapshot of the fleet's latest revision, or nil if it has no documents.
-func (f *fleet) loadCurrent(ctx context.Context, rev *fsm.Revision) (*Snapshot, error) {
+func (f *fleet) loadCurrent(ctx context.Context, rev *fsm.Revision) (*snapshot, error) {
 	if !HasDocuments(rev) {
 		f.current = nil
 		return nil, nil
@@ -219,8 +192,8 @@ func (f *fleet) loadCurrent(ctx context.Context, rev *fsm.Revision) (*Snapshot, 
 }
 
 // load returns the snapshot of a revision. It decodes only the documents that are not cached.
-func (f *fleet) load(ctx context.Context, rev *fsm.Revision, t *gateway.Translator) (*Snapshot, error) {
-	for _, s := range []*Snapshot{f.current, f.planned, f.past} {
+func (f *fleet) load(ctx context.Context, rev *fsm.Revision, t *gateway.Translator) (*snapshot, error) {
+	for _, s := range []*snapshot{f.current, f.planned, f.past} {
 		if s.describes(rev) {
 			return s, nil
 		}
@@ -229,7 +202,7 @@ func (f *fleet) load(ctx context.Context, rev *fsm.Revision, t *gateway.Translat
 	if err != nil {
 		return nil, err
 	}
-	s := &Snapshot{entries: make([]entry, 0, rev.Len(fsm.TypeDocument))}
+	s := &snapshot{entries: make([]entry, 0, rev.Len(fsm.TypeDocument))}
 	s.inputs, _ = rev.Resource(fsm.TypeTranslationInputs, inputsName)
 	for res := range rev.Resources(fsm.TypeDocument) {
 		doc := f.decoded(version{res.GetName(), res.GetHash()})

@@ -1,0 +1,78 @@
+package translation
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/api/internal/gateway"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Object returns the Kubernetes object in a resource of type [fsm.TypeDocument].
+func Object(res *fsmpb.Resource) ([]byte, error) {
+	var stored fsmpb.Document
+	if err := proto.Unmarshal(res.GetBody(), &stored); err != nil {
+		return nil, fmt.Errorf("decode document %s: %w", res.GetName(), err)
+	}
+	return stored.GetJson(), nil
+}
+
+// Statuses holds the status of each document in a revision.
+type Statuses struct {
+	result *gateway.Result // nil if there are none
+}
+
+// Statuses returns the statuses for a revision, which may be nil. They describe the revision as it
+// was translated, except that those of the latest revision also report secrets that are gone.
+func (c *Cache) Statuses(ctx context.Context, st *fsm.State, rev *fsm.Revision) (Statuses, error) {
+	if !HasDocuments(rev) {
+		return Statuses{}, nil
+	}
+	s, err := c.snapshot(ctx, st, rev)
+	if err != nil {
+		return Statuses{}, err
+	}
+	key := fleetKey{rev.Info.GetTenant(), rev.Info.GetFleet()}
+	env, lost := &environment{st: st, tenant: key.tenant, fleet: key.name}, map[string]bool{}
+	for _, res := range s.resources() {
+		for _, ref := range res.GetReferences() {
+			if ref.GetKind() == fsmpb.Reference_SECRET && !env.HasSecret(ref.GetName()) {
+				lost[ref.GetName()] = false
+			}
+		}
+	}
+	if latest, _ := st.Revision(key.tenant, key.name, 0); latest != rev || len(lost) == 0 {
+		return Statuses{s.result}, nil
+	}
+	f, err := c.open(ctx, key)
+	if err != nil {
+		return Statuses{}, err
+	}
+	defer c.close(key, f)
+	in := gateway.Replay(documentsOf(s.entries), s.result.Inputs)
+	in.Environment = withSecrets{in.Environment, lost}
+	result, err := f.translate(ctx, &f.translator, in)
+	return Statuses{result}, err
+}
+
+// Object is like the function [Object], but adds the status if the document's kind has one.
+func (s Statuses) Object(res *fsmpb.Resource) (json.RawMessage, error) {
+	object, err := Object(res)
+	if err != nil || s.result == nil {
+		return object, err
+	}
+	status := s.result.Status(res.GetName())
+	if status == nil {
+		return object, nil
+	}
+	encoded, err := json.Marshal(status)
+	if err != nil {
+		return nil, fmt.Errorf("encode the status of %s: %w", res.GetName(), err)
+	}
+	return fmt.Appendf(nil, `%s,"status":%s}`, bytes.TrimSuffix(object, []byte("}")), encoded), nil
+}
