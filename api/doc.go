@@ -17,6 +17,10 @@
 // checks the limits and builds the command, and the leader returns its result (write.go). Warnings
 // about valid but suspicious configuration come from internal/lint.
 //
+// A change to Gateway API documents is translated on the receiving node (translate.go and
+// internal/translation). Apply rejects the command if the fleet has changed in the meantime, and the
+// node then translates it again.
+//
 // # Errors
 //
 // Every error has a stable code, which package wire maps to an HTTP status. A response lists all
@@ -55,5 +59,6 @@
 //
 // Handlers run on net/http's goroutines. In addition, the package starts goroutines to serve and to
 // shut down, one for each cluster-wide query that requests share (coalescer.go), one in package
-// feed while events are being streamed, and a short-lived one for each WebSocket ping.
+// feed while events are being streamed, and short-lived ones for WebSocket pings and for validating
+// documents.
 package api

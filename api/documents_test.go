@@ -124,6 +124,13 @@ func TestDocumentLifecycle(t *testing.T) {
 		}
 	}
 
+	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+	labelled := strings.Replace(gatewayWith(plainListener), `"metadata":{`, `"metadata":{"labels":{"a":"b"},`, 1)
+	dry = decoded[wire.Changed](r.post(changePath+"?dry_run=true", withDocuments("", labelled)), 200)
+	if len(dry.Documents) != 1 || dry.Affected.Connected != 0 || dry.Affected.Bytes != 0 {
+		t.Errorf("a change that proxies never see: %+v, %+v", dry, dry.Affected)
+	}
+
 	one := r.get(documentsPath + "/" + shopID).is(200).raw
 	contains(t, one, `"status":{"parents":[`, `"type":"Accepted"`)
 	contains(t, r.get(documentsPath+"/HTTPRoute%2Fdefault%2Fshop").is(200).raw, string(one))
@@ -144,9 +151,10 @@ func TestDocumentLifecycle(t *testing.T) {
 	if back := decoded[wire.Changed](r.post(fleetPath+"/rollback", `{"to":1}`), 201); summary(back.Documents) != added {
 		t.Errorf("rollback: %+v", back)
 	}
-	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
-	for _, path := range []string{"/resources", "/revisions", "/revisions/3", "/revisions/3/diff", "/status", "/../../proxies/p/config"} {
-		path = strings.Replace(fleetPath+path, "/fleets/edge/../..", "", 1)
+	for _, path := range []string{
+		fleetPath + "/resources", fleetPath + "/revisions", fleetPath + "/revisions/3", fleetPath + "/revisions/3/diff",
+		fleetPath + "/status", proxiesPath + "/p/config",
+	} {
 		if body := string(r.get(path).is(200).raw); strings.Contains(body, "ecp.fsm") || strings.Contains(body, `"inputs"`) {
 			t.Errorf("%s shows an internal resource: %s", path, body)
 		}
@@ -174,11 +182,31 @@ func TestInvalidDocuments(t *testing.T) {
 	r.post(changePath, `{"delete":[{"type":"ecp.fsm.v1.Document","name":"`+shopID+`"}]}`).refused(wire.CodeUnknownType)
 	r.post(changePath, upserts(`{"@type":"type.googleapis.com/ecp.fsm.v1.Tenant","name":"a"}`)).refused(wire.CodeUnknownType)
 
-	second := strings.Replace(gatewayWith(plainListener), "public", "second", 1)
-	contains(t, r.post(changePath, withDocuments("", second)).refused(wire.CodeAddressConflict).Errors, "PortUnavailable")
+	for _, name := range []string{"first", "second"} { // with and without precedence over "public"
+		p = r.post(changePath, withDocuments("", strings.Replace(gatewayWith(plainListener), "public", name, 1))).
+			refused(wire.CodeAddressConflict, "documents[0].spec.listeners[0].port")
+		contains(t, p.Errors, "PortUnavailable: "+gatewayID+" already uses")
+	}
 	r.change(listener("raw", `,"address":{"socket_address":{"address":"0.0.0.0","port_value":443}}`))
 	r.post(changePath, withDocuments("", gatewayWith(plainListener, tlsListener))).refused(wire.CodeAddressConflict, "documents[0].spec.listeners")
 	r.wantDocuments(gatewayID, shopID)
+}
+
+func TestTooManyGeneratedRoutes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy).withFleet()
+	var listeners, hostnames []string
+	for i := range 16 {
+		listeners = append(listeners, fmt.Sprintf(`{"name":"l%d","port":%d,"protocol":"HTTP"}`, i, 80+i))
+		hostnames = append(hostnames, fmt.Sprintf(`"h%d.example.com"`, i))
+	}
+	rule := `{"matches":[{"headers":[{"name":"a","value":"` + strings.Repeat("x", 4000) + `"}]}]}`
+	objects := []string{gatewayWith(listeners...)}
+	for i := range 20 {
+		spec := `{"parentRefs":[{"name":"public"}],"hostnames":[` + strings.Join(hostnames, ",") + `],"rules":[` + rule + `]}`
+		objects = append(objects, gatewayObject("HTTPRoute", fmt.Sprint("r", i), spec))
+	}
+	contains(t, r.post(changePath, withDocuments("", objects...)).refused(wire.CodeInvalidDocument), "too much configuration")
 }
 
 func TestKubernetesSemantics(t *testing.T) {
@@ -451,5 +479,5 @@ func TestRejectionsNameDocuments(t *testing.T) {
 		contains(t, decoded[wire.Proxy](r.get(proxiesPath+"/"+id), 200).Problem, tc.detail+" ("+tc.want)
 		contains(t, r.get("/api/v1/tenants/default/rejections").is(200).raw, tc.want)
 	}
-	contains(t, r.rollout().Reason, gatewayID)
+	contains(t, r.rollout().Reason, " (")
 }

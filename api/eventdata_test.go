@@ -60,6 +60,9 @@ func sameFields(t *testing.T, path string, m protoreflect.MessageDescriptor, sch
 			sameFields(t, path+"."+name, f.Message(), is)
 		}
 	}
+	if path == "revision_created" {
+		names = append(names, "documents") // fsm.EventData moves them out of "changed"
+	}
 	slices.Sort(names)
 	if has := slices.Sorted(maps.Keys(schema.Properties)); !slices.Equal(has, names) {
 		t.Errorf("%s has the fields %v, the document %v", path, names, has)

@@ -113,9 +113,14 @@ func (b *builder) claimPort(l *listener) {
 	}
 	for _, p := range []*port{b.ports[key], b.bound[bound]} {
 		if p != nil && p.gateway != g {
-			b.fail(&l.conditions, accepted, l.at.field("port"), failuref(ReasonAddressConflict,
-				"%[1]s already uses %[2]s port %[3]d. Gateways in one fleet cannot share a port: "+
-					"attach the routes or a ListenerSet to %[1]s, or use another port or fleet", p.gateway.id, key.transport, p.number))
+			taken := func(owner string, number uint32) *failure {
+				return failuref(ReasonAddressConflict, "%[1]s already uses %[2]s port %[3]d. Gateways in one fleet cannot share a port: "+
+					"attach the routes or a ListenerSet to %[1]s, or use another port or fleet", owner, key.transport, number)
+			}
+			b.fail(&l.conditions, accepted, l.at.field("port"), taken(p.gateway.id, p.number))
+			b.problems[len(b.problems)-1].Converse = &Problem{
+				Location: p.first.at.field("port"), Reason: ReasonAddressConflict, Detail: taken(g.id, key.number).detail,
+			}
 			return
 		}
 	}

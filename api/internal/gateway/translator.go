@@ -50,6 +50,9 @@ type Problem struct {
 	Reason string
 	// Detail names the missing or conflicting object, and says how to fix the problem.
 	Detail string
+	// Converse describes an address conflict from the side of the listener that takes precedence,
+	// which may be the newer one. It is nil for other problems.
+	Converse *Problem
 }
 
 // ReasonAddressConflict is the reason of a Problem for two Gateways that use the same port.

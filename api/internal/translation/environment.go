@@ -29,6 +29,15 @@ type withSecrets struct {
 	usable map[string]bool
 }
 
+// assumeSecrets returns an environment in which the named secrets are all usable, or all unusable.
+func assumeSecrets(env gateway.Environment, names []string, usable bool) gateway.Environment {
+	out := withSecrets{env, make(map[string]bool, len(names))}
+	for _, name := range names {
+		out.usable[name] = usable
+	}
+	return out
+}
+
 func (e withSecrets) HasSecret(name string) bool {
 	if usable, ok := e.usable[name]; ok {
 		return usable

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -234,19 +233,14 @@ func (p *planner) keepLostSecrets(ctx context.Context, in gateway.Input) error {
 	if p.before == nil || p.after == nil || in.KubernetesSemantics {
 		return nil
 	}
-	lost := map[string]bool{}
-	for _, name := range p.after.result.Inputs.GetMissingSecrets() {
-		if !slices.Contains(p.recorded.GetMissingSecrets(), name) {
-			lost[name] = true
-		}
-	}
-	if len(lost) == 0 {
+	lost := p.before.lostSecrets(in.Environment)
+	if !slices.ContainsFunc(lost, func(name string) bool { return slices.Contains(p.after.result.Inputs.GetMissingSecrets(), name) }) {
 		return nil
 	}
 	p.Notices = append(p.Notices, wire.FieldError{Detail: fmt.Sprintf(
 		"the fleet still uses secrets that are no longer available to it (%s), and its proxies will lose them when they restart; "+
-			"store them again with `ecpctl secrets put`", list(slices.Sorted(maps.Keys(lost))))})
-	in.Environment = withSecrets{in.Environment, lost}
+			"store them again with `ecpctl secrets put`", list(lost))})
+	in.Environment = assumeSecrets(in.Environment, lost, true)
 	return p.translate(ctx, p.after.entries, in)
 }
 

@@ -122,6 +122,9 @@ func (p *planner) refuse(failures []gateway.Problem) error {
 	}
 	refusal := problem.New(code, "the change would cause %s in the fleet's documents; nothing was stored", what)
 	for _, x := range failures[:min(len(failures), decode.MaxErrors)] {
+		if x.Converse != nil && !p.changed[x.Document] && p.changed[x.Converse.Document] {
+			x = *x.Converse // blame the newcomer, whatever the precedence
+		}
 		refusal.Errors = append(refusal.Errors, p.finding(x))
 	}
 	return refusal

@@ -108,6 +108,20 @@ func (s *snapshot) generated(typeURL, name string) *fsmpb.Resource {
 	return all[i]
 }
 
+// lostSecrets returns the sorted names of the secrets that the generated resources use, but that an
+// environment lacks.
+func (s *snapshot) lostSecrets(env gateway.Environment) (names []string) {
+	for _, res := range s.resources() {
+		for _, ref := range res.GetReferences() {
+			if ref.GetKind() == fsmpb.Reference_SECRET && !env.HasSecret(ref.GetName()) {
+				names = append(names, ref.GetName())
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // diff returns the changes that replace the generated resources of rev with those of the snapshot.
 // Both may be nil.
 func (s *snapshot) diff(rev *fsm.Revision) (upsert []*fsmpb.Resource, remove []*fsmpb.ResourceKey) {

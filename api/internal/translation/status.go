@@ -38,14 +38,7 @@ func (c *Cache) Statuses(ctx context.Context, st *fsm.State, rev *fsm.Revision) 
 		return Statuses{}, err
 	}
 	key := fleetKey{rev.Info.GetTenant(), rev.Info.GetFleet()}
-	env, lost := &environment{st: st, tenant: key.tenant, fleet: key.name}, map[string]bool{}
-	for _, res := range s.resources() {
-		for _, ref := range res.GetReferences() {
-			if ref.GetKind() == fsmpb.Reference_SECRET && !env.HasSecret(ref.GetName()) {
-				lost[ref.GetName()] = false
-			}
-		}
-	}
+	lost := s.lostSecrets(&environment{st: st, tenant: key.tenant, fleet: key.name})
 	if latest, _ := st.Revision(key.tenant, key.name, 0); latest != rev || len(lost) == 0 {
 		return Statuses{s.result}, nil
 	}
@@ -55,7 +48,7 @@ func (c *Cache) Statuses(ctx context.Context, st *fsm.State, rev *fsm.Revision) 
 	}
 	defer c.close(key, f)
 	in := gateway.Replay(documentsOf(s.entries), s.result.Inputs)
-	in.Environment = withSecrets{in.Environment, lost}
+	in.Environment = assumeSecrets(in.Environment, lost, false)
 	result, err := f.translate(ctx, &f.translator, in)
 	return Statuses{result}, err
 }
