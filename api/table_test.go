@@ -114,6 +114,10 @@ func shapes() map[string]any {
 		"AvailabilityReport": wire.Report[wire.ReportedAvailability]{}, "ReportedAvailability": wire.ReportedAvailability{},
 		"MetricReport": wire.Report[wire.ReportedMetric]{}, "ReportedMetric": wire.ReportedMetric{},
 		"SlowProxy": wire.SlowProxy{},
+
+		"ExplainRequest": wire.ExplainRequest{}, "Explanation": wire.Explanation{}, "ExplainedBackend": wire.ExplainedBackend{},
+		"FailingShare": wire.FailingShare{}, "SkippedRoute": wire.SkippedRoute{},
+
 		"LiveNames": wire.LiveNames{}, "UnusedResource": wire.UnusedResource{},
 	}
 }

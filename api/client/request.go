@@ -38,6 +38,8 @@ type request struct {
 	endless bool
 	// wait is how long the server may delay the answer.
 	wait time.Duration
+	// reads marks a POST that only reads the state.
+	reads bool
 	// stateless: the path takes no min_index.
 	stateless bool
 	// once: there is no second attempt, and an answer of any status is a success unless it is
@@ -148,7 +150,7 @@ func (s *session) build(ctx context.Context, server string, r *request) (*http.R
 // queryFor returns the parameters of an attempt. A read asks for a state that is not older than
 // the last answer, and of the same epoch.
 func (s *session) queryFor(r *request) (query url.Values, epoch string) {
-	if r.method != http.MethodGet || r.stateless {
+	if r.method != http.MethodGet && !r.reads || r.stateless {
 		return r.query, ""
 	}
 	query = maps.Clone(r.query)

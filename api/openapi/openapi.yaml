@@ -522,6 +522,28 @@ paths:
           headers: *headers
           content: {application/json: {schema: {$ref: '#/components/schemas/Diff'}}}
         default: *problem
+  /api/v1/tenants/{tenant}/fleets/{fleet}/explain:
+    parameters: [*tenant, *fleet]
+    post:
+      operationId: explainRequest
+      tags: [configuration]
+      summary: Explain how the fleet routes a request
+      description: |
+        Evaluates a revision's Envoy resources, raw or generated, with the current endpoints and secrets. It sends no traffic and
+        writes nothing, so it requires only the viewer role and works without a leader. Revisions that are no longer in memory are
+        read from the archive, if configured.
+      parameters: [*min_index, *epoch, *consistency]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/ExplainRequest'}}
+          application/yaml: {schema: {$ref: '#/components/schemas/ExplainRequest'}}
+      responses:
+        '200':
+          description: The explanation, whatever its outcome
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/Explanation'}}}
+        default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/status:
     parameters: [*tenant, *fleet]
     get:
@@ -2580,6 +2602,77 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Resource'}}
         next: {type: string}
+
+    ExplainRequest:
+      type: object
+      additionalProperties: false
+      required: [url]
+      properties:
+        url: {type: string, description: 'With the scheme `http`, `https`, `tls`, `tcp` or `udp`; at most 8 KiB'}
+        method: {type: string, description: Defaults to `GET`}
+        headers:
+          type: object
+          additionalProperties: {type: string}
+          description: At most 64 headers and 16 KiB. `Host` overrides the URL's host, except in the TLS handshake
+        revision: {$ref: '#/components/schemas/Index'}
+    Explanation:
+      type: object
+      additionalProperties: false
+      description: The fields for steps that the request does not reach are absent.
+      required: [revision, outcome]
+      properties:
+        revision: {$ref: '#/components/schemas/Index'}
+        outcome:
+          type: string
+          enum: [forward, redirect, respond, no_listener, no_route, unknown]
+          description: '`unknown` if the result depends on something that the control plane cannot evaluate'
+        detail: {type: string, description: The reason for every outcome but `forward`}
+        listener: {type: string}
+        virtual_host: {type: string}
+        route: {type: string, description: 'The name of the route, or its position, such as `routes[2]`; for TCP and UDP, the `stat_prefix`'}
+        match: {type: string, description: A description of the route's path matcher}
+        document: {type: string, description: The ID of the document that generated the route}
+        rule: {type: integer, description: The index in the document's `spec.rules`}
+        status: {type: integer, description: The HTTP status of a response from the proxy itself}
+        location: {type: string, description: The target of a redirect}
+        path: {type: string, description: The path and query that the backend receives}
+        backends: {type: array, items: {$ref: '#/components/schemas/ExplainedBackend'}}
+        failing: {$ref: '#/components/schemas/FailingShare'}
+        filters:
+          type: array
+          items: {type: string}
+          description: Active filters that may reject, answer or reroute the request. The outcome assumes that they pass it on unchanged
+        skipped:
+          type: array
+          items: {$ref: '#/components/schemas/SkippedRoute'}
+          description: Up to 20 earlier routes that do not match, preferring those whose path does
+        more_skipped: {type: integer}
+        warnings: {type: array, items: {type: string}, description: 'Missing clusters, endpoints and secrets, and an unfinished rollout'}
+        notes: {type: array, items: {type: string}}
+    ExplainedBackend:
+      type: object
+      additionalProperties: false
+      required: [cluster, weight, endpoints]
+      properties:
+        cluster: {type: string}
+        weight: {type: integer}
+        endpoints: {type: array, items: {type: string}, description: The first 20 addresses}
+        more_endpoints: {type: integer}
+    FailingShare:
+      type: object
+      additionalProperties: false
+      description: A random share of requests that reach none of the backends, as for an invalid `backendRef`.
+      required: [percent]
+      properties:
+        percent: {type: number}
+        status: {type: integer, description: The HTTP status; absent for UDP}
+    SkippedRoute:
+      type: object
+      additionalProperties: false
+      required: [route, reason]
+      properties:
+        route: {type: string}
+        reason: {type: string}
 
     Endpoints:
       type: object

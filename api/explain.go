@@ -1,0 +1,74 @@
+package api
+
+import (
+	"fmt"
+
+	"github.com/org/envoy-control-plane/api/internal/explain"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// explainRequest says how a fleet's proxies would handle a request. It is a read, although it has a
+// body, which it decodes first because read may call its argument twice.
+func (s *Server) explainRequest(c *call) (*answer, error) {
+	raw, err := c.body()
+	if err != nil {
+		return nil, err
+	}
+	var in wire.ExplainRequest
+	d := decodeBody(raw, &in)
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	req, errs := explain.ParseRequest(in)
+	if d.Errors = errs; req == nil {
+		return nil, d.Err()
+	}
+	return read(func(s *Server, c *call, st *fsm.State) (any, error) {
+		rev, err := s.revisionOf(c, st, in.Revision)
+		if err != nil {
+			return nil, err
+		}
+		tenant, fleet := c.param("tenant"), c.param("fleet")
+		out := explain.Explain(explain.Fleet{
+			Revision: rev,
+			Endpoints: func(service string) []byte {
+				e, _ := st.Endpoints(tenant, service)
+				body, _ := fsm.ServedEndpoints(e)
+				return body
+			},
+			HasSecret: func(name string) bool {
+				secret, ok := st.Secret(tenant, name)
+				return ok && fsm.Serves(secret, fleet)
+			},
+		}, req)
+		if f, ok := st.Fleet(tenant, fleet); ok && rev != nil {
+			addDelivery(&out, st, f)
+		}
+		return out, nil
+	})(s, c)
+}
+
+// addDelivery says if the fleet's proxies may not be serving the explained revision.
+func addDelivery(out *wire.Explanation, st *fsm.State, f *fsmpb.Fleet) {
+	connected := false
+	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
+		if connected = len(p.GetStreams()) > 0; connected {
+			break
+		}
+	}
+	switch spread := f.GetProof().GetSpread(); {
+	case out.Revision != f.GetRevision():
+		out.Notes = append(out.Notes, fmt.Sprintf(
+			"the fleet's current revision is %d; endpoints and secrets are shown as they are now", f.GetRevision()))
+	case !connected:
+		out.Notes = append(out.Notes, "no proxy of the fleet is connected")
+	case f.GetProof() == nil || spread == out.Revision:
+	case spread == 0:
+		out.Warnings = append(out.Warnings, fmt.Sprintf("revision %d has not reached all proxies", out.Revision))
+	default:
+		out.Warnings = append(out.Warnings, fmt.Sprintf(
+			"revision %d has not reached all proxies; the last one that did is revision %d", out.Revision, spread))
+	}
+}

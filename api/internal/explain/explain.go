@@ -1,0 +1,152 @@
+// Package explain determines how Envoy handles a request, from the stored resources of a revision.
+//
+// It follows Envoy's own steps: listener, filter chain, request normalization, virtual host, route,
+// HTTP filters and clusters. It never guesses. If the result depends on the client's address, on
+// Envoy's version, on configuration from elsewhere or on a field that is not in knownFields, the
+// outcome is unknown. Filters that run arbitrary logic are the exception: they are named, and assumed
+// to pass the request on.
+//
+// The package has no state and does no I/O, so any goroutine may call it.
+package explain
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// Fleet is the configuration that a fleet's proxies receive.
+type Fleet struct {
+	// Revision is nil for a fleet without resources.
+	Revision *fsm.Revision
+	// Endpoints returns the encoded ClusterLoadAssignment of a service, or nil if there is none.
+	Endpoints func(service string) []byte
+	// HasSecret reports whether a secret exists and the fleet may use it.
+	HasSecret func(name string) bool
+}
+
+// evaluation is the state of one call of Explain. Its methods return an error if the outcome is
+// unknown; the message tells the user why.
+type evaluation struct {
+	fleet Fleet
+	req   *Request
+	out   wire.Explanation
+	// boundPort is the port of the selected listener, which may differ from the URL's.
+	boundPort uint32
+	// regexWork is the work spent on regular expressions so far.
+	regexWork int
+}
+
+// Explain returns how the fleet's proxies handle a request.
+func Explain(fleet Fleet, req *Request) wire.Explanation {
+	e := &evaluation{fleet: fleet, req: req}
+	if fleet.Revision == nil {
+		e.conclude(wire.ExplainNoListener, "the fleet has no configuration yet")
+		return e.out
+	}
+	e.out.Revision = fleet.Revision.Info.GetRevision()
+	if err := e.connect(); err != nil {
+		e.conclude(wire.ExplainUnknown, "%v", err)
+		e.out.Status, e.out.Location, e.out.Path, e.out.Backends, e.out.Failing = 0, "", "", nil, nil
+	}
+	return e.out
+}
+
+func (e *evaluation) conclude(outcome, format string, args ...any) {
+	e.out.Outcome, e.out.Detail = outcome, fmt.Sprintf(format, args...)
+}
+
+func (e *evaluation) concluded() bool { return e.out.Outcome != "" }
+
+// respond concludes with a response from the proxy itself.
+func (e *evaluation) respond(status int, format string, args ...any) {
+	e.conclude(wire.ExplainRespond, format, args...)
+	e.out.Status = status
+}
+
+func (e *evaluation) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(e.out.Warnings, text) {
+		e.out.Warnings = append(e.out.Warnings, text)
+	}
+}
+
+func (e *evaluation) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(e.out.Notes, text) {
+		e.out.Notes = append(e.out.Notes, text)
+	}
+}
+
+// setRoute records the selected route. The translator names routes ID/RULE or ID/RULE/MATCH.
+func (e *evaluation) setRoute(name string) {
+	e.out.Route = name
+	parts := strings.SplitN(name, "/", 5)
+	if len(parts) < 4 {
+		return
+	}
+	id := strings.Join(parts[:3], "/")
+	rule, err := strconv.Atoi(parts[3])
+	if _, stored := e.fleet.Revision.Resource(fsm.TypeDocument, id); stored && err == nil {
+		e.out.Document, e.out.Rule = id, &rule
+	}
+}
+
+var errNotStored = errors.New("not in this revision")
+
+// load decodes a resource of the revision. The error wraps errNotStored if there is none.
+func (e *evaluation) load(typeURL, name string, into proto.Message) error {
+	err := errNotStored
+	if res, ok := e.fleet.Revision.Resource(typeURL, name); ok {
+		err = proto.Unmarshal(res.GetBody(), into)
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", fsm.ShortType(typeURL), name, err)
+	}
+	return nil
+}
+
+// unpack decodes an extension's configuration, and checks it with understood.
+func unpack(config *anypb.Any, into proto.Message) error {
+	if err := config.UnmarshalTo(into); err != nil {
+		return fmt.Errorf("explain cannot evaluate %s", typeName(config))
+	}
+	return understood(into)
+}
+
+// typeName names the type of an extension in a message.
+func typeName(config *anypb.Any) string {
+	if config == nil {
+		return "an extension without a typed_config"
+	}
+	return string(config.MessageName())
+}
+
+// extensionName returns the name of a filter's type, such as "lua" for the category "http". It
+// returns "" for a type of another category.
+func extensionName(config *anypb.Any, category string) string {
+	rest, ok := strings.CutPrefix(string(config.MessageName()), "envoy.extensions.filters."+category+".")
+	if !ok {
+		return ""
+	}
+	name, _, _ := strings.Cut(rest, ".")
+	return name
+}
+
+// ownCluster is the name of this control plane in the bootstraps that ecpctl prints.
+const ownCluster = "envoy_control_plane"
+
+// fromUs reports whether proxies request a resource from this control plane.
+func fromUs(source *corev3.ConfigSource) bool {
+	return source.GetAds() != nil || source.GetSelf() != nil ||
+		slices.ContainsFunc(source.GetApiConfigSource().GetGrpcServices(), func(g *corev3.GrpcService) bool {
+			return g.GetEnvoyGrpc().GetClusterName() == ownCluster
+		})
+}

@@ -1,0 +1,156 @@
+package explain
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	healthv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/health_check/v3"
+	luav3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/lua/v3"
+	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// passiveFilters never answer or reroute a well-formed request without a body.
+const passiveFilters = `alternate_protocols_cache bandwidth_limit buffer compressor decompressor grpc_stats gzip original_src
+	set_metadata tap`
+
+// runFilters evaluates the HTTP filters that it can, and names the other active ones.
+func (x *exchange) runFilters() error {
+	for _, f := range x.manager.GetHttpFilters() {
+		if err := understood(f); err != nil {
+			return err
+		}
+		config, err := x.filterConfig(f)
+		if err != nil {
+			return err
+		}
+		overrides, active := x.overridesOf(f)
+		if !active {
+			continue
+		}
+		evaluated := false
+		switch kind := extensionName(config, "http"); kind {
+		case "router":
+			return unpack(config, &routerv3.Router{})
+		case "cors":
+			evaluated = x.runCORS(f.GetName(), overrides) == nil
+		case "health_check":
+			evaluated = x.runHealthCheck(f.GetName(), config) == nil
+		case "lua":
+			evaluated = x.answerChallenge(overrides)
+		default:
+			evaluated = hasWord(passiveFilters, kind)
+		}
+		if x.concluded() {
+			x.out.Failing = nil
+			return nil
+		}
+		if !evaluated {
+			x.out.Filters = append(x.out.Filters, f.GetName())
+		}
+	}
+	return errors.New("the listener's HTTP filters do not end with the router")
+}
+
+// filterConfig returns a filter's configuration, or nil if it is not available.
+func (x *exchange) filterConfig(f *hcmv3.HttpFilter) (*anypb.Any, error) {
+	discovery := f.GetConfigDiscovery()
+	if !fromUs(discovery.GetConfigSource()) {
+		return f.GetTypedConfig(), nil
+	}
+	var extension corev3.TypedExtensionConfig
+	err := x.load(fsm.TypeExtension, f.GetName(), &extension)
+	if !errors.Is(err, errNotStored) {
+		return extension.GetTypedConfig(), err
+	}
+	if discovery.GetDefaultConfig() == nil {
+		x.warn("the configuration of filter %s is not in this revision, so Envoy responds with 500 where it is active", f.GetName())
+	}
+	return discovery.GetDefaultConfig(), nil
+}
+
+// overridesOf returns a filter's per-route configurations, the most specific first, and whether the
+// filter runs for this request. An entry for a weighted cluster may enable it.
+func (x *exchange) overridesOf(f *hcmv3.HttpFilter) (overrides []*anypb.Any, active bool) {
+	active = !f.GetDisabled()
+	if x.route == nil {
+		return nil, active
+	}
+	for _, level := range []map[string]*anypb.Any{
+		x.config.GetTypedPerFilterConfig(), x.host.GetTypedPerFilterConfig(), x.route.GetTypedPerFilterConfig(),
+	} {
+		config, ok := level[f.GetName()]
+		if !ok {
+			continue
+		}
+		var wrapper routev3.FilterConfig
+		if config.UnmarshalTo(&wrapper) == nil {
+			config = wrapper.GetConfig()
+		}
+		active = !wrapper.GetDisabled() && !disablesFilter(config)
+		if !wrapper.GetDisabled() && config.GetTypeUrl() != "" {
+			overrides = slices.Insert(overrides, 0, config)
+		}
+	}
+	return overrides, active || x.hasClusterOverride(f.GetName())
+}
+
+func (x *exchange) hasClusterOverride(filter string) bool {
+	return slices.ContainsFunc(x.route.GetRoute().GetWeightedClusters().GetClusters(), func(c *routev3.WeightedCluster_ClusterWeight) bool {
+		return c.GetTypedPerFilterConfig()[filter] != nil
+	})
+}
+
+// disablesFilter reports whether a filter's own per-route message, such as ExtAuthzPerRoute, has
+// "disabled: true".
+func disablesFilter(config *anypb.Any) bool {
+	message, err := config.UnmarshalNew()
+	if err != nil {
+		return false
+	}
+	m := message.ProtoReflect()
+	field := m.Descriptor().Fields().ByName("disabled")
+	return field != nil && field.Kind() == protoreflect.BoolKind && !field.IsList() && m.Get(field).Bool()
+}
+
+// runHealthCheck answers the requests that a health_check filter matches.
+func (x *exchange) runHealthCheck(name string, config *anypb.Any) error {
+	var check healthv3.HealthCheck
+	if err := config.UnmarshalTo(&check); err != nil {
+		return err
+	}
+	for _, h := range check.GetHeaders() {
+		if reason, err := x.headerMismatch(h); reason != "" || err != nil {
+			return err
+		}
+	}
+	err := understood(&check)
+	if err == nil && !check.GetPassThroughMode().GetValue() {
+		x.respond(http.StatusOK, "filter %s answers health checks, with 503 while the proxy is draining", name)
+	}
+	return err
+}
+
+// answerChallenge recognizes the Lua script with which our own routes answer ACME challenges on
+// versions of Envoy that cannot format a direct response.
+func (x *exchange) answerChallenge(overrides []*anypb.Any) bool {
+	var lua luav3.LuaPerRoute
+	if x.route.GetDirectResponse() == nil || cmp.Or(overrides...).UnmarshalTo(&lua) != nil {
+		return false
+	}
+	script := lua.GetSourceCode().GetInlineString()
+	if !strings.Contains(script, `acme%-challenge/`) || !strings.Contains(script, `:respond({[":status"] = "200"`) {
+		return false
+	}
+	x.respond(http.StatusOK, "the route answers ACME HTTP-01 challenges")
+	return true
+}

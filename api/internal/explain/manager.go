@@ -1,0 +1,227 @@
+package explain
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// exchange is an HTTP request on its way through a connection manager.
+type exchange struct {
+	*evaluation
+	manager *hcmv3.HttpConnectionManager
+	// headers are the request's, with the changes that Envoy has made so far.
+	headers map[string]string
+
+	// These are nil until they are selected.
+	config *routev3.RouteConfiguration
+	host   *routev3.VirtualHost
+	route  *routev3.Route
+}
+
+// serveHTTP evaluates an HTTP connection manager.
+func (e *evaluation) serveHTTP(config *anypb.Any) error {
+	x := &exchange{evaluation: e, manager: &hcmv3.HttpConnectionManager{}, headers: maps.Clone(e.req.headers)}
+	if err := unpack(config, x.manager); err != nil {
+		return err
+	}
+	for _, step := range []func() error{
+		x.decodeHeaders, x.normalizePath, x.normalizeHost, x.setScheme,
+		x.loadRoutes, x.selectRoute, x.upgrade, x.runFilters, x.act,
+	} {
+		if err := step(); err != nil {
+			return err
+		}
+		if e.concluded() {
+			break
+		}
+	}
+	if e.out.Status == 0 {
+		return nil
+	}
+	if x.isGRPC() {
+		e.note("Envoy converts its own responses to gRPC requests into a gRPC status")
+	}
+	if slices.ContainsFunc(x.manager.GetLocalReplyConfig().GetMappers(), func(m *hcmv3.ResponseMapper) bool {
+		return m.GetStatusCode() != nil
+	}) {
+		return fmt.Errorf("local_reply_config may change the status %d: %s", e.out.Status, e.out.Detail)
+	}
+	return nil
+}
+
+// standardMethods are the methods that Envoy accepts in every version of HTTP.
+const standardMethods = `ACL BIND CHECKOUT COPY DELETE GET HEAD LINK LOCK M-SEARCH MERGE MKACTIVITY MKCALENDAR MKCOL MOVE NOTIFY
+	OPTIONS PATCH POST PROPFIND PROPPATCH PURGE PUT REBIND REPORT SEARCH SOURCE SUBSCRIBE TRACE UNBIND UNLINK UNLOCK UNSUBSCRIBE`
+
+// decodeHeaders applies the checks of Envoy's HTTP codecs.
+func (x *exchange) decodeHeaders() error {
+	common, http1 := x.manager.GetCommonHttpProtocolOptions(), x.manager.GetHttpProtocolOptions()
+	if err := understood(common, http1); err != nil {
+		return err
+	}
+	switch method := x.headers[":method"]; {
+	case method == http.MethodConnect:
+		return errors.New("explain cannot evaluate CONNECT requests")
+	case !hasWord(standardMethods, method) && !http1.GetAllowCustomMethods():
+		return fmt.Errorf("method %s is not a standard method, so Envoy rejects it over HTTP/1.1 but not over HTTP/2", method)
+	}
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(x.headers)) {
+		size += len(name) + len(x.headers[name])
+		if !strings.Contains(name, "_") {
+			continue
+		}
+		switch common.GetHeadersWithUnderscoresAction() {
+		case corev3.HttpProtocolOptions_REJECT_REQUEST:
+			x.respond(http.StatusBadRequest, "the listener rejects header names with underscores, such as %s", name)
+			return nil
+		case corev3.HttpProtocolOptions_DROP_HEADER:
+			x.note("the listener drops header %s, because its name contains an underscore", name)
+			delete(x.headers, name)
+		}
+	}
+	// How Envoy counts pseudo-headers depends on the version of HTTP.
+	count, kilobytes := common.GetMaxHeadersCount(), x.manager.GetMaxRequestHeadersKb()
+	if count != nil && len(x.req.headers) >= int(count.GetValue()) || kilobytes != nil && size+64 >= int(kilobytes.GetValue())<<10 {
+		return errors.New("the request may exceed the listener's limits on headers")
+	}
+	return nil
+}
+
+// normalizeHost removes the port and the trailing dot from the host, if the listener says so.
+func (x *exchange) normalizeHost() error {
+	host, port := splitPort(x.headers[":authority"])
+	if x.manager.GetStripTrailingHostDot() {
+		host = strings.TrimSuffix(host, ".")
+	}
+	number, err := strconv.ParseUint(strings.TrimPrefix(port, ":"), 10, 32)
+	if err == nil && (x.manager.GetStripAnyHostPort() || x.manager.GetStripMatchingHostPort() && uint32(number) == x.boundPort) {
+		port = ""
+	}
+	x.headers[":authority"] = host + port
+	return nil
+}
+
+// splitPort splits an authority before the colon of its port.
+func splitPort(authority string) (host, port string) {
+	if i := strings.LastIndexByte(authority, ':'); i > strings.LastIndexByte(authority, ']') {
+		return authority[:i], authority[i:]
+	}
+	return authority, ""
+}
+
+// setScheme sets x-forwarded-proto and :scheme. An edge proxy does not trust the client's value.
+func (x *exchange) setScheme() error {
+	for _, extension := range x.manager.GetOriginalIpDetectionExtensions() {
+		if name := typeName(extension.GetTypedConfig()); name != "envoy.extensions.http.original_ip_detection.xff.v3.XffConfig" {
+			return fmt.Errorf("explain cannot evaluate %s", name)
+		}
+	}
+	edge := x.manager.GetUseRemoteAddress().GetValue() && x.manager.GetXffNumTrustedHops() == 0
+	if _, given := x.headers["x-forwarded-proto"]; edge || !given {
+		x.headers["x-forwarded-proto"] = x.req.scheme
+	}
+	x.headers[":scheme"] = x.req.scheme
+	if scheme := x.manager.GetSchemeHeaderTransformation().GetSchemeToOverwrite(); scheme != "" {
+		x.headers[":scheme"], x.headers["x-forwarded-proto"] = scheme, scheme
+	}
+	return nil
+}
+
+// volatileHeaders are set or removed by Envoy before routing, depending on the connection.
+const volatileHeaders = `x-forwarded-for x-forwarded-port x-forwarded-client-cert x-request-id connection upgrade keep-alive
+	proxy-connection transfer-encoding te expect http2-settings :protocol`
+
+// header returns the value of a header as routes see it.
+func (x *exchange) header(name string) (value string, present bool, err error) {
+	name = headerKey(name)
+	value, present = x.headers[name]
+	switch {
+	case x.isWebSocket() && (name == "upgrade" || name == "connection"):
+	case hasWord(volatileHeaders, name), strings.HasPrefix(name, "x-envoy-"),
+		name == "via" && x.manager.GetVia() != "", name == "user-agent" && !present && x.manager.GetAddUserAgent().GetValue(),
+		// Envoy derives :scheme from x-forwarded-proto for HTTP/1.1 clients only.
+		name == ":scheme" && value != x.headers["x-forwarded-proto"],
+		present && slices.ContainsFunc(x.config.GetInternalOnlyHeaders(), func(h string) bool { return lower(h) == name }):
+		err = fmt.Errorf("header %s depends on the client's connection, because Envoy may set or remove it", name)
+	}
+	return value, present, err
+}
+
+func (x *exchange) isGRPC() bool {
+	rest, ok := strings.CutPrefix(x.headers["content-type"], "application/grpc")
+	return ok && (rest == "" || rest[0] == '+')
+}
+
+// upgradeType returns the protocol that the client wants to switch to, or "".
+func (x *exchange) upgradeType() string {
+	for token := range strings.SplitSeq(x.headers["connection"], ",") {
+		if lower(strings.TrimSpace(token)) == "upgrade" {
+			return lower(x.headers["upgrade"])
+		}
+	}
+	return ""
+}
+
+func (x *exchange) isWebSocket() bool { return x.upgradeType() == "websocket" }
+
+// upgrade rejects a WebSocket request unless the route or the listener enables WebSocket.
+func (x *exchange) upgrade() error {
+	if x.upgradeType() == "" || x.route == nil {
+		return nil
+	}
+	if !x.isWebSocket() || len(x.manager.GetHttpProtocolOptions().GetIgnoreHttp_11Upgrade()) > 0 {
+		return fmt.Errorf("explain cannot evaluate this upgrade to %s", x.upgradeType())
+	}
+	enabled := false
+	for _, c := range x.manager.GetUpgradeConfigs() {
+		if lower(c.GetUpgradeType()) != "websocket" {
+			continue
+		}
+		if len(c.GetFilters()) > 0 {
+			x.manager.HttpFilters = c.GetFilters()
+		}
+		enabled = c.GetEnabled() == nil || c.GetEnabled().GetValue()
+	}
+	for _, c := range x.route.GetRoute().GetUpgradeConfigs() {
+		if lower(c.GetUpgradeType()) == "websocket" {
+			enabled = c.GetEnabled() == nil || c.GetEnabled().GetValue()
+		}
+	}
+	if !enabled {
+		x.respond(http.StatusForbidden, "WebSocket is not enabled in the upgrade_configs of the listener or the route")
+	}
+	return nil
+}
+
+// loadRoutes finds the route configuration.
+func (x *exchange) loadRoutes() error {
+	x.config = x.manager.GetRouteConfig()
+	if rds := x.manager.GetRds(); rds != nil {
+		name := rds.GetRouteConfigName()
+		if !fromUs(rds.GetConfigSource()) {
+			return fmt.Errorf("route configuration %s does not come from this control plane", name)
+		}
+		x.config = &routev3.RouteConfiguration{}
+		if err := x.load(fsm.TypeRoute, name, x.config); errors.Is(err, errNotStored) {
+			x.conclude(wire.ExplainNoRoute, "route configuration %s is not in this revision", name)
+			x.out.Status = http.StatusNotFound
+		} else if err != nil {
+			return err
+		}
+	}
+	return understood(x.config)
+}

@@ -1,0 +1,184 @@
+package explain
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// maxSkipped is the number of skipped routes that an explanation lists. The rest are only counted.
+const maxSkipped = 20
+
+// skip is a route that does not match.
+type skip struct {
+	wire.SkippedRoute
+	index       int
+	pathMatches bool
+}
+
+// selectRoute sets x.host and x.route, unless none matches. That is no conclusion yet, because a
+// filter may still answer the request.
+func (x *exchange) selectRoute() error {
+	name, err := x.hostName()
+	if err != nil {
+		return err
+	}
+	if x.host = selectHost(x.config.GetVirtualHosts(), name); x.host == nil {
+		return nil
+	}
+	x.out.VirtualHost = x.host.GetName()
+	if err := understood(x.host); err != nil {
+		return err
+	}
+	if x.headers["x-forwarded-proto"] != "https" {
+		switch x.host.GetRequireTls() {
+		case routev3.VirtualHost_ALL:
+			x.route = &routev3.Route{Action: &routev3.Route_Redirect{}}
+			return nil
+		case routev3.VirtualHost_EXTERNAL_ONLY:
+			return errors.New("the virtual host redirects to HTTPS unless the client has an internal address")
+		}
+	}
+	skipped, err := x.matchRoutes(x.host.GetRoutes())
+	x.setSkipped(skipped)
+	return err
+}
+
+// hostName returns the name that selects the virtual host.
+func (x *exchange) hostName() (string, error) {
+	name, _, err := x.header(cmp.Or(x.config.GetVhostHeader(), ":authority"))
+	if err == nil && name == "" {
+		err = fmt.Errorf("header %s selects the virtual host, but is missing", x.config.GetVhostHeader())
+	}
+	if x.config.GetIgnorePortInHostMatching() {
+		name, _ = splitPort(name)
+	}
+	return lower(name), err
+}
+
+// selectHost prefers an exact domain, then the longest "*suffix", the longest "prefix*", and "*".
+func selectHost(hosts []*routev3.VirtualHost, name string) (best *routev3.VirtualHost) {
+	top := mismatch
+	for _, host := range hosts {
+		for _, domain := range host.GetDomains() {
+			domain = lower(domain)
+			rank := mismatch
+			switch {
+			case domain == "*":
+				rank = unconstrained
+			case domain == name:
+				return host
+			case len(domain) > len(name): // a wildcard stands for at least one character
+			case strings.HasPrefix(domain, "*") && strings.HasSuffix(name, domain[1:]):
+				rank = len(name) + len(domain)
+			case strings.HasSuffix(domain, "*") && strings.HasPrefix(name, domain[:len(domain)-1]):
+				rank = len(domain)
+			}
+			if rank > top {
+				top, best = rank, host
+			}
+		}
+	}
+	return best
+}
+
+// matchRoutes selects the first route that matches, and returns those before it.
+func (x *exchange) matchRoutes(routes []*routev3.Route) (skipped []skip, err error) {
+	for i, route := range routes {
+		s := skip{index: i}
+		s.Route = routeName(routes, i)
+		if s.Reason, s.pathMatches, err = x.mismatch(route.GetMatch()); s.Reason != "" {
+			skipped = append(skipped, s)
+			continue
+		}
+		percent := 100.0
+		if err == nil {
+			percent, err = x.percent(route.GetMatch().GetRuntimeFraction())
+		}
+		switch {
+		case err != nil:
+			return skipped, fmt.Errorf("route %s: %w", s.Route, err)
+		case percent == 0:
+			s.Reason = "its runtime_fraction is 0"
+			skipped = append(skipped, s)
+		case percent == 100:
+			x.route, x.out.Match = route, describePath(route.GetMatch())
+			x.setRoute(s.Route)
+			return skipped, understood(route)
+		case i+1 < len(routes) && isFailingShare(route, routes[i+1]):
+			x.out.Failing = &wire.FailingShare{Percent: percent, Status: int(route.GetDirectResponse().GetStatus())}
+		default:
+			return skipped, fmt.Errorf("route %s matches a random %.4g%% of such requests (runtime_fraction)", s.Route, percent)
+		}
+	}
+	return skipped, nil
+}
+
+func routeName(routes []*routev3.Route, i int) string {
+	if name := routes[i].GetName(); name != "" {
+		return name
+	}
+	return fmt.Sprintf("routes[%d]", i)
+}
+
+// isFailingShare reports whether route fails a fraction of the requests that next would forward.
+func isFailingShare(route, next *routev3.Route) bool {
+	match := proto.CloneOf(route.GetMatch())
+	match.RuntimeFraction = nil
+	return route.GetDirectResponse().GetStatus() >= 400 && next.GetRoute() != nil && proto.Equal(match, next.GetMatch())
+}
+
+// setSkipped lists the most useful skipped routes: a route whose path matches was probably meant to
+// match.
+func (x *exchange) setSkipped(skipped []skip) {
+	if len(skipped) > maxSkipped {
+		x.out.MoreSkipped = len(skipped) - maxSkipped
+		near := slices.DeleteFunc(slices.Clone(skipped), func(s skip) bool { return !s.pathMatches })
+		far := slices.DeleteFunc(skipped, func(s skip) bool { return s.pathMatches })
+		skipped = slices.Concat(near, far)[:maxSkipped]
+		slices.SortFunc(skipped, func(a, b skip) int { return a.index - b.index })
+	}
+	for _, s := range skipped {
+		x.out.Skipped = append(x.out.Skipped, s.SkippedRoute)
+	}
+}
+
+// percent returns the share of requests that a fraction selects. A nil fraction selects all.
+func (e *evaluation) percent(fraction *corev3.RuntimeFractionalPercent) (float64, error) {
+	if fraction == nil {
+		return 100, nil
+	}
+	denominator := map[typev3.FractionalPercent_DenominatorType]float64{
+		typev3.FractionalPercent_HUNDRED: 100, typev3.FractionalPercent_TEN_THOUSAND: 1e4, typev3.FractionalPercent_MILLION: 1e6,
+	}[fraction.GetDefaultValue().GetDenominator()]
+	percent := math.Min(100, 100*float64(fraction.GetDefaultValue().GetNumerator())/denominator)
+	return percent, e.checkRuntimeKey(fraction.GetRuntimeKey())
+}
+
+// checkRuntimeKey returns an error if a runtime layer of the revision may override a value. Keys can
+// be nested at any dot, so it searches for their last part.
+func (e *evaluation) checkRuntimeKey(key string) error {
+	if key == "" {
+		return nil
+	}
+	last := []byte(key[strings.LastIndexByte(key, '.')+1:])
+	for res := range e.fleet.Revision.Resources(fsm.TypeRuntime) {
+		if bytes.Contains(res.GetBody(), last) {
+			return fmt.Errorf("runtime layer %s may override %s", res.GetName(), key)
+		}
+	}
+	e.note("this assumes that the proxies' bootstrap and admin interface override no runtime key")
+	return nil
+}

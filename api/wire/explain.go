@@ -1,0 +1,90 @@
+package wire
+
+// ExplainRequest describes a request whose routing is to be explained.
+type ExplainRequest struct {
+	// URL has the scheme http, https, tls, tcp or udp.
+	URL string `json:"url"`
+	// Method defaults to GET.
+	Method string `json:"method,omitempty"`
+	// Headers are the request's headers. Host overrides the URL's host, except in the TLS handshake.
+	Headers map[string]string `json:"headers,omitempty"`
+	// Revision 0 means the current revision.
+	Revision uint64 `json:"revision,omitempty"`
+}
+
+// Values of [Explanation.Outcome].
+const (
+	// ExplainForward means that the proxy sends the request to a backend.
+	ExplainForward = "forward"
+	// ExplainRedirect means that the proxy responds with a redirect.
+	ExplainRedirect = "redirect"
+	// ExplainRespond means that the proxy responds without contacting a backend.
+	ExplainRespond = "respond"
+	// ExplainNoListener means that no listener or filter chain accepts the connection.
+	ExplainNoListener = "no_listener"
+	// ExplainNoRoute means that no virtual host or route matches.
+	ExplainNoRoute = "no_route"
+	// ExplainUnknown means that the outcome cannot be determined from the stored resources.
+	ExplainUnknown = "unknown"
+)
+
+// Explanation says how a fleet's proxies handle a request. The fields for steps that the request
+// does not reach are empty.
+type Explanation struct {
+	Revision uint64 `json:"revision"`
+	Outcome  string `json:"outcome"`
+	// Detail gives the reason for every outcome but ExplainForward.
+	Detail      string `json:"detail,omitempty"`
+	Listener    string `json:"listener,omitempty"`
+	VirtualHost string `json:"virtual_host,omitempty"`
+	// Route is the route's name, or its position, such as "routes[2]", if it has none.
+	Route string `json:"route,omitempty"`
+	// Match describes the route's path matcher, such as `prefix "/api"`.
+	Match string `json:"match,omitempty"`
+	// Document and Rule are the ID and the rule index of the document that generated the route.
+	Document string `json:"document,omitempty"`
+	Rule     *int   `json:"rule,omitempty"`
+	// Status is the HTTP status of a response from the proxy itself.
+	Status   int    `json:"status,omitempty"`
+	Location string `json:"location,omitempty"`
+	// Path is the path and query that the backend receives.
+	Path     string             `json:"path,omitempty"`
+	Backends []ExplainedBackend `json:"backends,omitempty"`
+	// Failing is the share of the requests that reach none of the backends.
+	Failing *FailingShare `json:"failing,omitempty"`
+	// Filters are active for the request, and may reject, answer or reroute it. They are not
+	// evaluated: the outcome assumes that they pass the request on unchanged.
+	Filters []string `json:"filters,omitempty"`
+	// Skipped are earlier routes that do not match. If there are many, those whose path matches are
+	// preferred, and MoreSkipped counts the rest.
+	Skipped     []SkippedRoute `json:"skipped,omitempty"`
+	MoreSkipped int            `json:"more_skipped,omitempty"`
+	// Warnings name missing clusters, endpoints and secrets, and say if proxies serve another
+	// revision.
+	Warnings []string `json:"warnings,omitempty"`
+	// Notes are other facts that affect the request.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// ExplainedBackend is a cluster that receives requests in proportion to its weight.
+type ExplainedBackend struct {
+	Cluster string `json:"cluster"`
+	Weight  uint32 `json:"weight"`
+	// Endpoints are the first of the cluster's current addresses. MoreEndpoints counts the rest.
+	Endpoints     []string `json:"endpoints"`
+	MoreEndpoints int      `json:"more_endpoints,omitempty"`
+}
+
+// FailingShare is a random share of requests that the proxy fails, as it does for an invalid
+// backendRef.
+type FailingShare struct {
+	Percent float64 `json:"percent"`
+	// Status is the HTTP status. It is 0 for UDP.
+	Status int `json:"status,omitempty"`
+}
+
+// SkippedRoute is a route that does not match a request.
+type SkippedRoute struct {
+	Route  string `json:"route"`
+	Reason string `json:"reason"`
+}

@@ -1,0 +1,170 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+func (a *app) explainCommand() *cobra.Command {
+	var (
+		fleet   string
+		headers []string
+		in      wire.ExplainRequest
+	)
+	cmd := &cobra.Command{
+		Use:   "explain URL",
+		Short: "Show how a fleet routes a request",
+		Long: `Show the listener, route and backends that handle a request, why earlier routes do not match, and
+which clusters, endpoints or secrets are missing. The control plane evaluates the fleet's stored
+Envoy resources, whether raw or generated from documents, and sends no traffic.
+
+URL has the scheme http, https, tls, tcp or udp. The request has only the headers given with -H.
+Filters that may reject or reroute it, such as Lua or JWT authentication, are listed but not run.
+
+The outcome is forward, redirect or respond, with exit code 0, or no_listener, no_route or unknown,
+with exit code 1. It is unknown if it depends on something that the control plane cannot evaluate,
+such as the client's address.`,
+		Example: `  ecpctl explain http://localhost:10000/ --fleet edge
+  ecpctl explain http://localhost:10000/cart --fleet edge -X POST -H 'Cookie: beta=1' -o json`,
+		Args: cobra.ExactArgs(1),
+	}
+	addFleet(cmd, &fleet, "fleet to evaluate (default: the tenant's only fleet)")
+	cmd.Flags().StringVarP(&in.Method, "method", "X", "", "HTTP `METHOD` (default GET)")
+	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "request header, as `'NAME: VALUE'` (repeatable)")
+	cmd.Flags().Uint64Var(&in.Revision, "revision", 0, "`REVISION` to evaluate (default: the current one)")
+	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
+		in.URL = args[0]
+		if in.Headers, err = parseHeaders(headers); err != nil {
+			return err
+		}
+		if fleet == "" {
+			if fleet, err = a.onlyFleet(cmd.Context(), c); err != nil {
+				return err
+			}
+		}
+		if fleet == "" {
+			return fmt.Errorf(`tenant %s has no fleet; create one with "ecpctl expose" or "ecpctl apply"`, c.Tenant())
+		}
+		x, err := c.Explain(cmd.Context(), fleet, in)
+		if client.CodeOf(err) == wire.CodeInvalid {
+			return &exitError{code: exitUsage, err: err}
+		}
+		if err := a.answer(x, err, func(t *table) { printExplanation(t, fleet, x) }); err != nil {
+			return err
+		}
+		if x.Outcome != wire.ExplainForward && x.Outcome != wire.ExplainRedirect && x.Outcome != wire.ExplainRespond {
+			return &exitError{code: exitFailed}
+		}
+		return nil
+	})
+	return cmd
+}
+
+// parseHeaders parses flags of the form "NAME: VALUE". It joins repeated headers as Envoy does.
+func parseHeaders(flags []string) (map[string]string, error) {
+	headers := map[string]string{}
+	for _, flag := range flags {
+		name, value, ok := strings.Cut(flag, ":")
+		if !ok || name == "" {
+			return nil, misuse("--header must have the form 'NAME: VALUE', got %q", flag)
+		}
+		name, value = strings.ToLower(name), strings.TrimSpace(value)
+		if earlier, repeated := headers[name]; repeated && name == "cookie" {
+			value = earlier + "; " + value
+		} else if repeated {
+			value = earlier + "," + value
+		}
+		headers[name] = value
+	}
+	return headers, nil
+}
+
+// printExplanation prints the steps of a request in order, and ends with the outcome and warnings.
+func printExplanation(t *table, fleet string, x *wire.Explanation) {
+	row := func(label, text string) {
+		if text != "" {
+			t.row(label+":", text)
+		}
+	}
+	row("Fleet", fmt.Sprintf("%s, revision %d", fleet, x.Revision))
+	row("Listener", x.Listener)
+	row("Virtual host", x.VirtualHost)
+	for _, s := range x.Skipped {
+		row("Skipped", s.Route+": "+s.Reason)
+	}
+	if x.MoreSkipped > 0 {
+		row("Skipped", plural(x.MoreSkipped, "more route"))
+	}
+	if x.Match != "" {
+		row("Route", fmt.Sprintf("%s (%s)", x.Route, x.Match))
+	} else {
+		row("Route", x.Route)
+	}
+	if x.Rule != nil {
+		row("Document", fmt.Sprintf("%s, spec.rules[%d]", x.Document, *x.Rule))
+	}
+	if len(x.Filters) > 0 {
+		row("Filters", strings.Join(x.Filters, ", ")+" (not evaluated; may reject, answer or reroute the request)")
+	}
+	row("Path", x.Path)
+	for _, line := range backendLines(x) {
+		row("Backend", line)
+	}
+	row("Location", x.Location)
+	outcome := x.Outcome
+	if x.Status != 0 {
+		outcome += fmt.Sprintf(" (%s)", statusText(x.Status))
+	}
+	if x.Detail != "" {
+		outcome += ": " + x.Detail
+	}
+	row("Outcome", outcome)
+	for _, text := range x.Warnings {
+		row("Warning", text)
+	}
+	for _, text := range x.Notes {
+		row("Note", text)
+	}
+}
+
+func statusText(status int) string {
+	return strings.TrimSpace(fmt.Sprint(status, " ", http.StatusText(status)))
+}
+
+// backendLines describes each backend and, if traffic is split, its share of all requests.
+func backendLines(x *wire.Explanation) (lines []string) {
+	total, forwarded := 0.0, 100.0
+	for _, b := range x.Backends {
+		total += float64(b.Weight)
+	}
+	if x.Failing != nil {
+		forwarded -= x.Failing.Percent
+	}
+	for _, b := range x.Backends {
+		line := b.Cluster
+		if len(x.Backends) > 1 || x.Failing != nil {
+			line += fmt.Sprintf(" (weight %d, %.4g%%)", b.Weight, forwarded*float64(b.Weight)/max(total, 1))
+		}
+		if len(b.Endpoints) > 0 {
+			line += " at " + strings.Join(b.Endpoints, ", ")
+		}
+		if b.MoreEndpoints > 0 {
+			line += fmt.Sprintf(" and %d more", b.MoreEndpoints)
+		}
+		lines = append(lines, line)
+	}
+	switch {
+	case x.Failing == nil:
+	case x.Failing.Status == 0:
+		lines = append(lines, fmt.Sprintf("none for %.4g%% of clients, whose datagrams are dropped", x.Failing.Percent))
+	default:
+		lines = append(lines, fmt.Sprintf("none for %.4g%% of requests, which get %s", x.Failing.Percent, statusText(x.Failing.Status)))
+	}
+	return lines
+}
