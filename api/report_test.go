@@ -150,6 +150,9 @@ func TestPastRevisions(t *testing.T) {
 	if diff := decoded[wire.Diff](r.get(fleet+"/revisions/3/diff?from=1"), 200); len(diff.Changed) != 5 {
 		t.Errorf("diff %+v", diff)
 	}
+	if x := decoded[wire.Explanation](r.post(fleet+"/explain", `{"url": "http://a", "revision": 1}`), 200); x.Revision != 1 {
+		t.Errorf("explanation %+v", x)
+	}
 	r.get(fleet + "/revisions/2").refused(wire.CodeRevisionNotFound)
 	r.get(fleet + "/revisions/9").refused(wire.CodeRevisionNotFound) // of a life of the fleet that is no more
 	s.err = errors.New("connection refused")

@@ -116,6 +116,11 @@ func printExplanation(t *table, fleet string, x *wire.Explanation) {
 	for _, line := range backendLines(x) {
 		row("Backend", line)
 	}
+	if f := x.Failing; f != nil && f.Status == 0 {
+		row("Failing", fmt.Sprintf("the datagrams of %.4g%% of clients are dropped", f.Percent))
+	} else if f != nil {
+		row("Failing", fmt.Sprintf("%.4g%% of requests get %s", f.Percent, statusText(f.Status)))
+	}
 	row("Location", x.Location)
 	outcome := x.Outcome
 	if x.Status != 0 {
@@ -158,13 +163,6 @@ func backendLines(x *wire.Explanation) (lines []string) {
 			line += fmt.Sprintf(" and %d more", b.MoreEndpoints)
 		}
 		lines = append(lines, line)
-	}
-	switch {
-	case x.Failing == nil:
-	case x.Failing.Status == 0:
-		lines = append(lines, fmt.Sprintf("none for %.4g%% of clients, whose datagrams are dropped", x.Failing.Percent))
-	default:
-		lines = append(lines, fmt.Sprintf("none for %.4g%% of requests, which get %s", x.Failing.Percent, statusText(x.Failing.Status)))
 	}
 	return lines
 }

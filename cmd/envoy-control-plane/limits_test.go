@@ -50,6 +50,10 @@ var limitSections = []struct {
 	{"Lists in responses", []string{
 		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "api.maxNamed", "api.maxRejections", "archive.maxRange",
 	}},
+	{"Explaining requests", []string{
+		"api/internal/explain.maxURLBytes", "api/internal/explain.maxHeaders", "api/internal/explain.maxHeaderBytes",
+		"api/internal/explain.maxBackends", "api/internal/explain.maxEndpoints", "api/internal/explain.maxSkipped",
+	}},
 	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane.maxFleetSeries", "cmd/envoy-control-plane.maxRenewedSeries"}},
 }
 

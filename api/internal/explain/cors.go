@@ -28,7 +28,7 @@ func (x *exchange) runCORS(filter string, overrides []*anypb.Any) error {
 	if x.headers[":method"] != http.MethodOptions || origin == "" || x.headers["access-control-request-method"] == "" {
 		return nil
 	}
-	if _, redirects := x.route.GetAction().(*routev3.Route_Redirect); redirects {
+	if x.route.GetRoute() == nil { // the filter ignores redirects and direct responses
 		return nil
 	}
 	if x.hasClusterOverride(filter) {
@@ -78,7 +78,7 @@ func (x *exchange) corsPolicies(overrides []*anypb.Any) (policies []corsPolicy, 
 		}
 		policies = append(policies, policy)
 	}
-	if len(policies) > 0 || x.route == nil {
+	if len(policies) > 0 {
 		return policies, nil
 	}
 	//nolint:staticcheck // Envoy still reads the deprecated fields

@@ -107,18 +107,19 @@ type observation struct {
 }
 
 func agrees(x wire.Explanation, got observation, in wire.ExplainRequest) bool {
-	// Envoy adds the route's name to the responses of the router only.
-	sameRoute := got.route == x.Route || got.route == "" && (x.Outcome == wire.ExplainRespond || x.VirtualHost == "")
+	// Responses from filters lack the route's name, and those from before routing may have any.
+	beforeRouting := x.VirtualHost == "" && x.Outcome != wire.ExplainNoRoute
+	sameRoute := got.route == x.Route || beforeRouting || got.route == "" && x.Outcome == wire.ExplainRespond
 	grpc := strings.HasPrefix(in.Headers["content-type"], "application/grpc") && got.status == http.StatusOK && got.cluster == ""
 	switch {
+	case x.Failing != nil && (got.status == x.Failing.Status || grpc):
+		return true
 	case x.Outcome != wire.ExplainForward:
 		return got.cluster == "" && sameRoute && got.location == x.Location && (got.status == x.Status || grpc && x.Status != 0)
 	case got.cluster != "":
 		return (x.VirtualHost == "" || sameRoute && got.path == x.Path) && slices.ContainsFunc(x.Backends, func(b wire.ExplainedBackend) bool {
 			return b.Cluster == got.cluster && b.Weight > 0 && len(b.Endpoints) > 0
 		})
-	case x.Failing != nil && (got.status == x.Failing.Status || grpc):
-		return true
 	}
 	return slices.ContainsFunc(x.Warnings, func(w string) bool {
 		return grpc || strings.HasSuffix(w, fmt.Sprint("responds with ", got.status)) || got.status == 0 && strings.HasSuffix(w, "closes the connection")

@@ -51,7 +51,6 @@ func (x *exchange) runFilters() error {
 			evaluated = hasWord(passiveFilters, kind)
 		}
 		if x.concluded() {
-			x.out.Failing = nil
 			return nil
 		}
 		if !evaluated {
@@ -135,6 +134,7 @@ func (x *exchange) runHealthCheck(name string, config *anypb.Any) error {
 	}
 	err := understood(&check)
 	if err == nil && !check.GetPassThroughMode().GetValue() {
+		x.out.Failing = nil
 		x.respond(http.StatusOK, "filter %s answers health checks, with 503 while the proxy is draining", name)
 	}
 	return err

@@ -12,7 +12,7 @@ import (
 func TestAgreesWithEnvoyOnRawResources(t *testing.T) {
 	t.Parallel()
 	outcomes := compareSeeds(t, 50, 1, func(seed uint64, ports []int) scenario {
-		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+		g := newGenerator(seed)
 		listener, secure := g.listener(ports[0])
 		s := scenario{seed: seed, source: listener}
 		s.fleet = fleetOf(t, decodeResources(t, listener, edsCluster("a"), edsCluster("b"), edsCluster("c"), edsCluster("empty")))
@@ -36,6 +36,8 @@ type generator struct {
 	*rand.Rand
 	names int
 }
+
+func newGenerator(seed uint64) *generator { return &generator{Rand: rand.New(rand.NewPCG(seed, 0))} }
 
 func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
 

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+func TestExplain(t *testing.T) {
+	t.Parallel()
+	const url = "http://localhost:10000/cart"
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, "", "explain", url).exits(exitFailed).complains("has no fleet")
+	ecpctl(t, s, quickstart(t), "apply", "-f", "-", "--fleet", "edge").exits(exitDone)
+
+	x := decode[wire.Explanation](ecpctl(t, s, "", "explain", url, "-o", "json").exits(exitDone))
+	if x.Outcome != wire.ExplainForward || x.Path != "/cart" || len(x.Backends) != 1 || len(x.Backends[0].Endpoints) == 0 {
+		t.Errorf("%+v", x)
+	}
+	ecpctl(t, s, "", "explain", "https://localhost").exits(exitFailed).prints("no_listener: no listener binds tcp/443")
+	ecpctl(t, s, "", "explain", url, "-X", "CONNECT").exits(exitFailed).prints("unknown: ")
+	ecpctl(t, s, "", "explain", "localhost/cart").exits(exitUsage).complains("must start with http://")
+	ecpctl(t, s, "", "explain", url, "-H", "beta").exits(exitUsage).complains("'NAME: VALUE'")
+	ecpctl(t, s, "", "create", "fleet", "other").exits(exitDone)
+	ecpctl(t, s, "", "explain", url).exits(exitUsage).complains("--fleet is required")
+}
+
+func TestExplainOutput(t *testing.T) {
+	t.Parallel()
+	const call = "POST /tenants/default/fleets/edge/explain"
+	s := newCanned(t)
+	s.on(call, 200, wire.Explanation{
+		Revision: 7, Outcome: wire.ExplainForward, Listener: "gateway/tcp-443", VirtualHost: "shop.test",
+		Route: "HTTPRoute/default/shop/0/0", Match: `prefix "/"`, Document: "HTTPRoute/default/shop", Rule: new(0), Path: "/cart",
+		Backends: []wire.ExplainedBackend{
+			{Cluster: "shop", Weight: 3, Endpoints: []string{"10.0.0.5:80", "10.0.0.6:80"}, MoreEndpoints: 4}, {Cluster: "canary", Weight: 1},
+		},
+		Failing: &wire.FailingShare{Percent: 20, Status: 500}, Filters: []string{"jwt"},
+		Skipped: []wire.SkippedRoute{{Route: "beta\x1b", Reason: "header beta is missing"}}, MoreSkipped: 2,
+		Warnings: []string{"cluster canary has no endpoints"},
+	})
+	got := ecpctl(t, s.url, "", "explain", "https://shop.test/cart", "--fleet", "edge", "--revision", "7",
+		"-X", "PUT", "-H", "A: 1", "-H", "a:2", "-H", "Cookie: b=1", "-H", "Cookie: c=2").exits(exitDone).out
+	want := `
+Fleet:         edge, revision 7
+Listener:      gateway/tcp-443
+Virtual host:  shop.test
+Skipped:       beta` + "\ufffd" + `: header beta is missing
+Skipped:       2 more routes
+Route:         HTTPRoute/default/shop/0/0 (prefix "/")
+Document:      HTTPRoute/default/shop, spec.rules[0]
+Filters:       jwt (not evaluated; may reject, answer or reroute the request)
+Path:          /cart
+Backend:       shop (weight 3, 60%) at 10.0.0.5:80, 10.0.0.6:80 and 4 more
+Backend:       canary (weight 1, 20%)
+Failing:       20% of requests get 500 Internal Server Error
+Outcome:       forward
+Warning:       cluster canary has no endpoints
+`
+	if got != strings.TrimPrefix(want, "\n") {
+		t.Errorf("got:\n%s\nwant:%s", got, want)
+	}
+	if want := `{"url":"https://shop.test/cart","method":"PUT","headers":{"a":"1,2","cookie":"b=1; c=2"},"revision":7}`; s.body(call) != want {
+		t.Errorf("sent %s, want %s", s.body(call), want)
+	}
+}
