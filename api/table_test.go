@@ -116,7 +116,7 @@ func shapes() map[string]any {
 		"SlowProxy": wire.SlowProxy{},
 
 		"ExplainRequest": wire.ExplainRequest{}, "Explanation": wire.Explanation{}, "ExplainedBackend": wire.ExplainedBackend{},
-		"FailingShare": wire.FailingShare{}, "SkippedRoute": wire.SkippedRoute{},
+		"ResponseShare": wire.ResponseShare{}, "SkippedRoute": wire.SkippedRoute{},
 
 		"LiveNames": wire.LiveNames{}, "UnusedResource": wire.UnusedResource{},
 	}

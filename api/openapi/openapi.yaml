@@ -2637,7 +2637,7 @@ components:
         location: {type: string, description: The target of a redirect}
         path: {type: string, description: The path and query that the backend receives}
         backends: {type: array, items: {$ref: '#/components/schemas/ExplainedBackend'}}
-        failing: {$ref: '#/components/schemas/FailingShare'}
+        other_responses: {type: array, items: {$ref: '#/components/schemas/ResponseShare'}}
         filters:
           type: array
           items: {type: string}
@@ -2658,14 +2658,16 @@ components:
         weight: {type: integer}
         endpoints: {type: array, items: {type: string}, description: The first 20 addresses}
         more_endpoints: {type: integer}
-    FailingShare:
+        path: {type: string, description: 'The path and query that this backend receives, if they differ'}
+    ResponseShare:
       type: object
       additionalProperties: false
-      description: A random share of requests that reach none of the backends, as for an invalid `backendRef`.
-      required: [percent]
+      description: A random share of requests that the proxy answers itself, as it does with 500 for an invalid `backendRef`.
+      required: [percent, status]
       properties:
         percent: {type: number}
-        status: {type: integer, description: The HTTP status; absent for UDP}
+        status: {type: integer}
+        location: {type: string}
     SkippedRoute:
       type: object
       additionalProperties: false

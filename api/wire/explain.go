@@ -50,8 +50,8 @@ type Explanation struct {
 	// Path is the path and query that the backend receives.
 	Path     string             `json:"path,omitempty"`
 	Backends []ExplainedBackend `json:"backends,omitempty"`
-	// Failing is the share of the requests that reach none of the backends.
-	Failing *FailingShare `json:"failing,omitempty"`
+	// OtherResponses are the shares of such requests that get a response other than the outcome.
+	OtherResponses []ResponseShare `json:"other_responses,omitempty"`
 	// Filters are active for the request, and may reject, answer or reroute it. They are not
 	// evaluated: the outcome assumes that they pass the request on unchanged.
 	Filters []string `json:"filters,omitempty"`
@@ -73,14 +73,16 @@ type ExplainedBackend struct {
 	// Endpoints are the first of the cluster's current addresses. MoreEndpoints counts the rest.
 	Endpoints     []string `json:"endpoints"`
 	MoreEndpoints int      `json:"more_endpoints,omitempty"`
+	// Path is set if this backend receives a path other than [Explanation.Path].
+	Path string `json:"path,omitempty"`
 }
 
-// FailingShare is a random share of requests that the proxy fails, as it does for an invalid
-// backendRef.
-type FailingShare struct {
-	Percent float64 `json:"percent"`
-	// Status is the HTTP status. It is 0 for UDP.
-	Status int `json:"status,omitempty"`
+// ResponseShare is a random share of requests that the proxy answers itself, as it does with 500 for
+// an invalid backendRef.
+type ResponseShare struct {
+	Percent  float64 `json:"percent"`
+	Status   int     `json:"status"`
+	Location string  `json:"location,omitempty"`
 }
 
 // SkippedRoute is a route that does not match a request.

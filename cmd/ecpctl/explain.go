@@ -116,11 +116,6 @@ func printExplanation(t *table, fleet string, x *wire.Explanation) {
 	for _, line := range backendLines(x) {
 		row("Backend", line)
 	}
-	if f := x.Failing; f != nil && f.Status == 0 {
-		row("Failing", fmt.Sprintf("the datagrams of %.4g%% of clients are dropped", f.Percent))
-	} else if f != nil {
-		row("Failing", fmt.Sprintf("%.4g%% of requests get %s", f.Percent, statusText(f.Status)))
-	}
 	row("Location", x.Location)
 	outcome := x.Outcome
 	if x.Status != 0 {
@@ -130,6 +125,9 @@ func printExplanation(t *table, fleet string, x *wire.Explanation) {
 		outcome += ": " + x.Detail
 	}
 	row("Outcome", outcome)
+	for _, r := range x.OtherResponses {
+		row("Otherwise", strings.TrimSpace(fmt.Sprintf("%.4g%% of requests get %s %s", r.Percent, statusText(r.Status), r.Location)))
+	}
 	for _, text := range x.Warnings {
 		row("Warning", text)
 	}
@@ -148,12 +146,12 @@ func backendLines(x *wire.Explanation) (lines []string) {
 	for _, b := range x.Backends {
 		total += float64(b.Weight)
 	}
-	if x.Failing != nil {
-		forwarded -= x.Failing.Percent
+	for _, r := range x.OtherResponses {
+		forwarded -= r.Percent
 	}
 	for _, b := range x.Backends {
 		line := b.Cluster
-		if len(x.Backends) > 1 || x.Failing != nil {
+		if len(x.Backends) > 1 || len(x.OtherResponses) > 0 {
 			line += fmt.Sprintf(" (weight %d, %.4g%%)", b.Weight, forwarded*float64(b.Weight)/max(total, 1))
 		}
 		if len(b.Endpoints) > 0 {
@@ -161,6 +159,9 @@ func backendLines(x *wire.Explanation) (lines []string) {
 		}
 		if b.MoreEndpoints > 0 {
 			line += fmt.Sprintf(" and %d more", b.MoreEndpoints)
+		}
+		if b.Path != "" {
+			line += ", with path " + b.Path
 		}
 		lines = append(lines, line)
 	}

@@ -36,7 +36,7 @@ func TestExplainOutput(t *testing.T) {
 		Backends: []wire.ExplainedBackend{
 			{Cluster: "shop", Weight: 3, Endpoints: []string{"10.0.0.5:80", "10.0.0.6:80"}, MoreEndpoints: 4}, {Cluster: "canary", Weight: 1},
 		},
-		Failing: &wire.FailingShare{Percent: 20, Status: 500}, Filters: []string{"jwt"},
+		OtherResponses: []wire.ResponseShare{{Percent: 20, Status: 500}}, Filters: []string{"jwt"},
 		Skipped: []wire.SkippedRoute{{Route: "beta\x1b", Reason: "header beta is missing"}}, MoreSkipped: 2,
 		Warnings: []string{"cluster canary has no endpoints"},
 	})
@@ -54,8 +54,8 @@ Filters:       jwt (not evaluated; may reject, answer or reroute the request)
 Path:          /cart
 Backend:       shop (weight 3, 60%) at 10.0.0.5:80, 10.0.0.6:80 and 4 more
 Backend:       canary (weight 1, 20%)
-Failing:       20% of requests get 500 Internal Server Error
 Outcome:       forward
+Otherwise:     20% of requests get 500 Internal Server Error
 Warning:       cluster canary has no endpoints
 `
 	if got != strings.TrimPrefix(want, "\n") {

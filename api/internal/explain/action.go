@@ -44,7 +44,7 @@ func (x *exchange) act() error {
 // whyDirect returns the reason for a direct response.
 func (x *exchange) whyDirect(response *routev3.DirectResponseAction) string {
 	switch status := response.GetStatus(); {
-	case x.out.Document != "" && status == http.StatusInternalServerError:
+	case x.out.Document != "" && status >= http.StatusInternalServerError:
 		return `the rule has no valid backend, or an invalid filter; "ecpctl get documents" shows its conditions`
 	case status == http.StatusMisdirectedRequest && x.req.isTLS():
 		return "the host is not served on a connection for this TLS server name"

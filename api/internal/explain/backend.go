@@ -88,6 +88,8 @@ func (e *evaluation) addEndpoints(b *wire.ExplainedBackend, cluster *clusterv3.C
 	var upstream tlsv3.UpstreamTlsContext
 	switch {
 	case b.Weight == 0:
+	case !usable && b.Cluster == fsm.GeneratedPrefix+"unavailable":
+		e.warn("%s stands for the route's invalid backends, so Envoy %s", origin, ifEmpty)
 	case !usable && len(b.Endpoints) == 0:
 		e.warn("%s has no endpoints, so Envoy %s", origin, ifEmpty)
 	case !usable:

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -109,16 +110,19 @@ type observation struct {
 func agrees(x wire.Explanation, got observation, in wire.ExplainRequest) bool {
 	// Responses from filters lack the route's name, and those from before routing may have any.
 	beforeRouting := x.VirtualHost == "" && x.Outcome != wire.ExplainNoRoute
-	sameRoute := got.route == x.Route || beforeRouting || got.route == "" && x.Outcome == wire.ExplainRespond
+	sameRoute := got.route == x.Route || beforeRouting || got.route == "" && got.cluster == "" && x.Outcome != wire.ExplainRedirect
 	grpc := strings.HasPrefix(in.Headers["content-type"], "application/grpc") && got.status == http.StatusOK && got.cluster == ""
 	switch {
-	case x.Failing != nil && (got.status == x.Failing.Status || grpc):
+	case sameRoute && slices.ContainsFunc(x.OtherResponses, func(r wire.ResponseShare) bool {
+		return got.cluster == "" && got.location == r.Location && (got.status == r.Status || grpc)
+	}):
 		return true
 	case x.Outcome != wire.ExplainForward:
 		return got.cluster == "" && sameRoute && got.location == x.Location && (got.status == x.Status || grpc && x.Status != 0)
 	case got.cluster != "":
-		return (x.VirtualHost == "" || sameRoute && got.path == x.Path) && slices.ContainsFunc(x.Backends, func(b wire.ExplainedBackend) bool {
-			return b.Cluster == got.cluster && b.Weight > 0 && len(b.Endpoints) > 0
+		return slices.ContainsFunc(x.Backends, func(b wire.ExplainedBackend) bool {
+			return b.Cluster == got.cluster && b.Weight > 0 && len(b.Endpoints) > 0 &&
+				(x.VirtualHost == "" || sameRoute && got.path == cmp.Or(b.Path, x.Path))
 		})
 	}
 	return slices.ContainsFunc(x.Warnings, func(w string) bool {

@@ -56,7 +56,7 @@ func Explain(fleet Fleet, req *Request) wire.Explanation {
 	e.out.Revision = fleet.Revision.Info.GetRevision()
 	if err := e.connect(); err != nil {
 		e.conclude(wire.ExplainUnknown, "%v", err)
-		e.out.Status, e.out.Location, e.out.Path, e.out.Backends, e.out.Failing = 0, "", "", nil, nil
+		e.out.Status, e.out.Location, e.out.Path, e.out.Backends, e.out.OtherResponses = 0, "", "", nil, nil
 	}
 	return e.out
 }
@@ -74,15 +74,31 @@ func (e *evaluation) respond(status int, format string, args ...any) {
 }
 
 func (e *evaluation) warn(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(e.out.Warnings, text) {
-		e.out.Warnings = append(e.out.Warnings, text)
-	}
+	e.out.Warnings = appendNew(e.out.Warnings, fmt.Sprintf(format, args...))
 }
 
 func (e *evaluation) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(e.out.Notes, text) {
-		e.out.Notes = append(e.out.Notes, text)
+	e.out.Notes = appendNew(e.out.Notes, fmt.Sprintf(format, args...))
+}
+
+// appendNew appends the items that are not in the list yet.
+func appendNew(to []string, items ...string) []string {
+	for _, item := range items {
+		if !slices.Contains(to, item) {
+			to = append(to, item)
+		}
 	}
+	return to
+}
+
+// run runs steps until one concludes or fails.
+func (e *evaluation) run(steps ...func() error) error {
+	for _, step := range steps {
+		if err := step(); err != nil || e.concluded() {
+			return err
+		}
+	}
+	return nil
 }
 
 // setRoute records the selected route. The translator names routes ID/RULE or ID/RULE/MATCH.

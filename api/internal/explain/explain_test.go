@@ -115,7 +115,15 @@ func TestForward(t *testing.T) {
 			"http://shop.test", []string{"header a is missing"}},
 		{"failing share", []string{routes("",
 			`{match: {prefix: /, runtime_fraction: {default_value: {numerator: 2500, denominator: TEN_THOUSAND}}}, direct_response: {status: 500}}, `+toWeb)},
-			"http://shop.test", []string{"'failing':{'percent':25,'status':500}", "!skipped"}},
+			"http://shop.test", []string{"'weight':3", "'other_responses':[{'percent':25,'status':500}]", "!skipped"}},
+		{"branches of one rule", []string{routes("", `
+			{name: r, match: {prefix: /, runtime_fraction: {default_value: {numerator: 166666, denominator: MILLION}}}, redirect: {path_redirect: /to}},
+			{name: r, match: {prefix: /, runtime_fraction: {default_value: {numerator: 500000, denominator: MILLION}}}, route: {cluster: empty, prefix_rewrite: /v2}},
+			{name: r, match: {prefix: /}, route: {cluster: web}}`)},
+			"http://shop.test", []string{
+				"'path':'/','backends':[{'cluster':'empty','weight':2,'endpoints':[],'path':'/v2'},{'cluster':'web','weight':3,",
+				"'other_responses':[{'percent':16.6666,'status':301,'location':'http://shop.test/to'}]",
+			}},
 		{"missing cluster and endpoints", []string{routes("", `{match: {prefix: /}, route: {weighted_clusters: {clusters: [
 			{name: empty, weight: 1}, {name: gone, weight: 2}, {name: unused, weight: 0}]}}}`)},
 			"http://shop.test", []string{
@@ -143,7 +151,7 @@ func TestForward(t *testing.T) {
 			"http://10.0.0.1", []string{"'listener':'own'"}},
 		{"UDP", []string{udpListener("matcher: {on_no_match: " + udpAction("web") + "}")}, "udp://dns.test:53", []string{"'cluster':'web','weight':1"}},
 		{"UDP split", []string{udpListener("matcher: {matcher_list: {matchers: [" + udpShare(7, "web") + ", " + udpShare(2, "empty") + "]}}")},
-			"udp://dns.test:53", []string{"'cluster':'web','weight':3", "'cluster':'empty','weight':5", "'failing':{'percent':20}"}},
+			"udp://dns.test:53", []string{"'cluster':'web','weight':3", "'cluster':'empty','weight':5", "datagrams of 20% of clients"}},
 	})
 }
 
@@ -201,7 +209,7 @@ func TestUnknown(t *testing.T) {
 		{"expensive rewrite", []string{routes("", `{match: {prefix: /}, route: {cluster: web, regex_rewrite: {pattern: {regex: "a*b|a"}, substitution: x}}}`)},
 			"http://shop.test/" + strings.Repeat("a", 8000), []string{"too expensive", "!backends"}},
 		{"local reply", []string{routes(`local_reply_config: {mappers: [{filter: {response_flag_filter: {}}, status_code: 503}]}, `, "")},
-			"http://shop.test", []string{"may change the status 404", "!'status'"}},
+			"http://shop.test", []string{"may change the status", "!'status'"}},
 	})
 }
 

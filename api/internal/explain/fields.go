@@ -53,7 +53,8 @@ var knownFields = map[protoreflect.FullName]string{
 	managerPackage + "HttpConnectionManager": `rds route_config http_filters common_http_protocol_options
 		http_protocol_options scheme_header_transformation max_request_headers_kb use_remote_address xff_num_trusted_hops
 		original_ip_detection_extensions upgrade_configs normalize_path merge_slashes path_with_escaped_slashes_action
-		local_reply_config strip_matching_host_port strip_any_host_port strip_trailing_host_dot add_user_agent via ;
+		local_reply_config strip_matching_host_port strip_any_host_port strip_trailing_host_dot add_user_agent via
+		append_x_forwarded_port ;
 		codec_type stat_prefix tracing http1_safe_max_connection_duration http2_protocol_options http3_protocol_options
 		server_name server_header_transformation stream_idle_timeout stream_flush_timeout request_timeout
 		request_headers_timeout drain_timeout drain_timeout_jitter delayed_close_timeout access_log access_log_options
@@ -61,7 +62,7 @@ var knownFields = map[protoreflect.FullName]string{
 		generate_request_id preserve_external_request_id always_set_request_id_in_response forward_client_cert_details
 		set_current_client_cert_details forward_client_cert_matcher proxy_100_continue request_id_extension
 		represent_ipv4_remote_address_as_ipv4_mapped_ipv6 stream_error_on_invalid_http_message proxy_status_config
-		append_x_forwarded_port append_local_overload add_proxy_protocol_connection_state record_route_resolution_stats`,
+		append_local_overload add_proxy_protocol_connection_state record_route_resolution_stats`,
 	managerPackage + "HttpFilter": `name typed_config config_discovery disabled ; is_optional`,
 	"envoy.config.core.v3.HttpProtocolOptions": `headers_with_underscores_action max_headers_count ; idle_timeout
 		max_connection_duration max_connection_duration_jitter max_response_headers_kb max_stream_duration

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,7 +26,7 @@ const passiveFilters = `alternate_protocols_cache bandwidth_limit buffer compres
 
 // runFilters evaluates the HTTP filters that it can, and names the other active ones.
 func (x *exchange) runFilters() error {
-	for _, f := range x.manager.GetHttpFilters() {
+	for _, f := range x.filters {
 		if err := understood(f); err != nil {
 			return err
 		}
@@ -46,7 +47,7 @@ func (x *exchange) runFilters() error {
 		case "health_check":
 			evaluated = x.runHealthCheck(f.GetName(), config) == nil
 		case "lua":
-			evaluated = x.answerChallenge(overrides)
+			evaluated = x.answerChallenge(f.GetName(), overrides)
 		default:
 			evaluated = hasWord(passiveFilters, kind)
 		}
@@ -134,23 +135,26 @@ func (x *exchange) runHealthCheck(name string, config *anypb.Any) error {
 	}
 	err := understood(&check)
 	if err == nil && !check.GetPassThroughMode().GetValue() {
-		x.out.Failing = nil
 		x.respond(http.StatusOK, "filter %s answers health checks, with 503 while the proxy is draining", name)
 	}
 	return err
 }
 
-// answerChallenge recognizes the Lua script with which our own routes answer ACME challenges on
-// versions of Envoy that cannot format a direct response.
-func (x *exchange) answerChallenge(overrides []*anypb.Any) bool {
+// challengePath matches the paths that the translator's challenge filter answers.
+var challengePath = regexp.MustCompile(`^/\.well-known/acme-challenge/[\w-]+$`)
+
+// answerChallenge evaluates our own Lua scripts for ACME challenges: the translator's, and the one that
+// "ecpctl certificates route" adds for old versions of Envoy. It reports whether the filter is one.
+func (x *exchange) answerChallenge(filter string, overrides []*anypb.Any) bool {
 	var lua luav3.LuaPerRoute
-	if x.route.GetDirectResponse() == nil || cmp.Or(overrides...).UnmarshalTo(&lua) != nil {
-		return false
-	}
+	_ = cmp.Or(overrides...).UnmarshalTo(&lua) // without a script, it is not ours
 	script := lua.GetSourceCode().GetInlineString()
-	if !strings.Contains(script, `acme%-challenge/`) || !strings.Contains(script, `:respond({[":status"] = "200"`) {
-		return false
+	generated := filter == fsm.GeneratedPrefix+"acme-challenge" && x.route.GetName() == "acme-challenge"
+	switch {
+	case generated && !challengePath.MatchString(x.headers[":path"]):
+		x.respond(http.StatusNotFound, "the path has no valid ACME challenge token")
+	case generated, filter == "answers-to-authorities" && strings.Contains(script, `:respond({[":status"] = "200"`):
+		x.respond(http.StatusOK, "the route answers ACME HTTP-01 challenges")
 	}
-	x.respond(http.StatusOK, "the route answers ACME HTTP-01 challenges")
-	return true
+	return x.concluded()
 }

@@ -244,7 +244,7 @@ func (e *evaluation) runNetworkFilters(filters []*listenerv3.Filter, encrypted b
 			return fmt.Errorf("explain cannot evaluate network filter %s", f.GetName())
 		}
 	}
-	e.conclude(wire.ExplainNoRoute, "Envoy closes the connection: the filter chain has no filter that proxies it")
+	e.conclude(wire.ExplainNoRoute, "Envoy closes the connection: the filter chain has no route or proxy filter")
 	return nil
 }
 

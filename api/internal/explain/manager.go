@@ -26,9 +26,12 @@ type exchange struct {
 	headers map[string]string
 
 	// These are nil until they are selected.
-	config *routev3.RouteConfiguration
-	host   *routev3.VirtualHost
-	route  *routev3.Route
+	config   *routev3.RouteConfiguration
+	host     *routev3.VirtualHost
+	branches []branch
+	// route and filters belong to the branch that is being evaluated.
+	route   *routev3.Route
+	filters []*hcmv3.HttpFilter
 }
 
 // serveHTTP evaluates an HTTP connection manager.
@@ -37,19 +40,9 @@ func (e *evaluation) serveHTTP(config *anypb.Any) error {
 	if err := unpack(config, x.manager); err != nil {
 		return err
 	}
-	for _, step := range []func() error{
-		x.decodeHeaders, x.normalizePath, x.normalizeHost, x.setScheme,
-		x.loadRoutes, x.selectRoute, x.upgrade, x.runFilters, x.act,
-	} {
-		if err := step(); err != nil {
-			return err
-		}
-		if e.concluded() {
-			break
-		}
-	}
-	if e.out.Status == 0 {
-		return nil
+	err := e.run(x.decodeHeaders, x.normalizePath, x.normalizeHost, x.setScheme, x.loadRoutes, x.selectRoute, x.followBranches)
+	if err != nil || e.out.Status == 0 && len(e.out.OtherResponses) == 0 {
+		return err
 	}
 	if x.isGRPC() {
 		e.note("Envoy converts its own responses to gRPC requests into a gRPC status")
@@ -57,7 +50,7 @@ func (e *evaluation) serveHTTP(config *anypb.Any) error {
 	if slices.ContainsFunc(x.manager.GetLocalReplyConfig().GetMappers(), func(m *hcmv3.ResponseMapper) bool {
 		return m.GetStatusCode() != nil
 	}) {
-		return fmt.Errorf("local_reply_config may change the status %d: %s", e.out.Status, e.out.Detail)
+		return errors.New(strings.TrimSuffix("local_reply_config may change the status of Envoy's response: "+e.out.Detail, ": "))
 	}
 	return nil
 }
@@ -141,21 +134,34 @@ func (x *exchange) setScheme() error {
 	return nil
 }
 
-// volatileHeaders are set or removed by Envoy before routing, depending on the connection.
-const volatileHeaders = `x-forwarded-for x-forwarded-port x-forwarded-client-cert x-request-id connection upgrade keep-alive
-	proxy-connection transfer-encoding te expect http2-settings :protocol`
+// Before routing, Envoy may set or remove these headers, depending on the client's connection. It may
+// also remove any that start with "x-envoy-".
+const (
+	settableHeaders = `x-forwarded-for x-forwarded-client-cert x-request-id x-envoy-internal x-envoy-external-address
+		x-envoy-downstream-service-cluster x-envoy-downstream-service-node x-envoy-local-overloaded`
+	removableHeaders = `connection upgrade keep-alive proxy-connection transfer-encoding te expect http2-settings
+		x-forwarded-port`
+)
 
 // header returns the value of a header as routes see it.
 func (x *exchange) header(name string) (value string, present bool, err error) {
 	name = headerKey(name)
 	value, present = x.headers[name]
+	var volatile bool
 	switch {
+	case name == ":scheme": // Envoy derives it from x-forwarded-proto for HTTP/1.1 clients only
+		volatile = value != x.headers["x-forwarded-proto"]
 	case x.isWebSocket() && (name == "upgrade" || name == "connection"):
-	case hasWord(volatileHeaders, name), strings.HasPrefix(name, "x-envoy-"),
-		name == "via" && x.manager.GetVia() != "", name == "user-agent" && !present && x.manager.GetAddUserAgent().GetValue(),
-		// Envoy derives :scheme from x-forwarded-proto for HTTP/1.1 clients only.
-		name == ":scheme" && value != x.headers["x-forwarded-proto"],
-		present && slices.ContainsFunc(x.config.GetInternalOnlyHeaders(), func(h string) bool { return lower(h) == name }):
+	case hasWord(settableHeaders, name), name == "via" && x.manager.GetVia() != "",
+		name == "x-forwarded-port" && x.manager.GetAppendXForwardedPort():
+		volatile = true
+	case present:
+		volatile = hasWord(removableHeaders, name) || strings.HasPrefix(name, "x-envoy-") ||
+			slices.ContainsFunc(x.config.GetInternalOnlyHeaders(), func(h string) bool { return lower(h) == name })
+	default:
+		volatile = name == "user-agent" && x.manager.GetAddUserAgent().GetValue()
+	}
+	if volatile {
 		err = fmt.Errorf("header %s depends on the client's connection, because Envoy may set or remove it", name)
 	}
 	return value, present, err
@@ -192,7 +198,7 @@ func (x *exchange) upgrade() error {
 			continue
 		}
 		if len(c.GetFilters()) > 0 {
-			x.manager.HttpFilters = c.GetFilters()
+			x.filters = c.GetFilters()
 		}
 		enabled = c.GetEnabled() == nil || c.GetEnabled().GetValue()
 	}

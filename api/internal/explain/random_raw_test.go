@@ -192,7 +192,7 @@ func (g *generator) headerMatcher() string {
 	if g.chance(25) {
 		return g.pick(`{name: ":method", string_match: {exact: POST}}`, `{name: ":authority", string_match: {suffix: .test}}`,
 			`{name: host, string_match: {exact: shop.test}}`, `{name: ":path", string_match: {contains: "q="}}`,
-			`{name: x-forwarded-proto, string_match: {exact: https}}`, `{name: ":scheme", string_match: {exact: http}}`)
+			`{name: upgrade, string_match: {exact: websocket}}`, `{name: x-forwarded-proto, string_match: {exact: https}}`, `{name: ":scheme", string_match: {exact: http}}`)
 	}
 	return "{name: " + g.pick("x-a", "x-a", "X-A", "x-b", "x_c") + ", " + g.maybe(30, "invert_match: true") +
 		g.maybe(20, "treat_missing_header_as_empty: true") + g.pick("", "present_match: true", "present_match: false",

@@ -28,7 +28,7 @@ type skip struct {
 	pathMatches bool
 }
 
-// selectRoute sets x.host and x.route, unless none matches. That is no conclusion yet, because a
+// selectRoute sets x.host and x.branches, unless none matches. That is no conclusion yet, because a
 // filter may still answer the request.
 func (x *exchange) selectRoute() error {
 	name, err := x.hostName()
@@ -45,7 +45,8 @@ func (x *exchange) selectRoute() error {
 	if x.headers["x-forwarded-proto"] != "https" {
 		switch x.host.GetRequireTls() {
 		case routev3.VirtualHost_ALL:
-			x.route = &routev3.Route{Action: &routev3.Route_Redirect{}}
+			// A redirect without settings stands for require_tls.
+			x.branches = []branch{{route: &routev3.Route{Action: &routev3.Route_Redirect{}}, percent: 100}}
 			return nil
 		case routev3.VirtualHost_EXTERNAL_ONLY:
 			return errors.New("the virtual host redirects to HTTPS unless the client has an internal address")
@@ -94,34 +95,38 @@ func selectHost(hosts []*routev3.VirtualHost, name string) (best *routev3.Virtua
 	return best
 }
 
-// matchRoutes selects the first route that matches, and returns those before it.
+// matchRoutes selects the first route that matches, and returns those before it. If that route matches
+// only a fraction of the requests, it also selects the routes that share the rest with it. Envoy
+// draws one random number per request, so their fractions are cumulative.
 func (x *exchange) matchRoutes(routes []*routev3.Route) (skipped []skip, err error) {
+	covered := 0.0
 	for i, route := range routes {
 		s := skip{index: i}
 		s.Route = routeName(routes, i)
-		if s.Reason, s.pathMatches, err = x.mismatch(route.GetMatch()); s.Reason != "" {
+		upTo := 0.0
+		if s.Reason, s.pathMatches, err = x.mismatch(route.GetMatch()); s.Reason == "" && err == nil {
+			upTo, err = x.percent(route.GetMatch().GetRuntimeFraction())
+		}
+		if err != nil {
+			return skipped, fmt.Errorf("route %s: %w", s.Route, err)
+		}
+		if upTo <= covered {
+			s.Reason = cmp.Or(s.Reason, "its runtime_fraction selects no requests")
 			skipped = append(skipped, s)
 			continue
 		}
-		percent := 100.0
-		if err == nil {
-			percent, err = x.percent(route.GetMatch().GetRuntimeFraction())
+		if n := len(x.branches); n > 0 && (n >= maxBackends || !sharesRequests(x.branches[n-1].route, route)) {
+			break
 		}
-		switch {
-		case err != nil:
-			return skipped, fmt.Errorf("route %s: %w", s.Route, err)
-		case percent == 0:
-			s.Reason = "its runtime_fraction is 0"
-			skipped = append(skipped, s)
-		case percent == 100:
-			x.route, x.out.Match = route, describePath(route.GetMatch())
-			x.setRoute(s.Route)
-			return skipped, understood(route)
-		case i+1 < len(routes) && isFailingShare(route, routes[i+1]):
-			x.out.Failing = &wire.FailingShare{Percent: percent, Status: int(route.GetDirectResponse().GetStatus())}
-		default:
-			return skipped, fmt.Errorf("route %s matches a random %.4g%% of such requests (runtime_fraction)", s.Route, percent)
+		x.branches, covered = append(x.branches, branch{route: route, percent: upTo - covered}), upTo
+		x.out.Match = describePath(route.GetMatch())
+		x.setRoute(s.Route)
+		if err := understood(route); err != nil || covered == 100 {
+			return skipped, err
 		}
+	}
+	if covered > 0 {
+		return skipped, fmt.Errorf("route %s matches a random %.4g%% of such requests (runtime_fraction)", x.out.Route, covered)
 	}
 	return skipped, nil
 }
@@ -133,16 +138,26 @@ func routeName(routes []*routev3.Route, i int) string {
 	return fmt.Sprintf("routes[%d]", i)
 }
 
-// isFailingShare reports whether route fails a fraction of the requests that next would forward.
-func isFailingShare(route, next *routev3.Route) bool {
+// sharesRequests reports whether a fractional route and the next matching one are parts of one rule:
+// they have the same name, or the first fails some of the requests that the second would forward.
+func sharesRequests(route, next *routev3.Route) bool {
+	first, second := route.GetMatch().GetRuntimeFraction(), next.GetMatch().GetRuntimeFraction()
+	if second != nil && first.GetDefaultValue().GetDenominator() != second.GetDefaultValue().GetDenominator() {
+		return false
+	}
+	if route.GetName() != "" && route.GetName() == next.GetName() {
+		return true
+	}
 	match := proto.CloneOf(route.GetMatch())
 	match.RuntimeFraction = nil
 	return route.GetDirectResponse().GetStatus() >= 400 && next.GetRoute() != nil && proto.Equal(match, next.GetMatch())
 }
 
 // setSkipped lists the most useful skipped routes: a route whose path matches was probably meant to
-// match.
+// match. Routes with the same name count as one.
 func (x *exchange) setSkipped(skipped []skip) {
+	skipped = slices.DeleteFunc(skipped, func(s skip) bool { return s.Route == x.out.Route })
+	skipped = slices.CompactFunc(skipped, func(a, b skip) bool { return a.Route == b.Route })
 	if len(skipped) > maxSkipped {
 		x.out.MoreSkipped = len(skipped) - maxSkipped
 		near := slices.DeleteFunc(slices.Clone(skipped), func(s skip) bool { return !s.pathMatches })

@@ -98,7 +98,8 @@ func (e *evaluation) splitUDP(matcher *xdsmatcherv3.Matcher) ([]wire.ExplainedBa
 		return backends, err
 	}
 	if first != nil && left > 0 {
-		e.out.Failing = &wire.FailingShare{Percent: 100 * float64(left) / float64(first.GetModulo())}
+		e.warn("Envoy drops the datagrams of %.4g%% of clients, for which the matcher has no route",
+			100*float64(left)/float64(first.GetModulo()))
 	}
 	return backends, nil
 }
