@@ -2,13 +2,11 @@ package document
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"strings"
 	"sync"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	kjson "sigs.k8s.io/json"
@@ -25,8 +23,6 @@ const (
 	//
 	// It bounds the time of the steps that cannot be cancelled, which are all but the CEL rules.
 	maxDocumentValues = 10_000
-	// maxDigests is the number of valid documents that a Validator remembers, in about 6 MB.
-	maxDigests = 1 << 15
 )
 
 // caKey is the only key of a ConfigMap that is stored.
@@ -35,15 +31,11 @@ const caKey = "ca.crt"
 // Validator admits incoming objects as the Kubernetes API server would. It is safe for concurrent use.
 type Validator struct {
 	schemas map[string]func() (*schema, error)
-	// valid has the digests of recent stored forms that match their schemas. Validation takes most of
-	// the time, and a pipeline sends the same directory for every diff, dry run and change.
-	valid *lru.Cache[[sha256.Size]byte, struct{}]
 }
 
 // NewValidator returns a Validator. It compiles the schema of each kind on first use.
 func NewValidator() *Validator {
-	valid, _ := lru.New[[sha256.Size]byte, struct{}](maxDigests) // fails only if the size is not positive
-	v := &Validator{schemas: map[string]func() (*schema, error){}, valid: valid}
+	v := &Validator{schemas: map[string]func() (*schema, error){}}
 	for _, kind := range allKinds() {
 		v.schemas[kind] = sync.OnceValues(func() (*schema, error) { return compileSchema(kind) })
 	}
@@ -51,7 +43,8 @@ func NewValidator() *Validator {
 }
 
 // Admit returns the stored form of a JSON object, or nil and its errors. Their paths are relative to
-// the object. Admitting a stored form returns the same bytes.
+// the object. Admitting a stored form returns the same bytes. A typical route takes a millisecond,
+// mostly for the CEL rules, so callers that see the same text repeatedly should cache the result.
 //
 // If the context ends, Admit returns an error although the object may be valid, so callers should
 // check the context before they report errors.
@@ -82,40 +75,20 @@ func (v *Validator) admit(ctx context.Context, raw []byte) (*Document, []wire.Fi
 	if ca, _ := child(object, "data")[caKey].(string); strings.Contains(ca, "PRIVATE KEY") {
 		return nil, refuse("data."+caKey, "contains a private key, but documents are not encrypted; keep only the certificates")
 	}
-	stored, errs := v.storedForm(ctx, kind, object)
+	s, err := v.schemas[kind]()
+	if err != nil {
+		return nil, refuse("", "load the schema of %s: %v", kind, err)
+	}
+	if errs = s.normalize(object); errs == nil {
+		errs = s.validate(ctx, object)
+	}
 	if errs != nil {
 		for i := range errs {
 			errs[i].Detail += versionHint(kind, version, errs[i].Path)
 		}
 		return nil, errs
 	}
-	return newDocument(kind, stored)
-}
-
-// storedForm applies the schema of a kind to an object, and encodes the result.
-func (v *Validator) storedForm(ctx context.Context, kind string, object map[string]any) ([]byte, []wire.FieldError) {
-	s, err := v.schemas[kind]()
-	if err != nil {
-		return nil, refuse("", "load the schema of %s: %v", kind, err)
-	}
-	if errs := s.normalize(object); errs != nil {
-		return nil, errs
-	}
-	stored, err := json.Marshal(object)
-	if err != nil {
-		return nil, refuse("", "encode the document: %v", err)
-	}
-	if errs := checkSize(stored); errs != nil {
-		return nil, errs
-	}
-	digest := sha256.Sum256(stored)
-	if _, known := v.valid.Get(digest); !known {
-		if errs := s.validate(ctx, object); errs != nil {
-			return nil, errs
-		}
-		v.valid.Add(digest, struct{}{})
-	}
-	return stored, nil
+	return newDocument(kind, object)
 }
 
 // decode parses an object as the API server does: integers become int64, and duplicate keys are errors.
@@ -143,8 +116,15 @@ func decode(raw []byte) (map[string]any, []wire.FieldError) {
 	return object, errs
 }
 
-// newDocument decodes a stored form that matches its schema, and validates its metadata.
-func newDocument(kind string, stored []byte) (*Document, []wire.FieldError) {
+// newDocument encodes an object that matches its schema, and validates its metadata.
+func newDocument(kind string, object map[string]any) (*Document, []wire.FieldError) {
+	stored, err := json.Marshal(object)
+	if err != nil {
+		return nil, refuse("", "encode the document: %v", err)
+	}
+	if errs := checkSize(stored); errs != nil {
+		return nil, errs
+	}
 	typed := newObject(kind)
 	if err := json.Unmarshal(stored, typed); err != nil {
 		return nil, refuse("", "%s", shorten(err.Error()))
