@@ -141,3 +141,14 @@ func TestSources(t *testing.T) {
 		t.Errorf("a new leader sends what nobody has changed: %+v", f)
 	}
 }
+
+func TestRoutes(t *testing.T) {
+	bin, err := local.Binaries(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := measured(t, "routes", "--hostnames", "3", "--changes", "2", "--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json")
+	if f := r.Servers[1].figure("3 hostnames: until Envoy serves a change, p50"); f == nil || f.Value <= 0 || f.Ratio == nil {
+		t.Errorf("%s: %+v", r.Servers[1].Server, f)
+	}
+}

@@ -1,0 +1,241 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/deploy/local/launch"
+)
+
+const (
+	// probePause is the time between requests that look for a change.
+	probePause = 2 * time.Millisecond
+	// routePause lets the nodes and Envoy finish one change before the next.
+	routePause = 300 * time.Millisecond
+)
+
+type routesOptions struct {
+	clusterOptions
+
+	envoy     string
+	hostnames []int
+	changes   int
+}
+
+func (a *app) routesCommand() *cobra.Command {
+	o := &routesOptions{}
+	cmd := &cobra.Command{
+		Use:   "routes",
+		Short: "Measure how long a route change takes to reach a real Envoy",
+		Long: `routes starts a three-node cluster and one Envoy, and configures many hostnames with one route
+each. It then changes one route at a time, and measures the time from submitting the change until
+Envoy serves it.
+
+Each change is sent as one HTTPRoute and, on another cluster, as a minimal raw route configuration
+with all hostnames. Ratios are relative to the raw change. All traffic stays on 127.0.0.1.`,
+		Example: `  ecpbench routes
+  ecpbench routes --hostnames 100,1000,10000 --changes 50`,
+		Args: cobra.NoArgs,
+	}
+	f := cmd.Flags()
+	o.addCluster(f, 1)
+	f.StringVar(&o.envoy, "envoy", "", "path to the Envoy binary (default: $ENVOY_BIN, the one that make installs, or envoy in the PATH)")
+	f.IntSliceVar(&o.hostnames, "hostnames", []int{500, 5000}, "numbers of hostnames to measure")
+	f.IntVar(&o.changes, "changes", 20, "number of changes per round")
+	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := o.check(); err != nil {
+			return err
+		}
+		return a.measureClusters(cmd.Context(), "routes", &o.clusterOptions, ClusterSetup{}, o.measure)
+	}
+	return cmd
+}
+
+func (o *routesOptions) check() (err error) {
+	for _, n := range o.hostnames {
+		if n < 1 {
+			return misuse("--hostnames includes %d; each number must be at least 1", n)
+		}
+	}
+	if o.changes < 1 {
+		return misuse("--changes is %d; it must be at least 1", o.changes)
+	}
+	if o.envoy == "" {
+		o.envoy, err = launch.FindEnvoy()
+	} else {
+		o.envoy, err = exec.LookPath(o.envoy)
+	}
+	if err != nil {
+		return misuse("%v; --envoy selects the binary", err)
+	}
+	return o.clusterOptions.check()
+}
+
+// routeSample is the result of one round. CPU times are sums over all changes.
+type routeSample struct {
+	accepted, served   []time.Duration
+	nodeCPU, envoyCPU  time.Duration
+	initial            time.Duration
+	leaderResidentSize uint64
+}
+
+func (o *routesOptions) measure(ctx context.Context, r *clusterRun) error {
+	const raw, documents = "raw", "documents"
+	r.result.Servers = []outcome{{Server: raw}, {Server: documents}}
+	for _, n := range o.hostnames {
+		samples, err := runRounds(r.app, r.rounds, []string{raw, documents}, func(way string) (*routeSample, error) {
+			return withCluster(ctx, r, threenodes.ECP, false, func(ctx context.Context, c *threenodes.Cluster) (*routeSample, error) {
+				return o.measureSites(ctx, c, r.dir, &sites{count: n, documents: way == documents})
+			})
+		}, func(s *routeSample) string { return fmt.Sprintf("%d hostnames served after %s", n, seconds(s.initial)) })
+		if err != nil {
+			return err
+		}
+		for i := range r.result.Servers {
+			out := &r.result.Servers[i]
+			out.Figures = append(out.Figures, o.figures(strconv.Itoa(n)+" hostnames: ", samples[out.Server])...)
+		}
+	}
+	r.result.compare(raw)
+	return nil
+}
+
+func (o *routesOptions) figures(prefix string, all []*routeSample) []figure {
+	perChange := func(d time.Duration) float64 { return micros(d) / 1000 / float64(o.changes) }
+	return append(quantiles(prefix+"until Envoy serves a change", "ms", time.Millisecond, all, func(s *routeSample) []time.Duration { return s.served }),
+		quantiles(prefix+"until the API responds", "ms", time.Millisecond, all, func(s *routeSample) []time.Duration { return s.accepted })[0],
+		median(prefix+"CPU of all nodes per change", "ms", all, func(s *routeSample) float64 { return perChange(s.nodeCPU) }),
+		median(prefix+"CPU of Envoy per change", "ms", all, func(s *routeSample) float64 { return perChange(s.envoyCPU) }),
+		median(prefix+"memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leaderResidentSize) / (1 << 20) }),
+		median(prefix+"until Envoy serves all of them", "s", all, func(s *routeSample) float64 { return s.initial.Seconds() }))
+}
+
+// measureSites measures one way to configure one number of hostnames.
+func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster, dir string, s *sites) (_ *routeSample, err error) {
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer backend.Close()
+	ports, err := launch.FreePorts(1)
+	if err != nil {
+		return nil, err
+	}
+	s.port, s.backend = ports[0], backend.Listener.Addr().String()
+	leader, err := c.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	api, err := client.New(client.Options{Servers: []string{c.URL(leader)}})
+	if err != nil {
+		return nil, err
+	}
+	defer api.Close()
+	if _, err := api.PutFleet(ctx, fleetName(0), wire.FleetPut{}); err != nil {
+		return nil, err
+	}
+	envoy, err := o.startEnvoy(ctx, dir, c.XDS(leader))
+	if err != nil {
+		return nil, err
+	}
+	defer envoy.Kill()
+
+	out := &routeSample{}
+	if _, out.initial, err = s.deliver(ctx, api, s.all(), 0); err != nil {
+		return nil, err
+	}
+	pids := []int{envoy.Pid()}
+	for i := range threenodes.Members {
+		pids = append(pids, c.PID(i))
+	}
+	err = pause(ctx, routePause)
+	envoyStart, nodeStart, errStart := cpuOf(pids)
+	for version := 1; version <= o.changes && err == nil; version++ {
+		var accepted, served time.Duration
+		if accepted, served, err = s.deliver(ctx, api, s.change(version), version); err == nil {
+			out.accepted, out.served, err = append(out.accepted, accepted), append(out.served, served), pause(ctx, routePause)
+		}
+	}
+	envoyEnd, nodeEnd, errEnd := cpuOf(pids)
+	memory, errMemory := readMemory(c.PID(leader))
+	out.envoyCPU, out.nodeCPU, out.leaderResidentSize = envoyEnd-envoyStart, nodeEnd-nodeStart, memory.resident
+	return out, errors.Join(err, errStart, errEnd, errMemory)
+}
+
+func (o *routesOptions) startEnvoy(ctx context.Context, dir, xds string) (*launch.Envoy, error) {
+	config, err := bootstrap.Envoy(bootstrap.Options{Proxy: "bench", Fleet: fleetName(0), XDS: []string{xds}})
+	if err != nil {
+		return nil, err
+	}
+	if dir, err = os.MkdirTemp(dir, "envoy-"); err != nil {
+		return nil, err
+	}
+	return launch.StartEnvoy(ctx, launch.EnvoyOptions{Bin: o.envoy, Bootstrap: config, Dir: dir})
+}
+
+// cpuOf returns the CPU time of the first process, and the sum of the others.
+func cpuOf(pids []int) (first, others time.Duration, err error) {
+	for i, pid := range pids {
+		used, err := readCPU(pid)
+		if err != nil {
+			return 0, 0, err
+		}
+		if others += used.total(); i == 0 {
+			first, others = others, 0
+		}
+	}
+	return first, others, nil
+}
+
+// deliver submits a change, and waits until Envoy serves the given version of the changing route.
+func (s *sites) deliver(ctx context.Context, api *client.Client, set wire.ChangeSet, version int) (accepted, served time.Duration, err error) {
+	set.Strategy = &wire.Strategy{Preset: "now"}
+	start := time.Now()
+	if _, err := api.Change(ctx, fleetName(0), set, client.ChangeOptions{}); err != nil {
+		return 0, 0, err
+	}
+	accepted = time.Since(start)
+	ctx, cancel := context.WithTimeout(ctx, threenodes.RequestTimeout)
+	defer cancel()
+	for {
+		got, err := s.servedVersion(ctx)
+		if got == strconv.Itoa(version) {
+			return accepted, time.Since(start), nil
+		}
+		if err != nil && version > 0 {
+			return 0, 0, fmt.Errorf("a request failed during change %d: %w", version, err)
+		}
+		if stopped := pause(ctx, probePause); stopped != nil {
+			return 0, 0, fmt.Errorf("wait for Envoy to serve change %d: %w", version, errors.Join(stopped, err))
+		}
+	}
+}
+
+func (s *sites) servedVersion(ctx context.Context) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+launch.Loopback(s.port), http.NoBody)
+	if err != nil {
+		return "", err
+	}
+	request.Host = siteName(s.changing())
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	if _, err := io.Copy(io.Discard, response.Body); err != nil || response.StatusCode != http.StatusOK {
+		return "", errors.Join(fmt.Errorf("status %s", response.Status), err)
+	}
+	return response.Header.Get(versionHeader), nil
+}
