@@ -63,7 +63,7 @@ created and those that someone has changed in the meantime.
 Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run
-  ecpctl apply -R -f k8s/ --fleet edge --gateway infra/public --skip-kind BackendTrafficPolicy
+  ecpctl apply -R -f k8s/ --fleet store --gateway infra/public --skip-kind BackendTrafficPolicy
   ecpctl apply -f edge/ --fleet edge --strict --atomic
   ecpctl apply -f listener.yaml -f clusters.yaml --fleet edge --expect-revision 12
   ecpctl get resources --fleet edge -o json | ecpctl apply -f - --fleet staging

@@ -11,7 +11,7 @@ func (a *app) deleteCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "delete",
 		Short: "Delete tenants, fleets, documents, resources and proxies",
-		Example: `  ecpctl delete document --fleet edge HTTPRoute/default/shop
+		Example: `  ecpctl delete document --fleet store HTTPRoute/shop/cart
   ecpctl delete resource --fleet edge listener old
   ecpctl delete proxy edge-7`,
 	}, a.deleteTenant(), a.deleteFleet(), a.deleteDocument(), a.deleteResource(), a.deleteProxy())
@@ -71,8 +71,8 @@ func (a *app) deleteDocument() *cobra.Command {
 		Long: `Delete documents, and the Envoy resources that were generated from them. "ecpctl get documents" lists
 the IDs. A document that others depend on, such as a Gateway with routes, can only be deleted
 together with them. Endpoints and secrets are not deleted.`,
-		Example: `  ecpctl delete document --fleet edge HTTPRoute/default/shop
-  ecpctl delete document --fleet edge HTTPRoute/shop/cart Service/shop/cart --wait`,
+		Example: `  ecpctl delete document --fleet store HTTPRoute/shop/cart
+  ecpctl delete document --fleet store HTTPRoute/shop/catalog Namespace/shop --dry-run`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	a.runChange(cmd, func(set *wire.ChangeSet, ids []string) { set.DeleteDocuments = ids })

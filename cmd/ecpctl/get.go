@@ -16,7 +16,7 @@ func (a *app) getCommand() *cobra.Command {
 		Use:   "get",
 		Short: "Show tenants, fleets, documents, resources and revisions",
 		Example: `  ecpctl get fleets
-  ecpctl get documents --fleet edge
+  ecpctl get documents --fleet store
   ecpctl get resources --fleet edge --type cluster`,
 	}, a.getTenants(), a.getFleets(), a.getDocuments(), a.getResources(), a.getRevisions())
 }

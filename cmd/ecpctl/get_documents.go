@@ -25,9 +25,9 @@ and those that indicate a problem, with their reasons. MESSAGE describes the fir
 
 With -o yaml or -o json, print the full objects with their status, in a format that "ecpctl apply"
 accepts.`,
-		Example: `  ecpctl get documents --fleet edge
-  ecpctl get documents --fleet edge HTTPRoute/default/shop -o yaml
-  ecpctl get documents --fleet edge --revision 12 -o yaml > edge-12.yaml`,
+		Example: `  ecpctl get documents --fleet store
+  ecpctl get documents --fleet store HTTPRoute/shop/cart -o yaml
+  ecpctl get documents --fleet store --revision 1 -o yaml > store-1.yaml`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	addFleet(cmd, &fleet, "fleet whose documents to show")

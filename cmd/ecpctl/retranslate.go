@@ -16,8 +16,8 @@ A new version of the control plane may generate different Envoy resources from t
 An upgrade alone changes no fleet: "ecpctl get fleets" marks the affected ones, and the next change
 to their documents includes the difference. Use this command to review the difference and to roll it
 out separately.`,
-		Example: `  ecpctl retranslate --fleet edge --dry-run
-  ecpctl retranslate --fleet edge --wait`,
+		Example: `  ecpctl retranslate --fleet store --dry-run
+  ecpctl retranslate --fleet store --wait`,
 		Args: noArguments,
 	}
 	a.runChange(cmd, func(set *wire.ChangeSet, _ []string) { set.Retranslate = true })

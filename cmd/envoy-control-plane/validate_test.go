@@ -28,6 +28,22 @@ cluster_name: shop
 name: key
 tls_certificate: {certificate_chain: {filename: /missing/cert.pem}, private_key: {filename: /missing/key.pem}}
 `
+	// documents refers to a secret and to endpoints, on lines 7 and 14.
+	documents = `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge, namespace: shop}
+spec:
+  gatewayClassName: any
+  listeners:
+  - {name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: web, namespace: shop}
+spec:
+  parentRefs: [{name: edge}]
+  rules: [{backendRefs: [{name: web, port: 80}]}]
+`
 	hiddenRoute = `"@type": type.googleapis.com/envoy.config.route.v3.RouteConfiguration
 name: main
 virtual_hosts:
@@ -117,6 +133,18 @@ func TestValidate(t *testing.T) {
 		"live data in files": {files{"a.yaml": needsLiveData, "b.yaml": liveData}, "-f . --strict", 0, []string{"3 resources"}},
 		"notice":             {one(hiddenRoute), "-f a.yaml --strict", 0, []string{"notice: a.yaml:8: ", "unreachable"}},
 		"fail on notice":     {one(hiddenRoute), "-f a.yaml --fail-on-notice", 1, []string{"found 1 notice"}},
+		"documents": {one(documents), "-f a.yaml", 0, []string{
+			"warning: a.yaml:7: ", "warning: a.yaml:14: ", "add --assume-endpoints shop/web --assume-secrets shop/cert\n",
+		}},
+		"documents, assumed": {
+			files{"a.yaml": documents, "b.yaml": "{apiVersion: apps/v1, kind: Deployment}"},
+			"-f . --strict --fail-on-notice --gateway shop/edge --skip-kind Deployment --assume-endpoints * --assume-secrets *", 0,
+			[]string{"valid: 2 documents, 0 resources, 0 warnings"},
+		},
+		"invalid document": {
+			one(strings.Replace(documents, "[{name: edge}]", "[{name: edge, sectionName: http}]", 1)), "-f a.yaml", 1,
+			[]string{"error: a.yaml:13: spec.parentRefs[0]", "NoMatchingParent"},
+		},
 		"output of ecpctl get": {
 			one("items:\n- type: route\n  name: main\n  version: 1-a\n  resource:\n    " + strings.ReplaceAll(hiddenRoute, "\n", "\n    ")),
 			"-f a.yaml", 0,

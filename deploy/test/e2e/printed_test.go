@@ -157,6 +157,10 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`certificates put all`), elsewhere: "it needs a DNS server, see TestIssuedWildcard"},
 	{is: regexp.MustCompile(`issuers delete trial`), before: "ecpctl issuers put trial --accept-terms"},
 	{is: regexp.MustCompile(`delete tenant acme`), before: "ecpctl --tenant acme delete fleet edge"},
+	{
+		is:     regexp.MustCompile(`--fleet store\b`),
+		before: "ln -sfn deploy/test/e2e/testdata/k8s k8s; ecpctl apply -R -f k8s/ --fleet store --gateway infra/public",
+	},
 	{is: regexp.MustCompile(`delete fleet staging`), before: "ecpctl create fleet staging"},
 }
 

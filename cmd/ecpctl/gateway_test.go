@@ -1,0 +1,155 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/pki"
+)
+
+const (
+	edgeGateway = `apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge}
+spec:
+  gatewayClassName: any
+  listeners:
+  - {name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: shop}]}}
+---
+`
+	shopRoute = `apiVersion: gateway.networking.k8s.io/v1beta1
+kind: HTTPRoute
+metadata: {name: shop}
+spec:
+  parentRefs: [{name: edge}]
+  rules:
+  - matches: [{headers: [{name: beta, value: "on"}]}]
+    backendRefs:
+    - {name: web, port: 80, weight: 1000000}
+---
+`
+	webEndpoints = `{"@type": ` + envoyfile.TypeEndpoints + `, cluster_name: web,
+endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 10.0.0.1, port_value: 80}}}}]}]}
+---
+`
+)
+
+// kubernetesSecret returns a TLS Secret with a new certificate.
+func kubernetesSecret(t *testing.T, name string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := pki.Init(dir, pki.DefaultTrustDomain); err != nil {
+		t.Fatal(err)
+	}
+	text := "apiVersion: v1\nkind: Secret\nmetadata: {name: " + name + "}\ntype: kubernetes.io/tls\nstringData:\n"
+	for _, part := range []string{"crt", "key"} {
+		content, err := os.ReadFile(filepath.Join(dir, pki.Nodes+"."+part))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += fmt.Sprintf("  tls.%s: %q\n", part, content)
+	}
+	return text + "---\n"
+}
+
+func TestDocumentCommands(t *testing.T) {
+	t.Parallel()
+	server, _ := startAPI(t, "")
+	edge := func(stdin, args string) *result {
+		t.Helper()
+		return ecpctl(t, server, stdin, strings.Fields(args+" --fleet edge")...)
+	}
+	all := shopRoute + edgeGateway + webEndpoints + kubernetesSecret(t, "shop")
+
+	// Errors of the schema and of the translator have a position, and nothing is written.
+	edge(strings.Replace(all, "port: 80,", "port: 80, wieght: 1,", 1), "apply -f -").exits(exitFailed).
+		complains("stdin:9: spec.rules[0].backendRefs[0].wieght: unknown field", "Nothing was written")
+	edge(strings.Replace(all, "{name: web,", "{name: web, namespace: other,", 1), "apply -f -").exits(exitFailed).
+		complains("stdin:9: spec.rules[0].backendRefs[0]", "RefNotPermitted")
+	edge(shopRoute+edgeGateway+"{apiVersion: v1, kind: Secret, metadata: {name: shop}}", "apply -f -").exits(exitFailed).
+		complains("its type is not kubernetes.io/tls", "stdin:17: spec.listeners[0].tls.certificateRefs[0]")
+	slice := "{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: web}}"
+	edge(all+slice, "apply -f - --strict").exits(exitFailed).complains("there is 1 warning")
+	if got := decode[dryRunResult](edge(all+slice, "apply -f - --dry-run -o json")); len(got.Warnings) != 1 || !got.Differs {
+		t.Errorf("dry run: %+v", got)
+	}
+	ecpctl(t, server, all, "apply", "-f", "-").exits(exitUsage).complains("--fleet is required")
+
+	edge(all+kubernetesSecret(t, "webhook"), "apply -f - --strict").exits(exitDone).complains("nothing refers to: webhook").prints(
+		"fleet edge created", "revision 1, 2 changes", "added  document  Gateway/default/edge",
+		"generated resources: 1 cluster added, 1 listener added")
+	secrets := decode[wire.List[wire.Secret]](ecpctl(t, server, "", "secrets", "list", "-o", "json")).Items
+	if len(secrets) != 1 || !slices.Equal(secrets[0].Fleets, []string{"edge"}) {
+		t.Errorf("secrets: %+v", secrets)
+	}
+	edge(shopRoute+kubernetesSecret(t, "shop"), "apply -f -").exits(exitDone).prints("secret shop put", "no difference")
+	edge(kubernetesSecret(t, "shop"), "apply -f -").exits(exitDone).prints("secret shop put")
+
+	edge("", "get documents").exits(exitDone).prints("HTTPRoute/default/shop  Accepted,ResolvedRefs")
+	for _, get := range []string{"documents -o yaml", "documents -o json", "resources -o yaml"} {
+		edge(edge("", "get "+get).exits(exitDone).out, "apply -f - --prune --strict").exits(exitDone).prints("no difference")
+	}
+	edge("", "retranslate").exits(exitDone).prints("no difference")
+
+	// A change of a label generates nothing, but is a change.
+	labelled := strings.Replace(shopRoute, "{name: shop}", "{name: shop, labels: {team: web}}", 1)
+	edge(labelled, "diff -f - --exit-code").exits(exitDiffers).prints("updated document HTTPRoute/default/shop", "+    team: web")
+	edge(labelled, "apply -f -").exits(exitDone).prints("revision 2, 1 change")
+	edge("", "diff --exit-code").exits(exitDiffers).prints("1 change from revision 1 to 2")
+	edge("", "events --kind revision_created").exits(exitDone).prints("revision 2, 1 change, HTTPRoute/default/shop")
+	edge(edge("", "get document HTTPRoute/default/shop --revision 1 -o yaml").out, "apply -f -").prints("revision 3, 1 change")
+
+	edge("", "delete document Gateway/default/edge").exits(exitFailed).complains("HTTPRoute/default/shop")
+	edge("", "delete document HTTPRoute/default/shop --force").exits(exitDone).prints("removed  document  HTTPRoute/default/shop")
+	edge("", "rollback --to 3").exits(exitDone).prints("added  document  HTTPRoute/default/shop")
+}
+
+func TestDocumentsOnOlderNodes(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("GET /version", http.StatusOK, struct{}{})
+	check := func(want string) {
+		t.Helper()
+		for _, dryRun := range []string{"--dry-run=false", "--dry-run"} {
+			ecpctl(t, s.url, shopRoute+webEndpoints, "apply", "-f", "-", "--fleet", "edge", dryRun).exits(exitFailed).complains(want)
+		}
+		if strings.Contains(s.order(), "PUT") {
+			t.Errorf("a part of the input was written: %s", s.order())
+		}
+	}
+	check("older than ecpctl")
+	for code, want := range map[wire.Code]string{wire.CodeUnknownField: "older than ecpctl", wire.CodeNotFinalized: "not_finalized"} {
+		s.onFunc("POST /tenants/default/apply", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			problem(w, code, wire.FieldError{Path: "documents"})
+		})
+		check(want)
+	}
+}
+
+func TestFleetsMarkRetranslation(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("GET /tenants/default/fleets", http.StatusOK, list([]wire.Fleet{{Name: "a"}, {Name: "b", NeedsRetranslation: true}}))
+	ecpctl(t, s.url, "", "get", "fleets").exits(exitDone).prints("-\nb ", `  needs "ecpctl retranslate"`+"\n")
+}
+
+func TestSummarizeConditions(t *testing.T) {
+	t.Parallel()
+	var status documentStatus
+	err := json.Unmarshal([]byte(`{"conditions": [{"type": "Accepted", "status": "True"}], "listeners": [
+		{"conditions": [{"type": "Conflicted", "status": "False"}, {"type": "ResolvedRefs", "status": "True"}]},
+		{"conditions": [{"type": "ResolvedRefs", "status": "False", "reason": "RefNotPermitted", "message": "no grant"},
+			{"type": "OverlappingTLSConfig", "status": "True", "reason": "OverlappingHostnames"}]}]}`), &status)
+	const want = "Accepted,ResolvedRefs=False(RefNotPermitted),OverlappingTLSConfig=True(OverlappingHostnames)"
+	if summary, message := summarizeConditions(status.all()); err != nil || summary != want || message != "no grant" {
+		t.Errorf("got %q, %q, %v", summary, message, err)
+	}
+}

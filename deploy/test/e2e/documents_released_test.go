@@ -1,0 +1,85 @@
+//go:build full
+
+package e2e
+
+import (
+	"encoding/json"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/deploy/local"
+)
+
+// beforeDocumentsCommit is a released version that does not know documents.
+const beforeDocumentsCommit = "a874b7c27d7b955cf8d6625818409517594b8cde"
+
+// TestReleasedClientSparesDocuments checks that no command of a released ecpctl changes documents or
+// the resources generated from them, except for a rollback, which restores both.
+func TestReleasedClientSparesDocuments(t *testing.T) {
+	t.Parallel()
+	program := filepath.Join(releasedBin(t, beforeDocumentsCommit), "ecpctl")
+	pebble, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pebble.Kill)
+	c := startCluster(t, 1, "", "--secrets-key-file", secretsKey(t), "--acme-directories", pebble.Directory)
+	c.ecpctl(0, "", "issuers", "put", "ca", "--accept-terms", "--directory", pebble.Directory, "--directory-ca", pebble.CA)
+	released := func(succeeds bool, stdin, args string) string {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), program, strings.Fields("--server "+c.servers()+" "+args)...)
+		cmd.Stdin = strings.NewReader(stdin)
+		out, err := cmd.CombinedOutput()
+		if (err == nil) != succeeds {
+			t.Errorf("released ecpctl %s: %v\n%s", args, err, out)
+		}
+		return string(out)
+	}
+	k := newKubernetesDirectory(t)
+	c.ecpctl(0, "", k.args("apply")...)
+	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge"})
+	k.serves("/catalog", http.StatusOK)
+	intact := func() {
+		t.Helper()
+		var diff wire.Diff
+		if err := json.Unmarshal([]byte(c.ecpctl(0, "", "diff", "--fleet", "edge", "1", "-o", "json")), &diff); err != nil {
+			t.Fatal(err)
+		}
+		for _, change := range append(diff.Documents, diff.Changed...) {
+			if change.Name != "raw" {
+				t.Errorf("%s %s was %s", change.Type, change.Name, change.Op)
+			}
+		}
+		k.serves("/catalog", http.StatusOK)
+	}
+
+	for _, read := range []string{"get fleets", "history", "events", "proxies"} {
+		released(true, "", read)
+	}
+	for _, read := range []string{"get revisions", "get resources", "diff", "rollout status"} {
+		released(true, "", read+" --fleet edge")
+	}
+	const apply = "apply -f - --fleet edge --prune --force --strategy now"
+	exported := released(true, "", "get resources --fleet edge -o yaml")
+	outputHas(t, released(true, exported, apply), "no difference")
+	released(true, `{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: raw}`, apply)
+	outputHas(t, released(false, strings.ReplaceAll(exported, "/catalog", "/other"), apply), "generated")
+	outputHas(t, released(false, "", "delete resource --fleet edge --force cluster gateway/shop/web/80/http"), "generated")
+	outputHas(t, released(false, "", "certificates route --fleet edge --apply --force"), "generated")
+	intact()
+
+	for _, revert := range []string{"rollback --fleet edge --to 1 --strategy now", "rollout undo --fleet edge"} {
+		c.ecpctl(0, "", "create", "fleet", "edge", "--strategy", "now")
+		k.replace("shop/routes.yaml", "value: /catalog", "value: /catalog/new")
+		c.ecpctl(0, "", k.args("apply", "--wait")...)
+		k.serves("/catalog", http.StatusNotFound)
+		released(true, "", revert)
+		intact()
+	}
+	outputHas(t, c.ecpctl(0, "", "retranslate", "--fleet", "edge"), "no difference")
+}
