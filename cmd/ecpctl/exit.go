@@ -111,6 +111,9 @@ func (a *app) report(cmd *cobra.Command, err error) int {
 		for _, f := range e.Errors {
 			a.note("  %s", clean(withPath(f)))
 		}
+		if cmd.Flag("skip-kind") != nil && strings.Contains(e.Error(), "Gateways in one fleet") {
+			a.note("To apply only one of the Gateways in the input, use --gateway NAMESPACE/NAME.")
+		}
 		if e.Status >= 500 && e.RequestID != "" {
 			a.note("  request id: %s", clean(e.RequestID))
 		}

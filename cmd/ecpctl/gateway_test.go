@@ -70,8 +70,8 @@ func TestDocumentCommands(t *testing.T) {
 	all := shopRoute + edgeGateway + webEndpoints + kubernetesSecret(t, "shop")
 
 	// Errors of the schema and of the translator have a position, and nothing is written.
-	edge(strings.Replace(all, "port: 80,", "port: 80, wieght: 1,", 1), "apply -f -").exits(exitFailed).
-		complains("stdin:9: spec.rules[0].backendRefs[0].wieght: unknown field", "Nothing was written")
+	edge(strings.Replace(all, "port: 80,", "port: 80, share: 1,", 1), "apply -f -").exits(exitFailed).
+		complains("stdin:9: spec.rules[0].backendRefs[0].share: ", "unknown field", "Nothing was written")
 	edge(strings.Replace(all, "{name: web,", "{name: web, namespace: other,", 1), "apply -f -").exits(exitFailed).
 		complains("stdin:9: spec.rules[0].backendRefs[0]", "RefNotPermitted")
 	edge(shopRoute+edgeGateway+"{apiVersion: v1, kind: Secret, metadata: {name: shop}}", "apply -f -").exits(exitFailed).

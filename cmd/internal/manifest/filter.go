@@ -141,9 +141,9 @@ func (l *loader) reportSkipped(usable bool) {
 	if hasObjects && (usable || len(l.errs) > 0) {
 		return
 	}
-	// This is no directory for Kubernetes, or a useless one. The files may be meant for Envoy.
+	// Without usable Kubernetes objects, the files may be meant for Envoy, so report them as such.
 	for _, o := range l.objects {
-		if !l.skips(o) {
+		if !l.skips(o) && (!hasObjects || !o.companion) {
 			_, err := Expand(o.Document)
 			l.ok(err)
 		}

@@ -23,7 +23,8 @@ const beforeDocumentsCommit = "a874b7c27d7b955cf8d6625818409517594b8cde"
 func TestReleasedClientSparesDocuments(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(releasedBin(t, beforeDocumentsCommit), "ecpctl")
-	pebble, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir()})
+	k := newKubernetesDirectory(t)
+	pebble, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: k.port})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +41,6 @@ func TestReleasedClientSparesDocuments(t *testing.T) {
 		}
 		return string(out)
 	}
-	k := newKubernetesDirectory(t)
 	c.ecpctl(0, "", k.args("apply")...)
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge"})
 	k.serves("/catalog", http.StatusOK)
@@ -70,6 +70,7 @@ func TestReleasedClientSparesDocuments(t *testing.T) {
 	released(true, `{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: raw}`, apply)
 	outputHas(t, released(false, strings.ReplaceAll(exported, "/catalog", "/other"), apply), "generated")
 	outputHas(t, released(false, "", "delete resource --fleet edge --force cluster gateway/shop/web/80/http"), "generated")
+	released(true, "", "certificates put shop --names shop.example.com")
 	outputHas(t, released(false, "", "certificates route --fleet edge --apply --force"), "generated")
 	intact()
 

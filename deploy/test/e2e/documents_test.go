@@ -89,6 +89,7 @@ func TestKubernetesDirectory(t *testing.T) {
 		"metadata: {name: shop, namespace: infra}, data: {tls.crt: %s}, stringData: {tls.key: %q}}\n---\n",
 		base64.StdEncoding.EncodeToString([]byte(readText(t, cert))), readText(t, key)))
 
+	outputHas(t, c.ecpctl(1, "", "apply", "-R", "-f", "testdata/k8s", "--fleet", "edge"), "use --gateway")
 	outputHas(t, c.ecpctl(0, "", k.args("apply", "--strict")...), "secret infra/shop put", "HTTPRoute/shop/cart", "Deployment (1)")
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge"})
 	k.serves("/cart", http.StatusOK)
