@@ -76,6 +76,8 @@ func TestDocumentCommands(t *testing.T) {
 		complains("stdin:9: spec.rules[0].backendRefs[0]", "RefNotPermitted")
 	edge(shopRoute+edgeGateway+"{apiVersion: v1, kind: Secret, metadata: {name: shop}}", "apply -f -").exits(exitFailed).
 		complains("its type is not kubernetes.io/tls", "stdin:17: spec.listeners[0].tls.certificateRefs[0]")
+	edge(`{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "a", "name": "b"}}`, "apply -f -").exits(exitFailed).
+		complains("duplicate")
 	slice := "{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: web}}"
 	edge(all+slice, "apply -f - --strict").exits(exitFailed).complains("there is 1 warning")
 	if got := decode[dryRunResult](edge(all+slice, "apply -f - --dry-run -o json")); len(got.Warnings) != 1 || !got.Differs {
@@ -92,6 +94,8 @@ func TestDocumentCommands(t *testing.T) {
 	}
 	edge(shopRoute+kubernetesSecret(t, "shop"), "apply -f -").exits(exitDone).prints("secret shop put", "no difference")
 	edge(kubernetesSecret(t, "shop"), "apply -f -").exits(exitDone).prints("secret shop put")
+
+	ecpctl(t, server, all, "apply", "-f", "-", "--fleet", "other").exits(exitFailed).complains("restricted to other fleets")
 
 	edge("", "get documents").exits(exitDone).prints("HTTPRoute/default/shop  Accepted,ResolvedRefs")
 	for _, get := range []string{"documents -o yaml", "documents -o json", "resources -o yaml"} {

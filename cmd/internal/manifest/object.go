@@ -13,7 +13,11 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-const gatewayGroup = "gateway.networking.k8s.io"
+const (
+	gatewayGroup = "gateway.networking.k8s.io"
+	// lastApplied is the annotation in which kubectl keeps a copy of the whole object.
+	lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+)
 
 // fields is a decoded JSON object. Its accessors treat a value of the wrong type as absent, since
 // validation is the API's job.
@@ -157,10 +161,13 @@ func (o *object) document() (Document, error) {
 		return Document{}, o.errorf("sops", `the %s is encrypted: decrypt it first with "sops decrypt"`, o.kind)
 	case o.name == "":
 		return Document{}, o.errorf("metadata.name", "the %s needs a name, which must be a string", o.kind)
+	case !o.is("ConfigMap") && o.fields["status"] == nil && o.child("metadata")["managedFields"] == nil &&
+		o.annotation(lastApplied) == "":
+		return o.Document, nil // unchanged, so that the API sees any duplicate keys in JSON
 	}
 	delete(o.fields, "status")
 	delete(o.child("metadata"), "managedFields")
-	delete(o.child("metadata").child("annotations"), "kubectl.kubernetes.io/last-applied-configuration")
+	delete(o.child("metadata").child("annotations"), lastApplied)
 	if o.is("ConfigMap") {
 		o.fields["data"] = fields{"ca.crt": o.child("data")["ca.crt"]}
 		delete(o.fields, "binaryData")
