@@ -27,7 +27,8 @@ func (b *builder) resolveSecret(from referrer, ref gatewayv1.SecretObjectReferen
 		return "", failuref(invalid, "%q is not a valid Secret name", to.name)
 	case !b.env.lookUpSecret(name):
 		return "", failuref(invalid, "this fleet has no TLS certificate in the secret %q; apply %s with this document, "+
-			`store it with "ecpctl secrets put", or order it with "ecpctl certificates put"`, name, to.id())
+			`store it with "ecpctl secrets put", or order it with "ecpctl certificates put". If it exists but is `+
+			`restricted to other fleets, add this one with "ecpctl secrets put --fleets"`, name, to.id())
 	}
 	return name, nil
 }
