@@ -138,6 +138,26 @@ func TestDocumentsOnOlderNodes(t *testing.T) {
 	}
 }
 
+func TestSeparateWritesRestrictSecrets(t *testing.T) {
+	t.Parallel()
+	const tenant = " /tenants/default/"
+	s := newCanned(t)
+	fleetEdge(s)
+	s.on("POST"+tenant+"diff", http.StatusOK, wire.Applied{})
+	s.onFunc("POST"+tenant+"apply", func(w http.ResponseWriter, _ *http.Request, body []byte) {
+		if strings.Contains(string(body), `"documents"`) {
+			problem(w, wire.CodeBodyTooLarge)
+		} else {
+			reply(w, http.StatusOK, wire.Applied{Secrets: []wire.SecretWritten{{Name: "shop"}}})
+		}
+	})
+	ecpctl(t, s.url, edgeGateway+kubernetesSecret(t, "shop"), "apply", "-f", "-", "--fleet", "edge").exits(exitDone).prints("secret shop put")
+	if !strings.Contains(s.body("POST"+tenant+"apply"), `"fleet_secrets"`) ||
+		!strings.Contains(s.body("POST"+tenant+"fleets/edge/changes"), `"documents"`) {
+		t.Errorf("requests: %s", s.order())
+	}
+}
+
 func TestFleetsMarkRetranslation(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
