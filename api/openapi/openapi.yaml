@@ -25,7 +25,8 @@ info:
     are limited to 1.7 million values and 10 MiB, including after decompression (`Content-Encoding: gzip`) and YAML alias
     expansion. A node without enough memory for another large body returns 503 `unavailable`. Unknown fields and query parameters
     are rejected. Errors are problem documents (RFC 9457) with a stable `code`, and list every validation error. Every GET route
-    also supports HEAD, and every path supports OPTIONS.
+    also supports HEAD, and every path supports OPTIONS. YAML is read as Envoy reads it, except that values in `documents` are read as
+    kubectl reads them.
 
     **Browsers.** Cross-origin writes are rejected. Without authentication, a node only accepts requests addressed to `localhost`,
     an IP address or its advertised name; `/health` and `/ready` accept any host name.

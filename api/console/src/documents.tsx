@@ -31,7 +31,7 @@ function chosenRevision(): number { return Number(parameters.value.get("revision
 function useRevision<T>(url: string, request?: (url: string, signal: AbortSignal) => Promise<T>) {
   const { data, error } = useData<T>(url, { once: true, read: request });
   const last = useRef<T | undefined>(undefined);
-  if (data || error && error.status >= 400 && error.status < 500) last.current = data;
+  if (data || error) last.current = data;
   return { data: last.current, error };
 }
 
@@ -39,11 +39,12 @@ export function Documents({ tenant, fleet }: Props) {
   const chosen = chosenRevision(), id = parameters.value.get("id");
   const here = link(tenant, "fleets", fleet.name, "documents");
   const past = chosen > 0 && chosen < fleet.revision;
+  const editable = !past && mayChange(tenant, fleet.name);
   return (
     <section aria-label="Documents">
       {past && <p class="card note"><span>This is revision {chosen}, which is read-only. <a href={query(here, { id: id ?? "" })}>Show the current revision.</a></span></p>}
-      {id ? <OneDocument key={`${chosen} ${id}`} tenant={tenant} fleet={fleet} id={id} editable={!past && mayChange(tenant, fleet.name)} />
-        : <DocumentList tenant={tenant} fleet={fleet} editable={!past && mayChange(tenant, fleet.name)} />}
+      {id ? <OneDocument key={`${chosen} ${id}`} tenant={tenant} fleet={fleet} id={id} editable={editable} />
+        : <DocumentList tenant={tenant} fleet={fleet} editable={editable} />}
       <Command text={`ecpctl get documents --fleet ${word(fleet.name)}${id ? ` ${word(id)} -o yaml` : ""}${chosen ? ` --revision ${chosen}` : ""}`} />
     </section>
   );
@@ -63,7 +64,7 @@ function DocumentList({ tenant, fleet, editable }: Props & { editable: boolean }
       <div class="row filters">
         <SearchField label="Search documents" hint="name, namespace, hostname, reason" />
         <select aria-label="Kind" value={kind} onChange={(e) => setParameter("kind", e.currentTarget.value)}>
-          <option value="">all kinds</option>
+          <option value="">Any kind</option>
           {kinds.map((k) => <option key={k}>{k}</option>)}
         </select>
         {revision > 0 && (
@@ -73,7 +74,7 @@ function DocumentList({ tenant, fleet, editable }: Props & { editable: boolean }
           /></label>
         )}
         {all.length > 0 && <small role="status">{found.length < all.length && found.length.toLocaleString("en") + " of "}{count(all.length, "document")}</small>}
-        {editable && <a class="button" href={add}>Add document</a>}
+        {editable && (data || !revision) && <a class="button" href={add}>Add document</a>}
       </div>
       <Trouble error={error} />
       {revision > 0 && !data && !error && <p role="status">Loading documents…</p>}
@@ -104,7 +105,7 @@ function Conditions({ document: { hasStatus, problems } }: { document: Summary }
   return (
     <div class="problems">
       {problems.slice(0, 3).map((c) => (
-        <div><Badge state={health(c)}>{describe(c)}</Badge><small class="reason">{[c.scope, c.message].filter(Boolean).join(": ")}</small></div>
+        <div><Badge state={health(c)}>{describe(c)}</Badge><small class="reason">{c.message}</small></div>
       ))}
       {problems.length > 3 && <small>and {problems.length - 3} more</small>}
     </div>
@@ -158,7 +159,7 @@ export function GetStarted({ fleet, title }: { fleet: string; title: string }) {
   );
 }
 
-/** Tells that an upgrade has changed the output of the translator for this fleet. */
+/** The hint for a fleet whose documents generate other resources since an upgrade. */
 export function Retranslation({ tenant, fleet }: Props) {
   return (
     <section class="card note" aria-label="Retranslation">

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -206,7 +207,7 @@ func TestConsole(t *testing.T) {
 	b.lacks("does not answer")
 }
 
-// shopRoute is an HTTPRoute for the Gateway of the editor's example. Line 6 has the parent.
+// shopRoute is an HTTPRoute for the Gateway of the editor's example.
 const shopRoute = `apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata: {name: shop, annotations: {note: "<img src=x>"}}
@@ -232,6 +233,15 @@ func TestConsoleDocuments(t *testing.T) {
 	b.picture("console-add")
 	b.press("Apply")
 	b.sees("revision 1")
+	b.press("Documents")
+	b.choose("Gateway")
+	b.sees("1 of 2 documents")
+	b.press("example")
+	b.sees("listener http")
+	b.press("Remove")
+	b.sees("HTTPRoute/default/example", "NoMatchingParent")
+	b.picture("console-remove")
+	b.press("edge")
 
 	b.pasteDocuments()
 	b.editDocuments()
@@ -253,6 +263,7 @@ func TestConsoleDocuments(t *testing.T) {
 	b.picture("console-retranslate")
 	b.press("Preview retranslation")
 	b.sees("No differences")
+	b.picture("console-retranslate-preview")
 	if title, err := b.eval("document.title"); title != "retranslated" {
 		t.Errorf("the preview did not ask for a retranslation: %s, %v", title, err)
 	}
@@ -330,10 +341,15 @@ func (b *browser) browseManyDocuments(fleet string) {
 			"spec": {"parentRefs": [{"name": "example"}], "hostnames": ["www%04[1]d.example.com"]}}`, i)
 	}
 	routes[4999] = strings.Replace(routes[4999], `"example"`, `"example", "sectionName": "https"`, 1)
-	status, answer, err := send(http.MethodPost, fleet+"/changes?force=true",
-		`{"semantics": "kubernetes", "documents": [`+strings.Join(routes, ",")+`]}`)
-	if err != nil || status != http.StatusCreated {
-		b.t.Fatalf("%d %.500s %v", status, answer, err)
+	for batch := range slices.Chunk(routes, 1000) {
+		testkit.Eventually(b.t, "the routes are stored", func() error { // a busy machine can exceed the timeout of send
+			status, answer, err := send(http.MethodPost, fleet+"/changes?force=true",
+				`{"semantics": "kubernetes", "documents": [`+strings.Join(batch, ",")+`]}`)
+			if err == nil && status/100 != 2 {
+				err = errors.New(answer)
+			}
+			return err
+		})
 	}
 	b.press("Documents")
 	b.sees("5,003 documents", "site-4999", "Accepted is false: NoMatchingParent")
