@@ -134,6 +134,9 @@ func Relocate(errs []wire.FieldError, locate Locator) []wire.FieldError {
 		if found := firstDefinition.FindStringSubmatch(e.Detail); found != nil {
 			e.Detail = strings.TrimSuffix(e.Detail, found[1]) + Position(locate(found[1]))
 		}
+		if id, detail, ok := strings.Cut(e.Detail, ": "); ok && strings.Count(id, "/") == 2 && strings.HasPrefix(e.Path, id+": ") {
+			e.Detail = detail // a document that is not from a file is already located by its ID
+		}
 		out[i] = e
 	}
 	return out
