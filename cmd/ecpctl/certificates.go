@@ -22,7 +22,8 @@ renew them automatically. A certificate named shop is stored as the secret shop,
 like any other secret.
 
 The CA validates each domain with an HTTP-01 challenge on port 80. The proxies respond with a static
-route, which "ecpctl certificates route" adds to a fleet. If the issuer is configured for DNS-01,
+route. Gateway API documents, such as those of "ecpctl expose", get that route automatically, and
+"ecpctl certificates route" adds it to raw Envoy resources. If the issuer is configured for DNS-01,
 the control plane solves the challenge instead, which also allows wildcards such as *.example.com.
 
 For the mTLS certificates that proxies use to connect to the control plane, see "ecpctl certs".`,

@@ -72,12 +72,14 @@ for the certificate.`,
 	flags := cmd.Flags()
 	expect := addChangeFlags(cmd, &f.applyFlags)
 	flags.Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
-	flags.StringVar(&f.gateway, "gateway", "", "Gateway to attach to, as `NAMESPACE/NAME` (default: the one that has the ports, or default/expose)")
+	flags.StringVar(&f.gateway, "gateway", "",
+		"Gateway to attach to, as `NAMESPACE/NAME` (default: the one that has the ports, or default/expose)")
 	flags.StringVar(&f.bind, "bind", "", "IP `ADDRESS` that the proxies listen on; :: is dual-stack (default: 0.0.0.0)")
 	flags.Uint16Var(&f.httpPort, "http-port", 0, "`PORT` for HTTP (default: that of the Gateway, or 80)")
 	flags.Uint16Var(&f.httpsPort, "https-port", 0, "`PORT` for HTTPS (default: 443)")
 	flags.StringVar(&f.issuer, "issuer", "", "issuer to order the certificate from (default: the tenant's only issuer)")
-	flags.BoolVar(&f.acceptTerms, "accept-terms", false, "if the tenant has no issuer, create one and accept the terms of service of its CA, usually Let's Encrypt")
+	flags.BoolVar(&f.acceptTerms, "accept-terms", false,
+		"if the tenant has no issuer, create one and accept the terms of service of its CA, usually Let's Encrypt")
 	flags.StringVar(&f.email, "email", "", "contact email address for the issuer that --accept-terms creates")
 	flags.StringVar(&f.secret, "secret", "", "use the certificate in the secret `NAME` instead of ordering one")
 	flags.BoolVar(&f.noTLS, "no-tls", false, "serve plain HTTP only")
@@ -313,7 +315,8 @@ func (e *exposure) sayNextSteps(ctx context.Context) {
 	}
 	if x := e.done.Certificate; x != nil && x.Status.State != wire.CertificateValid {
 		if p.httpPort+p.offset != defaultHTTPPort {
-			e.say("  Forward port 80 to port %d, unless the issuer uses DNS-01: the CA sends its challenge to port 80.", p.httpPort+p.offset)
+			e.say("  Forward port 80 to port %d, unless the issuer uses DNS-01: the CA sends its challenge to port 80.",
+				p.httpPort+p.offset)
 		}
 		e.say("  Watch the certificate, which is self-signed until the CA issues it: ecpctl certificates list")
 		e.say("  If validation fails, fix the cause and retry: ecpctl certificates renew %s", name)

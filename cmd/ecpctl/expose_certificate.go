@@ -155,47 +155,55 @@ func (e *exposure) followCertificate(ctx context.Context) (err error) {
 	if e.done.Certificate, err = e.awaitCertificate(ctx, e.c, e.site.host, wait); err != nil {
 		return err
 	}
-	e.say("certificate %s is valid until %s, and is renewed automatically", e.site.host, instant(orNone(e.done.Certificate.Status.Expires)))
+	e.say("certificate %s is valid until %s, and is renewed automatically",
+		e.site.host, instant(orNone(e.done.Certificate.Status.Expires)))
 	_, err = e.c.FleetStatus(ctx, e.f.fleet, client.StatusQuery{Revision: e.done.Change.Revision, Wait: maxHold})
 	return err
 }
 
 // releaseCertificate stops renewing the certificate that the site no longer uses, unless something
-// else does. This comes last, so that a site never outlives its renewals.
+// else does. This step comes last, so that a failed change cannot leave a site without renewals.
 func (e *exposure) releaseCertificate(ctx context.Context) error {
+	if e.site.acme {
+		return nil
+	}
 	name := e.site.host
-	if e.site.secret == name {
-		return nil
-	}
 	x, err := e.c.GetCertificate(ctx, name)
-	if client.CodeOf(err) == wire.CodeCertificateNotFound {
+	switch {
+	case err != nil:
+	case e.site.secret == name:
+		e.advise([]wire.FieldError{{Detail: fmt.Sprintf("renewals still replace the secret %s; "+
+			"to keep your own certificate in it, run: ecpctl certificates delete %s", name, wire.ShellWord(name))}})
+	// After an interrupted run, only its settings show that expose has ordered the certificate.
+	case e.plan.usedSecret(name), slices.Equal(x.Names, []string{name}) && slices.Contains(x.Fleets, e.f.fleet):
+		err = e.stopRenewal(ctx, name)
+	}
+	if err == nil || client.CodeOf(err) == wire.CodeCertificateNotFound {
 		return nil
 	}
-	// After an interrupted run, only its settings show that the certificate is from expose.
-	if err == nil && !e.plan.usedSecret(name) && (!slices.Equal(x.Names, []string{name}) || !slices.Contains(x.Fleets, e.f.fleet)) {
-		return nil
-	}
-	if err == nil && e.f.dryRun {
+	return withHint(err, "The site's certificate may still be renewed. "+
+		"Run the command again, or: ecpctl certificates delete "+wire.ShellWord(name))
+}
+
+// stopRenewal deletes a managed certificate, unless a fleet uses its secret.
+func (e *exposure) stopRenewal(ctx context.Context, name string) error {
+	if e.f.dryRun {
 		e.say("certificate %s would no longer be renewed, unless something else uses it", name)
 		return nil
 	}
-	user := ""
-	if err == nil {
-		user, err = fleetUsingSecret(ctx, e.c, name)
+	fleet, err := fleetUsingSecret(ctx, e.c, name)
+	if err != nil {
+		return err
 	}
-	if err == nil && user != "" {
-		e.say("certificate %s is still renewed, because fleet %s uses it", name, user)
+	if fleet != "" {
+		e.say("certificate %s is still renewed, because fleet %s uses it", name, fleet)
 		return nil
 	}
-	if err == nil {
-		_, err = e.c.DeleteCertificate(ctx, name)
-	}
-	if err != nil && client.CodeOf(err) != wire.CodeCertificateNotFound {
-		return withHint(err, "The fleet is up to date, but the site's certificate may still be renewed. "+
-			"Run the command again, or: ecpctl certificates delete "+wire.ShellWord(name))
+	if _, err := e.c.DeleteCertificate(ctx, name); err != nil {
+		return err
 	}
 	e.done.CertificateDeleted = name
-	e.say("certificate %s is no longer renewed; its secret is kept for rollbacks", name)
+	e.say("certificate %s is no longer renewed; its secret is kept", name)
 	return nil
 }
 

@@ -130,7 +130,8 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 	case scheme == "https" && f.noTLS:
 		return "", misuse("%q is an HTTPS URL, which contradicts --no-tls", arg)
 	case rest != "":
-		return "", misuse("%q has a path, but expose serves whole hostnames; to route by path, edit and apply the output of --print", arg)
+		return "", misuse("%q has a path, but expose serves whole hostnames; "+
+			"to route by path, edit and apply the output of --print", arg)
 	case port != "" && !f.remove:
 		return "", misuse("%q has a port; specify only the hostname, and use %s %s", arg, portFlag, port)
 	}
@@ -207,7 +208,8 @@ func parseTarget(target string) (string, error) {
 	_, notNumber := strconv.Atoi(strings.TrimPrefix(authority, ":"))
 	switch {
 	case scheme != "" && scheme != "http":
-		return "", misuse("the target %q must use plain HTTP; for TLS to backends, apply the output of --print with a BackendTLSPolicy", target)
+		return "", misuse("the target %q must use plain HTTP; "+
+			"for TLS to backends, apply the output of --print with a BackendTLSPolicy", target)
 	case rest != "":
 		return "", misuse("the target %q has a path; specify only HOST:PORT", target)
 	case notNumber == nil:

@@ -46,9 +46,10 @@ func (x *exposeTest) run(line string) *result {
 func (x *exposeTest) converges(line string) *result {
 	x.t.Helper()
 	first := x.run(line).exits(exitDone)
-	if again := x.run(line).exits(exitDone); !strings.Contains(again.out, "no difference") && !strings.Contains(again.out, "is not exposed") ||
-		strings.Contains(again.out, "certificate "+strings.Fields(line)[1]) {
-		x.t.Errorf("repeating %q prints:\n%s", line, again.out)
+	again := x.run(line).exits(exitDone).out
+	unchanged := strings.Contains(again, "no difference") || strings.Contains(again, "is not exposed")
+	if !unchanged || strings.Contains(again, "certificate "+strings.Fields(line)[1]) {
+		x.t.Errorf("repeating %q prints:\n%s", line, again)
 	}
 	return first
 }
@@ -133,6 +134,8 @@ func TestExposeConverges(t *testing.T) {
 	x.converges("expose a.test web")
 	x.hasDocuments(strings.TrimSuffix(all, " Service/a.test"))
 
+	x.run("expose a.test web --secret a.test").exits(exitDone).complains("ecpctl certificates delete a.test",
+		`warning: HTTPRoute/default/a.test: spec.rules[0].backendRefs[0]: service "web"`)
 	x.converges("expose a.test web --no-tls").prints("no longer renewed")
 	x.hasDocuments("Gateway/expose HTTPRoute/a.test ListenerSet/a.test")
 	x.hasCertificates("")

@@ -82,6 +82,7 @@ func (r *reader) placeholders() *strings.Replacer {
 		"FLEET", "edge", "SERVICE", "shop", "delete proxy PROXY", "delete proxy edge-7", "PROXY", "edge-1",
 		"-f FILE", "-f listener.yaml", "NAME --cert CERT --key KEY", "edge-tls --cert edge.pem --key edge-key.pem",
 		"certificates renew NAME", "certificates renew shop",
+		"ecpctl expose ", "ecpctl expose --fleet edge ", // the tenant has several fleets
 		"sources NAME", "sources consul-eu", "sources release NAME", "sources release consul-eu",
 		"serve ...", "serve --bind 127.0.0.1",
 		"/run/secrets/jwt", "jwt", "/etc/ecp/jwt", "jwt", "JWT_SECRET=...", "JWT_SECRET=$JWT_SECRET",
@@ -117,6 +118,7 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`^sudo `), elsewhere: "it changes the machine, see deploy/packages"},
 	{is: regexp.MustCompile(`--server https:`), elsewhere: "dev's nodes have no --http-cert, see TestEncryptedREST"},
 	{is: regexp.MustCompile(`shop-key\.pem|deploy/examples/https|shop\.example\.com:`), elsewhere: "it needs the rest of its walkthrough, see TestSite"},
+	{is: regexp.MustCompile(`expose .*--accept-terms`), elsewhere: "it needs a CA that the nodes trust by default, see TestExpose"},
 	{is: regexp.MustCompile(`apply -f deploy/examples/mistakes.yaml`), code: 1},
 	{is: regexp.MustCompile(`read-only on`), after: "ecpctl cluster read-only off"},
 	{
