@@ -149,7 +149,8 @@ func (s *Server) readBundle(c, writer *call, include func(secret string) bool) (
 		return nil, nil, err
 	}
 	ch := s.changeSet(c.ctx, d, &in.changeSetBody, &fsmpb.ChangeFleet{Tenant: b.tenant, Fleet: b.fleet, Force: force})
-	if ch.create = b.create; changes {
+	ch.create = b.create
+	if changes {
 		b.change = ch
 	}
 	with, seen := &ch.lint.With, map[string]string{}

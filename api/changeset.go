@@ -96,8 +96,9 @@ func (s *Server) changeSet(ctx context.Context, d decoder, in *changeSetBody, to
 		req.Documents, errs = s.translations.Admit(ctx, in.Documents)
 		for i := 0; i < len(errs) && more(); i++ {
 			path := decode.ItemPath("documents", i)
-			if c.addErrors(path, errs[i]); req.Documents[i].ID() != "" {
-				c.once(path, fsm.TypeDocument, req.Documents[i].ID())
+			c.addErrors(path, errs[i])
+			if id := req.Documents[i].ID(); id != "" {
+				c.once(path, fsm.TypeDocument, id)
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/document"
+	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -113,6 +115,14 @@ func TestEviction(t *testing.T) {
 		}
 	}
 	f.wantTranslations(2, "listing the fleets repeatedly")
+}
+
+func TestTranslatorPanic(t *testing.T) {
+	t.Parallel()
+	f := &fleet{observe: func(time.Duration) {}}
+	if _, err := f.translate(t.Context(), &f.translator, gateway.Input{Documents: []*document.Document{nil}}); err == nil {
+		t.Error("translating a nil document succeeded")
+	}
 }
 
 func TestSerialize(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -247,9 +248,15 @@ func (f *fleet) decoded(v version) *document.Document {
 	return f.planned.decoded(v)
 }
 
-func (f *fleet) translate(ctx context.Context, t *gateway.Translator, in gateway.Input) (*gateway.Result, error) {
+// translate calls the translator. A panic becomes an error, because translations also run for lists
+// of fleets and on goroutines where it would crash the node.
+func (f *fleet) translate(ctx context.Context, t *gateway.Translator, in gateway.Input) (result *gateway.Result, err error) {
 	start := time.Now()
-	result, err := t.Translate(ctx, in)
-	f.observe(time.Since(start))
-	return result, err
+	defer func() {
+		f.observe(time.Since(start))
+		if cause := recover(); cause != nil {
+			*t, err = gateway.Translator{}, fmt.Errorf("panic in the translator: %v\n%s", cause, debug.Stack())
+		}
+	}()
+	return t.Translate(ctx, in)
 }
