@@ -43,9 +43,11 @@ archives:
       - deploy/README.md
       - deploy/sizing.md
       - deploy/examples/*.yaml
+      - deploy/examples/gateway
       - deploy/examples/grpc
       - deploy/examples/https
       - deploy/examples/quickstart
+      - deploy/examples/recipes
       - deploy/runbooks
       - deploy/scripts/*.sh
       - deploy/systemd

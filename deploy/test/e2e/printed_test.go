@@ -46,6 +46,8 @@ func TestPrintedCommands(t *testing.T) {
 			all = append(all, inMarkdown(t, file)...)
 		}
 	}
+	// TestPrintedCommandsOfGatewayGuide runs the code blocks of that guide.
+	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == gatewayGuide && !p.sentence })
 	if len(all) == 0 {
 		t.Fatal("found no command in the documents")
 	}
