@@ -1,8 +1,6 @@
 # Protects an edge proxy from overload. Merge it into the proxy's bootstrap:
 #   ecpctl bootstrap edge-1 --fleet edge --merge bootstrap.yaml
-admin:
-  address:
-    socket_address: {address: 127.0.0.1, port_value: 9901}
+static_resources: {} # marks this file as a bootstrap
 overload_manager:
   refresh_interval: 0.25s
   resource_monitors:
