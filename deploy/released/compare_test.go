@@ -24,7 +24,7 @@ func (p place) has(path string) bool {
 		return p == inFolder
 	}
 	archived := false
-	for _, part := range []string{"/reports/", "/audit", "/history", "/events", "/fleets/deleted/"} {
+	for _, part := range []string{"/reports/", "/audit", "/history", "/events", "/fleets/deleted"} {
 		archived = archived || strings.Contains(path, part)
 	}
 	return archived == (p == inArchive)

@@ -105,6 +105,7 @@ func TestData(t *testing.T) {
 				n.finalize(t)
 				n.compare(t, inFolder)
 				n.secret(t)
+				n.documents(t)
 			})
 			t.Run("backup", func(t *testing.T) {
 				t.Parallel()
@@ -126,6 +127,7 @@ func TestData(t *testing.T) {
 				n.finalize(t)
 				n.compare(t, inBackup)
 				n.secret(t)
+				n.documents(t)
 			})
 			t.Run("archive", func(t *testing.T) {
 				t.Parallel()
@@ -243,12 +245,13 @@ func (r *record) open(t *testing.T, bin string, prepare func(*local.NodeOptions)
 var errLater = errors.New("not yet")
 
 // ask sends a request and returns the JSON of the answer; of a stream of events all events.
-func (n *opened) ask(ctx context.Context, method, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, n.URL()+path, http.NoBody)
+func (n *opened) ask(ctx context.Context, method, path, body string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, n.URL()+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+n.record.token)
+	req.Header.Set("Content-Type", "application/json")
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
@@ -280,7 +283,7 @@ func (n *opened) finalize(t *testing.T) {
 	if n.record.level == fsm.SupportedLevel {
 		return
 	}
-	if _, err := n.ask(t.Context(), http.MethodPost, "/api/v1/cluster/finalize"); err != nil {
+	if _, err := n.ask(t.Context(), http.MethodPost, "/api/v1/cluster/finalize", ""); err != nil {
 		t.Fatalf("finalize: %v", err)
 	}
 }
@@ -298,7 +301,7 @@ func (n *opened) compare(t *testing.T, in place) {
 		var now map[string]any
 		var refused error
 		testkit.Eventually(t, path, func() error {
-			answer, err := n.ask(t.Context(), http.MethodGet, path)
+			answer, err := n.ask(t.Context(), http.MethodGet, path, "")
 			if errors.Is(err, errLater) {
 				return err
 			}
@@ -360,5 +363,26 @@ func (n *opened) secret(t *testing.T) {
 	}
 	if len(answer.Resources) != 1 || !strings.Contains(string(answer.Resources[0].Value), "PRIVATE KEY") {
 		t.Errorf("a proxy gets %d secrets, or not the key", len(answer.Resources))
+	}
+}
+
+// documents checks that the node can still translate the recorded documents, and that it protects
+// their generated resources. Their content and status are compared like all other answers.
+func (n *opened) documents(t *testing.T) {
+	t.Helper()
+	if n.record.level < fsm.LevelDocuments {
+		return
+	}
+	const fleet = "/api/v1/tenants/default/fleets/sites"
+	if n.record.answers[fleet+"/documents/HTTPRoute%2Fdefault%2Fsite"] == nil {
+		t.Error("the record has no documents")
+	}
+	const dryRun = fleet + "/changes?dry_run=true"
+	if _, err := n.ask(t.Context(), http.MethodPost, dryRun, `{"retranslate": true}`); err != nil {
+		t.Errorf("retranslate: %v", err)
+	}
+	_, err := n.ask(t.Context(), http.MethodPost, dryRun, `{"delete": [{"type": "listener", "name": "gateway/tcp-443"}]}`)
+	if err == nil || !strings.Contains(err.Error(), string(fsm.CodeGeneratedResource)) {
+		t.Errorf("delete a generated listener: %v", err)
 	}
 }

@@ -88,6 +88,34 @@ sample() {
   sed -s -e '1i---' -e "s/port_value: 10000/port_value: $1/" -e "s/port_value: 10080/port_value: $http/" -e "${2:-}" \
     "$here"/../examples/quickstart/*.yaml
 }
+# site PATH: Gateway API documents that use a managed certificate, endpoints and a raw cluster.
+site() {
+  cat <<END
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: web}
+spec:
+  gatewayClassName: ecp
+  listeners:
+    - {name: http, port: 80, protocol: HTTP}
+    - {name: https, port: 443, protocol: HTTPS, hostname: site.example.com, tls: {certificateRefs: [{name: site}]}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: site}
+spec:
+  parentRefs: [{name: web}]
+  hostnames: [site.example.com]
+  rules:
+    - backendRefs: [{name: api, port: 80}]
+    - matches: [{path: {value: "$1"}}]
+      backendRefs: [{group: ecp.internal, kind: Cluster, name: raw}]
+---
+"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster
+name: raw
+load_assignment: {cluster_name: raw}
+END
+}
 apply() { ecpctl apply -f - --fleet "$@"; }
 
 start
@@ -227,6 +255,17 @@ END
   failing() { ecpctl sources scoped -o json | jq -e '.status.state == "failing"' >"$work/failing"; }
   within 60 "the source has failed" failing
 fi
+if [ "$level" -ge 12 ]; then
+  placeholder() { api GET /api/v1/tenants/default/secrets/site >"$work/placeholder"; }
+  within 60 "the certificate has its placeholder" placeholder
+  site /old | apply sites -m "documents and a raw cluster"
+  site /new | apply sites -m "another path"
+  echo '{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {team: web}}}' | apply sites -m "only a document"
+  ecpctl delete document --fleet sites Namespace/shop
+  ecpctl rollback --fleet sites --to 3 -m "the document again"
+  site /gone | apply deleted-sites -m "only the archive keeps these documents"
+  ecpctl delete fleet deleted-sites
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
@@ -260,7 +299,8 @@ ask() {
   local path=$1 list name
   if [[ $path == *"{"* ]]; then
     list=${path%%/\{*}
-    api GET "$list?limit=1000" | jq -r '.items[] | .name // .id // .service // .revision | @uri' >"$work/names${list//\//-}"
+    api GET "$list?limit=1000" | jq -r '.items[] | .name // .id // .service // .revision //
+      ([.kind, .metadata.namespace // empty, .metadata.name] | join("/")) | @uri' >"$work/names${list//\//-}"
     while read -r name; do ask "$list/$name${path#*\}}"; done <"$work/names${list//\//-}"
     return
   fi
@@ -284,6 +324,7 @@ api GET /api/v1/openapi.json | jq -r '.paths | to_entries[] | select(.value.get)
 grep '^/api/v1/' "$work/paths" | grep -vE '/(openapi.json|ws|whoami|snapshot|config|rollout|\{type\}/\{name\})$' >"$work/stored"
 while read -r path; do ask "$path"; done <"$work/stored"
 ask /api/v1/tenants/default/fleets/deleted/revisions/1/diff
+[ "$level" -lt 12 ] || ask /api/v1/tenants/default/fleets/deleted-sites/revisions/1/diff
 within 60 "the archive has everything" archived
 pg_dump --inserts --rows-per-insert=1000 --no-owner "$DATABASE_URL" |
   grep -vE '^(SET transaction_timeout|\\(un)?restrict)' >"$work/archive.sql" # which older versions do not know
