@@ -143,7 +143,8 @@ func TestReferencedRawResourcesStay(t *testing.T) {
 		`cluster "raw"`:   deleting(change("edge"), cluster),
 		`extension "jwt"`: replacing(change("edge", cluster)),
 	} {
-		if r := m.refused(fsm.CodeInUse, forced(c)); !strings.HasPrefix(r.Detail, want) {
+		// ecpctl looks for "even with force" before it suggests --force.
+		if r := m.refused(fsm.CodeInUse, forced(c)); !strings.HasPrefix(r.Detail, want+" cannot be removed, even with force") {
 			t.Errorf("%s: %s", want, r.Detail)
 		}
 	}

@@ -309,8 +309,8 @@ paths:
 
         A rollout delivers the revision to the proxies. Without `force`, a change fails with 409 if it leaves the fleet without
         listeners or clusters (`would_empty`), grows the configuration by more than half and by at least 100 resources or 1 MB
-        (`would_grow`), removes more than half of four or more listeners, clusters or routes (`would_shrink`), or was already
-        rejected by a proxy (`rejected_before`).
+        (`would_grow`), removes more than half of four or more listeners, clusters, route configurations or route documents
+        (`would_shrink`), or was already rejected by a proxy (`rejected_before`).
 
         Gateway API documents are translated into Envoy resources whose names start with `gateway/`, and both are stored in the
         same revision. A change that violates a document's schema, or that introduces a false `Accepted` or `ResolvedRefs`

@@ -65,6 +65,7 @@ func TestEdges(t *testing.T) {
 		"too deep":                {fmt.Sprintf(`{"@type": %q, "name": "r", "layer": %s}`, fsm.TypeRuntime, nested(100)), []string{"invalid_resource u[0]"}},
 		"brackets in a text":      {fmt.Sprintf(`{"@type": %q, "name": "r", "layer": {"a": "\"%s"}}`, fsm.TypeRuntime, strings.Repeat("[", 200)), nil},
 		"no resource":             {`{"name": "x", "resource": {"@type": "type.googleapis.com/google.protobuf.Struct", "a": 1}}`, []string{"unknown_type u[0].resource.@type"}},
+		"a stored document":       {`{"name": "x", "resource": {"@type": "` + fsm.TypeDocument + `"}}`, []string{"unknown_type u[0].resource.@type"}},
 		"Empty":                   {extension(`{"@type": "type.googleapis.com/google.protobuf.Empty", "value": {}}`), nil},
 		"Empty without value":     {extension(`{"@type": "type.googleapis.com/google.protobuf.Empty"}`), nil},
 		"Empty that is not":       {extension(`{"@type": "type.googleapis.com/google.protobuf.Empty", "value": {"a": 1}}`), []string{"unknown_field u[0].typed_config.value"}},

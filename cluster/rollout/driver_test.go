@@ -210,6 +210,23 @@ func TestGoodChangeBecomesStable(t *testing.T) {
 	})
 }
 
+func TestDocumentsDoNotChangeTheBakeTime(t *testing.T) {
+	driven(t, func(t *testing.T, f *fake) {
+		f.change("2")
+		time.Sleep(30 * time.Second)
+		f.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
+			Tenant: "default", Fleet: "edge", Translated: true,
+			Upsert: []*fsmpb.Resource{{TypeUrl: fsm.TypeDocument, Name: "Namespace/shop", Hash: []byte{1}}},
+		}}})
+		for _, want := range []uint64{1, 3} {
+			time.Sleep(20 * time.Second)
+			if fleet, _ := f.State().Fleet("default", "edge"); fleet.Proof.Stable != want {
+				t.Fatalf("want revision %d to be stable: %v", want, fleet.Proof)
+			}
+		}
+	})
+}
+
 // all gives every proxy the same answer.
 func (f *fake) all(answer *fsmpb.ProxySync) {
 	f.mu.Lock()

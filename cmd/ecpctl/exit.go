@@ -162,6 +162,9 @@ func hintFor(err error) string {
 	case wire.CodeUnauthenticated:
 		return `Provide a token with --token or ECP_TOKEN. To create the first token, set JWT_SECRET to the control plane's JWT secret and run "ecpctl token create".`
 	case wire.CodeWouldEmpty, wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeInUse, wire.CodeUnsignedSnapshot:
+		if strings.Contains(err.Error(), "even with force") { // documents refer to the resource
+			return ""
+		}
 		return "If this is intended, run the command again with --force."
 	case wire.CodeRejectedBefore:
 		return `To retry the rejected change, run the command again with --force.`
