@@ -1,5 +1,6 @@
 // A text field for YAML with numbered lines and marked mistakes.
 import { useRef } from "preact/hooks";
+import { Badge } from "./parts";
 import type { Mistake } from "./wire";
 
 const lineHeight = 19;
@@ -33,7 +34,7 @@ export function Editor({ text, mistakes, onText }: { text: string; mistakes: Mis
         <div role="alert"><ul class="mistakes">
           {mistakes.slice(0, 50).map((m) => (
             <li>
-              {m.line ? <button type="button" onClick={() => visit(m.line!)}>Line {m.line}</button> : null}{" "}
+              {m.line ? <button type="button" onClick={() => visit(m.line!)}>Line {m.line}</button> : <Badge state="Error" />}{" "}
               {m.path && <code>{m.path}</code>} {m.detail}
             </li>
           ))}

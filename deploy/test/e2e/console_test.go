@@ -239,7 +239,7 @@ func TestConsoleDocuments(t *testing.T) {
 	b.press("example")
 	b.sees("listener http")
 	b.press("Remove")
-	b.sees("HTTPRoute/default/example", "NoMatchingParent")
+	b.sees("Error HTTPRoute/default/example", "NoMatchingParent")
 	b.picture("console-remove")
 	b.press("edge")
 
@@ -262,8 +262,7 @@ func TestConsoleDocuments(t *testing.T) {
 	b.sees("generates different Envoy resources")
 	b.picture("console-retranslate")
 	b.press("Preview retranslation")
-	b.sees("No differences")
-	b.picture("console-retranslate-preview")
+	b.sees("No differences", "Note HTTPRoute/default/site-4999")
 	if title, err := b.eval("document.title"); title != "retranslated" {
 		t.Errorf("the preview did not ask for a retranslation: %s, %v", title, err)
 	}
