@@ -57,7 +57,7 @@ func (b *builder) addListeners(p *parent, specs []gatewayv1.Listener) {
 		b.checkAllowedRoutes(l)
 		p.listeners = append(p.listeners, l)
 	}
-	b.rejectSiblingConflicts(p.listeners)
+	b.rejectConflicts(p)
 	var invalid []string
 	for _, l := range p.listeners {
 		if !l.conditions.failed(accepted) && !p.gateway.rejected {

@@ -24,6 +24,9 @@ func (b *builder) addListenerSet(id string, object *gatewayv1.ListenerSet) {
 	b.addListeners(p, listeners)
 	if !p.conditions.failed(accepted) {
 		p.gateway.attachedSets++
+		if c := p.gateway.conditions.find(accepted); c != nil {
+			c.Status = metav1.ConditionTrue // it has valid listeners now, even if none is its own
+		}
 	}
 }
 
@@ -39,7 +42,7 @@ func (b *builder) admitListenerSet(set *parent, ref gatewayv1.ParentGatewayRefer
 	case !b.selects(p.gateway.listenerSets, set.namespace):
 		return nil, failuref(gatewayv1.ListenerSetReasonNotAllowed,
 			"%s does not allow ListenerSets from namespace %s; set its spec.allowedListeners.namespaces.from", p.id, set.namespace)
-	case p.conditions.failed(accepted):
+	case p.gateway.rejected:
 		return nil, failuref(gatewayv1.ListenerSetReasonParentNotAccepted, "%s is not accepted", p.id)
 	}
 	return p.gateway, nil

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"strconv"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -88,21 +89,37 @@ func (b *builder) rejectConflict(l *listener, f *failure) {
 	l.conditions.set(string(gatewayv1.ListenerConditionConflicted), metav1.ConditionTrue, f.reason, f.detail)
 }
 
-// rejectSiblingConflicts rejects all listeners of one document that conflict with each other.
-func (b *builder) rejectSiblingConflicts(listeners []*listener) {
-	for _, l := range listeners {
-		for _, other := range listeners {
-			if other == l || portOf(other) != portOf(l) || routeKinds(other.Protocol) == nil || l.conditions.failed(accepted) {
+// rejectConflicts rejects the listeners of a document that conflict with those of a document with
+// precedence, and then all of the others that conflict with each other.
+func (b *builder) rejectConflicts(owner *parent) {
+	var remaining []*listener
+	for _, l := range owner.listeners {
+		var f *failure
+		if p := b.ports[portOf(l)]; p != nil && p.gateway == owner.gateway {
+			f = cmp.Or(conflict(l, p.first), conflict(l, p.claims[l.hostname]))
+		}
+		switch {
+		case l.conditions.failed(accepted):
+		case f != nil:
+			b.rejectConflict(l, f)
+		default:
+			remaining = append(remaining, l)
+		}
+	}
+	for _, l := range remaining {
+		for _, other := range remaining {
+			if other == l || portOf(other) != portOf(l) {
 				continue
 			}
 			if f := conflict(l, other); f != nil {
 				b.rejectConflict(l, f)
+				break
 			}
 		}
 	}
 }
 
-// claimPort reserves a listener's port and hostname, unless a document with precedence has them.
+// claimPort reserves a listener's port and hostname, unless another Gateway has the port.
 func (b *builder) claimPort(l *listener) {
 	g, key := l.parent.gateway, portOf(l)
 	bound := portKey{key.transport, key.number + g.portOffset}
@@ -128,13 +145,6 @@ func (b *builder) claimPort(l *listener) {
 	if p == nil {
 		p = &port{portKey: key, gateway: g, first: l, claims: map[string]*listener{}, covered: map[string]int{}}
 		b.ports[key], b.bound[bound] = p, p
-	} else {
-		for _, other := range []*listener{p.first, p.claims[l.hostname]} {
-			if f := conflict(l, other); f != nil {
-				b.rejectConflict(l, f)
-				return
-			}
-		}
 	}
 	l.port, p.claims[l.hostname] = p, l
 	for pattern := range covering(l.hostname) {
