@@ -12,6 +12,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -189,7 +190,11 @@ func (x *exchange) upgrade() error {
 	if x.upgradeType() == "" || x.route == nil {
 		return nil
 	}
-	if !x.isWebSocket() || len(x.manager.GetHttpProtocolOptions().GetIgnoreHttp_11Upgrade()) > 0 {
+	mayBeIgnored := func(m *matcherv3.StringMatcher) bool {
+		ignored, _, err := x.matchString(m, x.headers["upgrade"])
+		return ignored || err != nil
+	}
+	if !x.isWebSocket() || slices.ContainsFunc(x.manager.GetHttpProtocolOptions().GetIgnoreHttp_11Upgrade(), mayBeIgnored) {
 		return fmt.Errorf("explain cannot evaluate this upgrade to %s", x.upgradeType())
 	}
 	enabled := false
