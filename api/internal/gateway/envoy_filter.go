@@ -153,15 +153,17 @@ func redirectCode(status *int) routev3.RedirectAction_RedirectResponseCode {
 	return routev3.RedirectAction_FOUND
 }
 
-func (g *generator) setMirrors(t *routeTable, l *listener, action *routev3.RouteAction, mirrors []mirror) {
-	for _, m := range mirrors {
+// setMirrors scales each fraction to the range of the branch, because Envoy samples mirrors with the
+// same random number that has selected the branch.
+func (g *generator) setMirrors(t *routeTable, l *listener, action *routev3.RouteAction, br branch) {
+	for _, m := range br.filters.mirrors {
 		policy := &routev3.RouteAction_RequestMirrorPolicy{Cluster: g.cluster(m.backend, l, t.uses), DisableShadowHostSuffixAppend: true}
 		numerator, denominator := ptr.Deref(m.Percent, 100), int32(100)
 		if m.Fraction != nil {
 			numerator, denominator = m.Fraction.Numerator, ptr.Deref(m.Fraction.Denominator, 100)
 		}
 		if numerator < denominator {
-			policy.RuntimeFraction = millionths(uint32(int64(numerator) * million / int64(denominator))) //nolint:gosec // below a million
+			policy.RuntimeFraction = millionths(br.from + uint32(int64(br.upTo-br.from)*int64(numerator)/int64(denominator)))
 		}
 		if policy.Cluster != "" {
 			action.RequestMirrorPolicies = append(action.RequestMirrorPolicies, policy)

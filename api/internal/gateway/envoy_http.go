@@ -9,6 +9,7 @@ import (
 	corsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/cors/v3"
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -39,6 +40,12 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 		RouteSpecifier: &hcmv3.HttpConnectionManager_Rds{Rds: &hcmv3.Rds{ConfigSource: ads(), RouteConfigName: routes.name}},
 		HttpFilters:    g.httpFilters(routes, uses), AccessLog: g.accessLog(gw),
 		UpgradeConfigs: []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}},
+		// Apache HttpClient offers an upgrade to TLS by default, which Envoy would answer with 403.
+		HttpProtocolOptions: &corev3.Http1ProtocolOptions{IgnoreHttp_11Upgrade: []*matcherv3.StringMatcher{
+			{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: "TLS/"}, IgnoreCase: true},
+		}},
+		// By default, Envoy overwrites the Server header after a route's filters have changed it.
+		ServerHeaderTransformation: hcmv3.HttpConnectionManager_PASS_THROUGH,
 
 		UseRemoteAddress: wrapperspb.Bool(true), XffNumTrustedHops: gw.trustedHops,
 		NormalizePath: wrapperspb.Bool(true), MergeSlashes: !gw.allowRepeatedSlashes,

@@ -43,6 +43,7 @@ func (g *generator) addListener(p *port) {
 		}
 		socket.GetSocketAddress().Protocol = corev3.SocketAddress_UDP
 		out.ListenerFilters = []*listenerv3.ListenerFilter{filter}
+		out.UdpListenerConfig = &listenerv3.UdpListenerConfig{DownstreamSocketConfig: udpSocket()}
 	} else {
 		out.PerConnectionBufferLimitBytes = wrapperspb.UInt32(connectionBufferBytes)
 		out.ListenerFiltersTimeout = durationpb.New(handshakeTimeout)

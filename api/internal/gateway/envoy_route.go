@@ -25,6 +25,9 @@ const (
 	defaultRetries     = 2
 	// hostSelections is how often a retry selects a host before it accepts one that has failed.
 	hostSelections = 5
+	// retryBufferBytes is the largest request body that can be sent again. Envoy's default is the
+	// size of the connection buffer, so most uploads would fail while a host refuses connections.
+	retryBufferBytes = 1 << 20
 )
 
 // compiledMatch has the Envoy routes for one match of a rule. They all have the name ID/RULE/MATCH.
@@ -40,8 +43,8 @@ type branch struct {
 	filters *filters
 	// shares is empty if the requests are redirected, or must fail.
 	shares []share
-	// upTo is the share of this branch and those before it, in millionths.
-	upTo uint32
+	// from is the share of the branches before this one, in millionths, and upTo includes this one.
+	from, upTo uint32
 }
 
 const million = 1_000_000
@@ -95,8 +98,9 @@ func (g *generator) branches(t *routeTable, l *listener, x *rule) []branch {
 	var out []branch
 	var sum uint64
 	for i, w := range x.backends {
+		br := branch{filters: cmp.Or(w.filters, &x.filters), from: uint32(sum * million / total)}
 		sum += uint64(w.weight)
-		br := branch{filters: cmp.Or(w.filters, &x.filters), upTo: uint32(sum * million / total)} //nolint:gosec // at most a million
+		br.upTo = uint32(sum * million / total)
 		if clusters[i] != "" {
 			br.shares = []share{{clusters[i], w.weight}}
 		}
@@ -125,7 +129,7 @@ func (g *generator) envoyRoutes(t *routeTable, l *listener, x *rule, br branch, 
 		action := forwardTo(br.shares)
 		g.setTimeoutsAndRetries(action, x)
 		setRewrite(action, e.Match, f.rewrite)
-		g.setMirrors(t, l, action, f.mirrors)
+		g.setMirrors(t, l, action, br)
 		e.Action = &routev3.Route_Route{Route: action}
 	}
 	return []*routev3.Route{e}

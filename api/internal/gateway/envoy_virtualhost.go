@@ -112,7 +112,7 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string) 
 		}
 		slices.SortStableFunc(matches, func(x, y compiledMatch) int { return slices.Compare(y.rank[:], x.rank[:]) })
 		for _, m := range matches {
-			host.Routes = append(host.Routes, m.routes...)
+			host.Routes, host.RequestBodyBufferLimit = append(host.Routes, m.routes...), g.retryBuffer
 			g.charge(m.size)
 			if m.needsDefaultRetry {
 				host.RetryPolicy = g.defaultRetry

@@ -80,6 +80,10 @@ func (b *builder) addFilters(x *rule, f *filters, owner Location, specs []gatewa
 			b.rejectValue(x, at.field("type"), "the filter type %s is not supported", spec.Type)
 		}
 	}
+	if f.cors != nil && f.redirect != nil {
+		b.advise(Warning, owner.field("filters"), "a CORS filter has no effect on a redirect; "+
+			"set Access-Control-Allow-Origin with a ResponseHeaderModifier instead")
+	}
 }
 
 func (b *builder) checkExtensionRef(ref *gatewayv1.LocalObjectReference) *failure {

@@ -10,6 +10,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -28,8 +29,9 @@ type generator struct {
 
 	// shadowed has the routes that have been warned about because another one takes their traffic.
 	shadowed map[*route]bool
-	// defaultRetry is shared by all virtual hosts.
+	// defaultRetry and retryBuffer are shared by all virtual hosts.
 	defaultRetry *routev3.RetryPolicy
+	retryBuffer  *wrapperspb.UInt64Value
 }
 
 type resourceKey struct{ typeURL, name string }
@@ -55,7 +57,7 @@ func (u *usage) refer(kind fsmpb.Reference_Kind, name string) {
 
 func newGenerator(b *builder) *generator {
 	g := &generator{builder: b, sources: map[resourceKey][]string{}, shadowed: map[*route]bool{}}
-	g.defaultRetry = g.retryPolicy(connectionFailures, defaultRetries)
+	g.defaultRetry, g.retryBuffer = g.retryPolicy(connectionFailures, defaultRetries), wrapperspb.UInt64(retryBufferBytes)
 	return g
 }
 

@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"net/url"
+	"regexp"
 	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -35,12 +37,12 @@ func (b *builder) httpMatch(x *rule, at Location, spec *gatewayv1.HTTPRouteMatch
 	path := ptr.Deref(spec.Path, gatewayv1.HTTPPathMatch{})
 	switch value := ptr.Deref(path.Value, "/"); ptr.Deref(path.Type, gatewayv1.PathMatchPathPrefix) {
 	case gatewayv1.PathMatchExact:
-		m.envoy.PathSpecifier, m.rank = &routev3.RouteMatch_Path{Path: value}, rank{rankExact}
+		m.envoy.PathSpecifier, m.rank = &routev3.RouteMatch_Path{Path: normalizePath(value)}, rank{rankExact}
 	case gatewayv1.PathMatchRegularExpression:
 		regex := b.checkRegex(x, at.field("path.value"), value)
 		m.envoy.PathSpecifier, m.rank, valid = &routev3.RouteMatch_SafeRegex{SafeRegex: regex}, rank{rankRegex, len(value)}, regex != nil
 	default:
-		if value = strings.TrimSuffix(value, "/"); value != "" {
+		if value = strings.TrimSuffix(normalizePath(value), "/"); value != "" {
 			m.envoy.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: value}
 		}
 		m.rank = rank{rankPrefix, len(value)}
@@ -52,6 +54,11 @@ func (b *builder) httpMatch(x *rule, at Location, spec *gatewayv1.HTTPRouteMatch
 	for i, q := range spec.QueryParams {
 		value := b.stringMatcher(x, at.item("queryParams", i), q.Value, ptr.Deref(q.Type, "") == gatewayv1.QueryParamMatchRegularExpression)
 		valid = valid && value != nil
+		if strings.ContainsFunc(value.GetExact(), func(r rune) bool { return r <= ' ' || r > '~' || r == '&' || r == '#' }) {
+			b.advise(Warning, at.item("queryParams", i).field("value"),
+				"query parameters are compared as they are sent, so this value must be percent-encoded, as in %q",
+				strings.ReplaceAll(url.QueryEscape(q.Value), "+", "%20"))
+		}
 		m.envoy.QueryParameters = append(m.envoy.QueryParameters, &routev3.QueryParameterMatcher{
 			Name: string(q.Name), QueryParameterMatchSpecifier: &routev3.QueryParameterMatcher_StringMatch{StringMatch: value},
 		})
@@ -68,4 +75,18 @@ func (b *builder) httpMatch(x *rule, at Location, spec *gatewayv1.HTTPRouteMatch
 		return nil
 	}
 	return m
+}
+
+// escapedUnreserved matches the percent-encoded forms of letters, digits and "-._~".
+var escapedUnreserved = regexp.MustCompile(`(?i)%(2[de]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e)`)
+
+// normalizePath decodes what Envoy decodes in a request's path before it looks for a route.
+func normalizePath(path string) string {
+	if !strings.Contains(path, "%") {
+		return path
+	}
+	return escapedUnreserved.ReplaceAllStringFunc(path, func(escaped string) string {
+		decoded, _ := url.PathUnescape(escaped) // the pattern matches only valid escapes
+		return decoded
+	})
 }

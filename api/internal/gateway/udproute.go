@@ -3,13 +3,23 @@ package gateway
 import (
 	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
 	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	udpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/udp/udp_proxy/v3"
 	networkinputsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	hashingv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/input_matchers/consistent_hashing/v3"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
+
+// datagramBytes is the largest UDP payload. Envoy silently drops larger ones, and its default of
+// 1,500 bytes is too small for DNS and for networks with jumbo frames.
+const datagramBytes = 9000
+
+func udpSocket() *corev3.UdpSocketConfig {
+	return &corev3.UdpSocketConfig{MaxRxDatagramSize: wrapperspb.UInt64(datagramBytes)}
+}
 
 func (b *builder) addUDPRoute(id string, object *gatewayv1.UDPRoute) {
 	r := b.newRoute(id, object.Namespace)
@@ -26,7 +36,7 @@ func (g *generator) udpProxy(l *listener, uses *usage) *listenerv3.ListenerFilte
 		return nil
 	}
 	filter := g.listenerFilter("envoy.filters.udp_listener.udp_proxy", &udpproxyv3.UdpProxyConfig{
-		StatPrefix: r.id + "/0", AccessLog: g.accessLog(l.port.gateway),
+		StatPrefix: r.id + "/0", AccessLog: g.accessLog(l.port.gateway), UpstreamSocketConfig: udpSocket(),
 		RouteSpecifier: &udpproxyv3.UdpProxyConfig_Matcher{Matcher: g.udpMatcher(g.streamShares(l, r, uses))},
 	})
 	g.chargeMessage(filter)
