@@ -99,7 +99,8 @@ func kindOf(raw []byte) kind {
 	case strings.HasPrefix(name, "envoy.admin."), typeURL == "" && has("configs", "bootstrap"):
 		return dump
 	case strings.HasPrefix(name, "envoy.config.bootstrap."),
-		typeURL == "" && has("static_resources", "staticResources", "dynamic_resources", "dynamicResources"):
+		typeURL == "" && has("static_resources", "staticResources", "dynamic_resources", "dynamicResources"),
+		typeURL == "" && has("overload_manager", "overloadManager"):
 		return bootstrap
 	case strings.HasSuffix(name, ".DiscoveryResponse"), typeURL == "" && has("resources"):
 		return response
