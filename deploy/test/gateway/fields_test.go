@@ -16,7 +16,7 @@ import (
 // unsupported is a field that has no effect, with documents that set it.
 type unsupported struct {
 	kind, path, documents string
-	// warned means that the documents are accepted with a warning. Otherwise they are refused.
+	// warned means that the documents are accepted with a warning or notice. Otherwise they are refused.
 	warned bool
 }
 
@@ -134,7 +134,8 @@ func TestUnsupportedFieldsAreReported(t *testing.T) {
 	}
 }
 
-// dryRun tries documents with strict semantics. It returns the warnings or the reasons for refusal.
+// dryRun tries documents with strict semantics. It returns the warnings and notices, or the reasons
+// for refusal.
 func (f *fleet) dryRun(t *testing.T, documents string) (warnings, refusal string) {
 	t.Helper()
 	changed, err := api.Change(t.Context(), f.name, f.update(documents), client.ChangeOptions{DryRun: true})
@@ -143,5 +144,5 @@ func (f *fleet) dryRun(t *testing.T, documents string) (warnings, refusal string
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprint(changed.Warnings), ""
+	return fmt.Sprint(changed.Warnings, changed.Notices), ""
 }

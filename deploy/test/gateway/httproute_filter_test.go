@@ -108,10 +108,10 @@ rules:
 			redirect("http://x.test/same", "303", "http://x.test/same"),
 			redirect("http://x.test:8080/same", "303", "http://x.test:8080/same"),
 			redirect("http://x.test/https?a=b", "308", "https://x.test/https?a=b"),
-			redirect("http://x.test:80/https", "308", "https://x.test/https"),
-			redirect("http://x.test:8080/https", "308", "https://x.test/https"),
 			redirect("https://x.test/http", "307", "http://x.test/http"),
-			redirect("https://x.test:8443/http", "307", "http://x.test/http"),
+			// Envoy can replace the port in the Host header, but not remove it.
+			redirect("http://x.test:8080/https", "308", "https://x.test:443/https"),
+			redirect("https://x.test:8443/http", "307", "http://x.test:80/http"),
 			redirect("http://x.test:8080/port", "301", "http://x.test:81/port"),
 			redirect("http://x.test:8080/80", "302", "http://y.test/80"),
 			redirect("https://x.test/80", "302", "https://y.test:80/80"),
@@ -219,6 +219,7 @@ rules:
 - matches: [{path: {value: /redirect}}]
   filters: [{type: CORS, cors: {allowOrigins: ["*"]}}, {type: RequestRedirect, requestRedirect: {hostname: y.test}}]
 - to: b`,
+		warnings: []string{"no effect on a redirect"},
 		calls: []call{
 			preflight("/listed", "https://app.test", "200", allowOrigin+": https://app.test",
 				"Access-Control-Allow-Methods: GET, PUT", "Access-Control-Allow-Headers: x-one, x-two",
@@ -247,10 +248,6 @@ rules:
 				},
 			},
 			{url: "http://x.test/listed", header: headers{"Origin: https://other.test"}, want: "a", gotHeader: headers{allowOrigin}},
-			{
-				url: "http://x.test/redirect", header: headers{"Origin: https://app.test"}, want: "302",
-				gotHeader: headers{allowOrigin + ": https://app.test"},
-			},
 		},
 	}, {
 		name: "filters of a backend",

@@ -41,6 +41,7 @@ rules:
 			{url: "http://x.test/100%25", want: "a"},
 			{url: "http://x.test/caf%C3%A9/menu", want: "a"},
 			{url: "http://x.test/%7Euser/x", want: "b"},
+			{url: "http://x.test/~user", want: "b"},
 			{url: "http://x.test/m;v=1", want: "b"},
 		},
 	}, {
@@ -56,7 +57,11 @@ rules:
 - {matches: [{path: {value: /q}, queryParams: [{type: Exact, name: sort, value: up}, {name: page, value: "1"}]}], to: a}
 - {matches: [{path: {value: /q}, queryParams: [{type: RegularExpression, name: Sort, value: "d.wn"}]}], to: b}
 - {matches: [{path: {value: /m}, method: POST}, {path: {value: /m}, method: DELETE}], to: c}
-- {matches: [{path: {value: /all}, method: PUT, headers: [{name: A, value: "1"}], queryParams: [{name: b, value: "2"}]}], to: a}`,
+- {matches: [{path: {value: /all}, method: PUT, headers: [{name: A, value: "1"}], queryParams: [{name: b, value: "2"}]}], to: a}
+- {matches: [{queryParams: [{name: text, value: a%20b}]}], to: a}
+- {matches: [{queryParams: [{name: text, value: c d}]}], to: b}
+- {matches: [{method: CONNECT}], to: b}`,
+		warnings: []string{"c%20d", "CONNECT"},
 		calls: []call{
 			{url: "http://x.test/h", header: headers{"x-plan: gold", "X-Zone: eu"}, want: "a"},
 			{url: "http://x.test/h", header: headers{"X-Plan: gold"}, want: "404"},
@@ -74,6 +79,8 @@ rules:
 			{url: "http://x.test/q?sort=up&sort=no&page=1", want: "a"},
 			{url: "http://x.test/q?Sort=down", want: "b"},
 			{url: "http://x.test/q?sort=down", want: "404"},
+			{url: "http://x.test/?text=a%20b", want: "a"},
+			{url: "http://x.test/?text=c%20d", want: "404"},
 			{url: "http://x.test/m", method: "POST", want: "c"},
 			{url: "http://x.test/m", method: "DELETE", want: "c"},
 			{url: "http://x.test/m", method: "HEAD", want: "404"},

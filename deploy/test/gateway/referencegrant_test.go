@@ -138,6 +138,7 @@ to: [{group: "", kind: Secret, name: client}, {group: "", kind: ConfigMap}]
 from: [{group: gateway.networking.k8s.io, kind: ListenerSet, namespace: default}]
 to: [{group: "", kind: Secret, name: site}]`))
 			f.checkStatus(t, `
+				Gateway/edge Accepted=True/ListenersNotValid Programmed=True listenerSets=1
 				Gateway/edge#https ResolvedRefs=False/RefNotPermitted
 				ListenerSet/more Accepted=True Programmed=True`)
 			f.check(t, call{url: "https://x.test:444/", cert: "other-client", want: "tls-a"})

@@ -33,7 +33,6 @@ func TestRefused(t *testing.T) {
 		{rule(`matches: [{path: {type: RegularExpression, value: "/("}}]`), "matches[0].path"},
 		{rule(`matches: [{headers: [{type: RegularExpression, name: A, value: '\pL{100}'}]}]`), "headers[0]"},
 		{rule(`matches: [{queryParams: [{type: RegularExpression, name: a, value: "(?<=x)"}]}]`), "queryParams[0]"},
-		{rule("matches: [{method: CONNECT}]"), "CONNECT"},
 		{rule("filters: [{type: ExtensionRef, extensionRef: {group: ecp.internal, kind: Filter, name: missing}}]"), "missing"},
 		{"--- HTTPRoute x\nrules: [{backendRefs: [{name: a, port: 80}, {name: a, port: 81}]}]", "ecp.internal/endpoints"},
 		{"--- HTTPRoute x\nrules: [{backendRefs: [{name: a, namespace: team, port: 80}]}]", "RefNotPermitted"},

@@ -32,7 +32,7 @@ rules: [{to: b}]
 metadata: {creationTimestamp: "2024-01-01T00:00:00Z"}
 parentRefs: [{name: edge, sectionName: four}]
 rules: [{to: greeter}]`,
-		warnings: []string{"by-port", "by-section"},
+		warnings: []string{"by-port takes precedence"},
 		status: `
 			Gateway/edge#one kinds=TCPRoute routes=1
 			Gateway/edge#three Accepted=True/Accepted routes=2

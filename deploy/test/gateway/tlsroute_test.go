@@ -26,6 +26,7 @@ rules: [{to: tls-b}]
 parentRefs: [{name: edge, sectionName: any}]
 hostnames: [pay.shop.test]
 rules: [{to: tls-a}]`,
+		warnings: []string{"exact takes precedence"},
 		status: `
 			Gateway/edge#any Accepted=True/Accepted kinds=TLSRoute
 			Gateway/edge#idle Accepted=True Programmed=True routes=0

@@ -44,7 +44,7 @@ rules: [{to: a}]`,
 			f.checkUDP(t, 54, "a")
 			f.checkUDP(t, 55, "b")
 			// DNS with EDNS uses datagrams of up to 4,096 bytes.
-			if got := exchange(f.connect(t, "udp", 53), strings.Repeat("x", 4000), 10*time.Second); got != "a" {
+			if got := exchange(f.connect(t, "udp", 53), strings.Repeat("x", 4000), testkit.Patience); got != "a" {
 				t.Errorf("a large datagram: got %s", got)
 			}
 
