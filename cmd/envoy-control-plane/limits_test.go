@@ -35,7 +35,10 @@ var limitSections = []struct {
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
 		"api.maxCertificateNames",
 	}},
-	{"Gateway API documents", []string{"api/internal/document.maxDocumentBytes", "api/internal/document.maxDocumentValues"}},
+	{"Gateway API documents", []string{
+		"api/internal/document.maxDocumentBytes", "api/internal/document.maxDocumentValues",
+		"api/internal/gateway.maxAttachments", "api/internal/gateway.maxGeneratedBytes", "api/internal/gateway.maxRegexSize",
+	}},
 	{"Storage quotas", []string{
 		"fsm.DefaultBudget", "fsm.tenantPart", "fsm.historyPart", "fsm.proxiesPart", "fsm.answersPart", "fsm.maxAccessRows", "fsm.maxTenantsRows",
 	}},
