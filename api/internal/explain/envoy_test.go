@@ -63,7 +63,7 @@ func compareWithEnvoy(t *testing.T, scenarios []scenario, outcomes map[string]in
 		for res := range s.fleet.Revision.Resources(fsm.TypeCluster) {
 			var c clusterv3.Cluster
 			must(t, proto.Unmarshal(res.GetBody(), &c))
-			clusters[res.GetName()] = c.GetType() == clusterv3.Cluster_EDS && res.GetName() != "empty"
+			clusters[res.GetName()] = c.GetType() == clusterv3.Cluster_EDS && cmp.Or(c.GetEdsClusterConfig().GetServiceName(), c.GetName()) != "empty"
 		}
 	}
 	for name, hasEndpoints := range clusters {
@@ -199,7 +199,7 @@ type bufferedConn struct {
 
 func (c bufferedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
-// staticListener returns a listener with its routes and certificate inlined. Its responses name
+// staticListener returns a listener with its routes, filters and certificate inlined. Its responses name
 // their route.
 func staticListener(t *testing.T, fleet Fleet, name string) *listenerv3.Listener {
 	t.Helper()
@@ -218,6 +218,11 @@ func staticListener(t *testing.T, fleet Fleet, name string) *listenerv3.Listener
 			if rds := m.GetRds(); rds != nil {
 				m.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{}}
 				must(t, e.load(fsm.TypeRoute, rds.GetRouteConfigName(), m.GetRouteConfig()))
+			}
+			for _, f := range m.GetHttpFilters() {
+				config, err := (&exchange{evaluation: e}).filterConfig(f)
+				must(t, err)
+				f.ConfigType = &hcmv3.HttpFilter_TypedConfig{TypedConfig: config}
 			}
 			routes := m.GetRouteConfig()
 			routes.ValidateClusters = wrapperspb.Bool(false)
