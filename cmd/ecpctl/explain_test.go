@@ -26,6 +26,30 @@ func TestExplain(t *testing.T) {
 	ecpctl(t, s, "", "explain", url).exits(exitUsage).complains("--fleet is required")
 }
 
+func TestExplainDocuments(t *testing.T) {
+	t.Parallel()
+	const documents = `
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: public}
+spec: {gatewayClassName: any, listeners: [{name: http, protocol: HTTP, port: 80}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: shop}
+spec:
+  parentRefs: [{name: public}]
+  rules:
+  - {matches: [{headers: [{name: beta, value: "1"}]}], backendRefs: [{name: beta, port: 80}]}
+  - {backendRefs: [{name: shop, port: 80}]}
+`
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, documents, "apply", "-f", "-", "--fleet", "edge").exits(exitDone)
+	ecpctl(t, s, "", "explain", "http://shop.test/cart").exits(exitDone).prints(
+		"HTTPRoute/default/shop/0/0: header beta is missing", "HTTPRoute/default/shop, spec.rules[1]",
+		"service shop (cluster gateway/default/shop/80/http) has no endpoints, so Envoy responds with 503")
+}
+
 func TestExplainOutput(t *testing.T) {
 	t.Parallel()
 	const call = "POST /tenants/default/fleets/edge/explain"

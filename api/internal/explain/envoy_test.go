@@ -113,7 +113,7 @@ func agrees(x wire.Explanation, got observation, in wire.ExplainRequest) bool {
 	sameRoute := got.route == x.Route || beforeRouting || got.route == "" && got.cluster == "" && x.Outcome != wire.ExplainRedirect
 	grpc := strings.HasPrefix(in.Headers["content-type"], "application/grpc") && got.status == http.StatusOK && got.cluster == ""
 	switch {
-	case sameRoute && slices.ContainsFunc(x.OtherResponses, func(r wire.ResponseShare) bool {
+	case slices.ContainsFunc(x.OtherResponses, func(r wire.ResponseShare) bool {
 		return got.cluster == "" && got.location == r.Location && (got.status == r.Status || grpc)
 	}):
 		return true

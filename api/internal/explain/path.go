@@ -16,7 +16,7 @@ var (
 	escapedSlash    = regexp.MustCompile(`%2[Ff]|%5[Cc]`)
 	escapedByte     = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
 	unreserved      = regexp.MustCompile(`^[A-Za-z0-9._~-]$`)
-	nestedEscape    = regexp.MustCompile(`%.?%`)
+	nestedEscape    = regexp.MustCompile(`%[0-9A-Fa-f]?%(3[0-9]|[46][1-6])`) // decodes to another escape
 	dotsWithParams  = regexp.MustCompile(`/\.\.?;`)
 	repeatedSlashes = regexp.MustCompile(`//+`)
 )
@@ -83,7 +83,7 @@ func unescapeByte(escaped string) string {
 // canonicalPath normalizes a path like Chromium's URL library, which Envoy uses.
 func canonicalPath(path string) (string, error) {
 	if nestedEscape.MatchString(path) {
-		return "", errors.New("explain cannot normalize a path with nested percent signs")
+		return "", errors.New("explain cannot normalize a path with nested escapes")
 	}
 	path = escapedByte.ReplaceAllStringFunc(path, func(escaped string) string {
 		if c := unescapeByte(escaped); unreserved.MatchString(c) {

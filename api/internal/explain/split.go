@@ -85,6 +85,9 @@ func (x *exchange) mergeBackends() {
 	var percents []float64
 	x.out.Backends = nil
 	for _, b := range x.branches {
+		if len(b.out.Backends) > 1 {
+			x.note("the weights are approximate: Envoy uses one random number for both runtime_fraction and weighted_clusters")
+		}
 		total := 0.0
 		for _, backend := range b.out.Backends {
 			total += float64(backend.Weight)
