@@ -20,7 +20,7 @@ type corsPolicy interface {
 	GetForwardNotMatchingPreflights() *wrapperspb.BoolValue
 }
 
-var errUndecidedCORS = errors.New("only some preflight requests are answered")
+var errUndecidedCORS = errors.New("the CORS filter may answer only a random share of such preflight requests")
 
 // runCORS answers a preflight request. Each setting comes from the most specific policy that has it.
 func (x *exchange) runCORS(filter string, overrides []*anypb.Any) error {

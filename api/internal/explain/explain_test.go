@@ -93,65 +93,121 @@ func TestForward(t *testing.T) {
 	many := strings.Repeat(`{match: {path: /other}, route: {cluster: web}}, `, 30)
 	endpoints := strings.Repeat(`{health_status: DRAINING, endpoint: {address: {socket_address: {address: "::1", port_value: 1}}}}, `, 25)
 	runCases(t, wire.ExplainForward, []explainCase{
-		{"document", []string{routes("", `
+		{
+			"document",
+			[]string{routes("", `
 			{name: HTTPRoute/default/beta/0/0, match: {prefix: /, headers: [{name: beta}]}, route: {cluster: web}},
 			{name: HTTPRoute/default/shop/2/0, match: {path_separated_prefix: /api}, route: {cluster: web, prefix_rewrite: /v2}}`)},
-			"http://shop.test/api/cart?id=1#top", []string{
+			"http://shop.test/api/cart?id=1#top",
+			[]string{
 				`{'revision':7,'outcome':'forward','listener':'in','virtual_host':'shop','route':'HTTPRoute/default/shop/2/0',` +
 					`'match':'segment prefix '/api'','document':'HTTPRoute/default/shop','rule':2,'path':'/v2/cart?id=1',` +
 					`'backends':[{'cluster':'web','weight':1,'endpoints':['10.0.0.5:8080']}],` +
 					`'skipped':[{'route':'HTTPRoute/default/beta/0/0','reason':'header beta is missing'}]}`,
-			}},
-		{"raw route with a name like a generated one", []string{routes("", `{name: HTTPRoute/default/x/0/0, `+toWeb[1:])},
-			"http://shop.test", []string{"!document", "!rule"}},
+			},
+		},
+		{
+			"raw route with a name like a generated one",
+			[]string{routes("", `{name: HTTPRoute/default/x/0/0, `+toWeb[1:])},
+			"http://shop.test",
+			[]string{"!document", "!rule"},
+		},
 		{"RDS", []string{
 			onPort80(manager("rds: {route_config_name: main, config_source: {ads: {}}}")),
 			typed("config.route.v3.RouteConfiguration", `name: main, virtual_hosts: [{name: all, domains: ["*"], routes: [`+toWeb+`]}]`),
 		}, "http://shop.test/é", []string{"'route':'routes[0]'", "'path':'/%C3%A9'"}},
-		{"skipped routes prefer near misses", []string{routes("", many+`{name: near, match: {prefix: /, grpc: {}}, route: {cluster: web}}, `+toWeb)},
-			"http://shop.test", []string{"routes[18]", "!routes[19]", "{'route':'near'", "'more_skipped':11"}},
-		{"a failed condition outweighs an unknown one", []string{routes("",
-			`{match: {prefix: /, tls_context: {presented: true}, headers: [{name: x-request-id}, {name: a}]}, route: {cluster: web}}, `+toWeb)},
-			"http://shop.test", []string{"header a is missing"}},
-		{"failing share", []string{routes("",
-			`{match: {prefix: /, runtime_fraction: {default_value: {numerator: 2500, denominator: TEN_THOUSAND}}}, direct_response: {status: 500}}, `+toWeb)},
-			"http://shop.test", []string{"'weight':3", "'other_responses':[{'percent':25,'status':500}]", "!skipped"}},
-		{"branches of one rule", []string{routes("", `
+		{
+			"skipped routes prefer near misses",
+			[]string{routes("", many+`{name: near, match: {prefix: /, grpc: {}}, route: {cluster: web}}, `+toWeb)},
+			"http://shop.test",
+			[]string{"routes[18]", "!routes[19]", "{'route':'near'", "'more_skipped':11"},
+		},
+		{
+			"a failed condition outweighs an unknown one",
+			[]string{routes("",
+				`{match: {prefix: /, tls_context: {presented: true}, headers: [{name: x-request-id}, {name: a}]}, route: {cluster: web}}, `+toWeb)},
+			"http://shop.test",
+			[]string{"header a is missing"},
+		},
+		{
+			"failing share",
+			[]string{routes("",
+				`{match: {prefix: /, runtime_fraction: {default_value: {numerator: 2500, denominator: TEN_THOUSAND}}}, direct_response: {status: 500}}, `+toWeb)},
+			"http://shop.test",
+			[]string{"'weight':3", "'other_responses':[{'percent':25,'status':500}]", "!skipped"},
+		},
+		{
+			"branches of one rule",
+			[]string{routes("", `
 			{name: r, match: {prefix: /, runtime_fraction: {default_value: {numerator: 166666, denominator: MILLION}}}, redirect: {path_redirect: /to}},
 			{name: r, match: {prefix: /, runtime_fraction: {default_value: {numerator: 500000, denominator: MILLION}}}, route: {cluster: empty, prefix_rewrite: /v2}},
 			{name: r, match: {prefix: /}, route: {cluster: web}}`)},
-			"http://shop.test", []string{
+			"http://shop.test",
+			[]string{
 				"'path':'/','backends':[{'cluster':'empty','weight':2,'endpoints':[],'path':'/v2'},{'cluster':'web','weight':3,",
 				"'other_responses':[{'percent':16.6666,'status':301,'location':'http://shop.test/to'}]",
-			}},
-		{"missing cluster and endpoints", []string{routes("", `{match: {prefix: /}, route: {weighted_clusters: {clusters: [
+			},
+		},
+		{
+			"missing cluster and endpoints",
+			[]string{routes("", `{match: {prefix: /}, route: {weighted_clusters: {clusters: [
 			{name: empty, weight: 1}, {name: gone, weight: 2}, {name: unused, weight: 0}]}}}`)},
-			"http://shop.test", []string{
+			"http://shop.test",
+			[]string{
 				"service empty (cluster empty) has no endpoints, so Envoy responds with 503", "cluster gone is not in this revision",
 				"'endpoints':[]", "!cluster unused",
-			}},
+			},
+		},
 		{"many endpoints", []string{
 			onPort80(tcpProxy("cluster: static")),
 			typed("config.cluster.v3.Cluster", "name: static, load_assignment: {cluster_name: s, endpoints: [{lb_endpoints: ["+endpoints+"]}]}"),
 		}, "tcp://shop.test:80", []string{"'[::1]:1'],'more_endpoints':5", "marked unhealthy or draining"}},
-		{"missing secret", []string{onPort80(strings.Replace(terminateTLS, "name: cert", "name: lost", 1) + tcpProxy("cluster: web"))},
-			"tls://shop.test:80", []string{"secret lost is missing"}},
+		{
+			"missing secret",
+			[]string{onPort80(strings.Replace(terminateTLS, "name: cert", "name: lost", 1) + tcpProxy("cluster: web"))},
+			"tls://shop.test:80",
+			[]string{"secret lost is missing"},
+		},
 		{"passthrough", []string{onPort80(tcpProxy("cluster: web"))}, "https://shop.test:80/a", []string{"does not terminate TLS", "!'path'"}},
 		{"active filters", []string{withFilters(lua+", "+cors+", "+jwt, toWeb)}, "http://shop.test", []string{"'filters':['lua','jwt']"}},
 		{"filter disabled in the listener", []string{withFilters("{disabled: true, "+lua[1:], toWeb)}, "http://shop.test", []string{"!filters"}},
-		{"filter enabled by the route", []string{withFilters("{disabled: true, "+lua[1:], perRoute("lua", typed("config.route.v3.FilterConfig", "config: {}")))},
-			"http://shop.test", []string{"'filters':['lua']"}},
-		{"filter disabled by its own message", []string{withFilters(lua, perRoute("lua", typed("extensions.filters.http.lua.v3.LuaPerRoute", "disabled: true")))},
-			"http://shop.test", []string{"!filters"}},
-		{"port offset", []string{listenerAt("gateway/tcp-80", "0.0.0.0", 10080, "filter_chains: [{"+tcpProxy("cluster: web")+"}]")},
-			"http://shop.test", []string{"binds port 10080"}},
-		{"the bound port wins", []string{listenerAt("gateway/tcp-80", "0.0.0.0", 10080, "filter_chains: [{}]"), onPort80(tcpProxy("cluster: web"))},
-			"http://shop.test", []string{"'listener':'in'"}},
-		{"a specific address wins", []string{onPort80(""), listenerAt("own", "10.0.0.1", 80, "filter_chains: [{"+tcpProxy("cluster: web")+"}]")},
-			"http://10.0.0.1", []string{"'listener':'own'"}},
+		{
+			"filter enabled by the route",
+			[]string{withFilters("{disabled: true, "+lua[1:], perRoute("lua", typed("config.route.v3.FilterConfig", "config: {}")))},
+			"http://shop.test",
+			[]string{"'filters':['lua']"},
+		},
+		{
+			"filter disabled by its own message",
+			[]string{withFilters(lua, perRoute("lua", typed("extensions.filters.http.lua.v3.LuaPerRoute", "disabled: true")))},
+			"http://shop.test",
+			[]string{"!filters"},
+		},
+		{
+			"port offset",
+			[]string{listenerAt("gateway/tcp-80", "0.0.0.0", 10080, "filter_chains: [{"+tcpProxy("cluster: web")+"}]")},
+			"http://shop.test",
+			[]string{"binds port 10080"},
+		},
+		{
+			"the bound port wins",
+			[]string{listenerAt("gateway/tcp-80", "0.0.0.0", 10080, "filter_chains: [{}]"), onPort80(tcpProxy("cluster: web"))},
+			"http://shop.test",
+			[]string{"'listener':'in'"},
+		},
+		{
+			"a specific address wins",
+			[]string{onPort80(""), listenerAt("own", "10.0.0.1", 80, "filter_chains: [{"+tcpProxy("cluster: web")+"}]")},
+			"http://10.0.0.1",
+			[]string{"'listener':'own'"},
+		},
 		{"UDP", []string{udpListener("matcher: {on_no_match: " + udpAction("web") + "}")}, "udp://dns.test:53", []string{"'cluster':'web','weight':1"}},
-		{"UDP split", []string{udpListener("matcher: {matcher_list: {matchers: [" + udpShare(7, "web") + ", " + udpShare(2, "empty") + "]}}")},
-			"udp://dns.test:53", []string{"'cluster':'web','weight':3", "'cluster':'empty','weight':5", "datagrams of 20% of clients"}},
+		{
+			"UDP split",
+			[]string{udpListener("matcher: {matcher_list: {matchers: [" + udpShare(7, "web") + ", " + udpShare(2, "empty") + "]}}")},
+			"udp://dns.test:53",
+			[]string{"'cluster':'web','weight':3", "'cluster':'empty','weight':5", "datagrams of 20% of clients"},
+		},
 	})
 }
 
@@ -176,8 +232,12 @@ func TestNoRoute(t *testing.T) {
 	runCases(t, wire.ExplainNoRoute, []explainCase{
 		{"host", []string{routes("", toWeb)}, "http://blog.test", []string{"no virtual host matches blog.test; the listener serves shop.test", "'status':404"}},
 		{"port in the host", []string{routes("", toWeb)}, "http://shop.test Host=shop.test:80", []string{"strip_any_host_port"}},
-		{"missing route configuration", []string{onPort80(manager("rds: {route_config_name: main, config_source: {ads: {}}}"))},
-			"http://shop.test", []string{"route configuration main is not in this revision"}},
+		{
+			"missing route configuration",
+			[]string{onPort80(manager("rds: {route_config_name: main, config_source: {ads: {}}}"))},
+			"http://shop.test",
+			[]string{"route configuration main is not in this revision"},
+		},
 		{"a filter may answer", []string{withFilters(filter("lua", "http.lua.v3.Lua", ""), "")}, "http://shop.test", []string{"'filters':['lua']"}},
 	})
 }
@@ -197,8 +257,12 @@ func TestUnknown(t *testing.T) {
 		{"ALPN", chain("application_protocols: [h2]"), "https://shop.test:80", []string{"ALPN"}},
 		{"network filter", []string{onPort80("filters: [" + filter("sni", "network.sni_cluster.v3.SniCluster", "") + "]")}, "tls://a:80", []string{"filter sni"}},
 		{"TCP to HTTP", []string{routes("", toWeb)}, "tcp://shop.test:80", []string{"use an http or https URL"}},
-		{"routes from a file", []string{onPort80(manager("rds: {route_config_name: main, config_source: {path_config_source: {path: /r}}}"))},
-			"http://shop.test", []string{"does not come from this control plane"}},
+		{
+			"routes from a file",
+			[]string{onPort80(manager("rds: {route_config_name: main, config_source: {path_config_source: {path: /r}}}"))},
+			"http://shop.test",
+			[]string{"does not come from this control plane"},
+		},
 		{"VHDS", []string{onPort80(manager("route_config: {vhds: {config_source: {ads: {}}}}"))}, "http://shop.test", []string{"RouteConfiguration.vhds"}},
 		{"unsupported matcher", match("prefix: /, tls_context: {presented: true}"), "http://shop.test", []string{"route r: ", "RouteMatch.tls_context"}},
 		{"header from Envoy", match("prefix: /, headers: [{name: X-Forwarded-For}]"), "http://shop.test", []string{"x-forwarded-for"}},
@@ -206,10 +270,24 @@ func TestUnknown(t *testing.T) {
 		{"runtime layer", append(match("prefix: /, runtime_fraction: {runtime_key: routes.beta, default_value: {numerator: 0}}"),
 			typed("service.runtime.v3.Runtime", "name: flags, layer: {routes: {beta: 100}}")), "http://shop.test", []string{"flags may override routes.beta"}},
 		{"dots with parameters", []string{routes("normalize_path: true, ", toWeb)}, "http://shop.test/a/..;/b", []string{"version of Envoy"}},
-		{"expensive rewrite", []string{routes("", `{match: {prefix: /}, route: {cluster: web, regex_rewrite: {pattern: {regex: "a*b|a"}, substitution: x}}}`)},
-			"http://shop.test/" + strings.Repeat("a", 8000), []string{"too expensive", "!backends"}},
-		{"local reply", []string{routes(`local_reply_config: {mappers: [{filter: {response_flag_filter: {}}, status_code: 503}]}, `, "")},
-			"http://shop.test", []string{"may change the status", "!'status'"}},
+		{
+			"expensive rewrite",
+			[]string{routes("", `{match: {prefix: /}, route: {cluster: web, regex_rewrite: {pattern: {regex: "a*b|a"}, substitution: x}}}`)},
+			"http://shop.test/" + strings.Repeat("a", 8000),
+			[]string{"too expensive", "!backends"},
+		},
+		{
+			"health check with an upgrade",
+			[]string{withFilters(filter("health", "http.health_check.v3.HealthCheck", "pass_through_mode: false"), "")},
+			"http://shop.test connection=upgrade upgrade=websocket",
+			[]string{"filter health"},
+		},
+		{
+			"local reply",
+			[]string{routes(`local_reply_config: {mappers: [{filter: {response_flag_filter: {}}, status_code: 503}]}, `, "")},
+			"http://shop.test",
+			[]string{"may change the status", "!'status'"},
+		},
 	})
 }
 

@@ -3,6 +3,7 @@ package explain
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
@@ -38,24 +39,19 @@ func (x *exchange) runFilters() error {
 		if !active {
 			continue
 		}
-		evaluated := false
-		switch kind := extensionName(config, "http"); kind {
-		case "router":
+		switch kind := extensionName(config, "http"); {
+		case kind == "router":
 			return unpack(config, &routerv3.Router{})
-		case "cors":
-			evaluated = x.runCORS(f.GetName(), overrides) == nil
-		case "health_check":
-			evaluated = x.runHealthCheck(f.GetName(), config) == nil
-		case "lua":
-			evaluated = x.answerChallenge(f.GetName(), overrides)
+		case kind == "cors":
+			err = x.runCORS(f.GetName(), overrides)
+		case kind == "health_check":
+			err = x.runHealthCheck(f.GetName(), config)
+		case kind == "lua" && x.answerChallenge(f.GetName(), overrides), hasWord(passiveFilters, kind):
 		default:
-			evaluated = hasWord(passiveFilters, kind)
-		}
-		if x.concluded() {
-			return nil
-		}
-		if !evaluated {
 			x.out.Filters = append(x.out.Filters, f.GetName())
+		}
+		if err != nil || x.concluded() {
+			return err
 		}
 	}
 	return errors.New("the listener's HTTP filters do not end with the router")
@@ -133,11 +129,14 @@ func (x *exchange) runHealthCheck(name string, config *anypb.Any) error {
 			return err
 		}
 	}
-	err := understood(&check)
-	if err == nil && !check.GetPassThroughMode().GetValue() {
-		x.respond(http.StatusOK, "filter %s answers health checks, with 503 while the proxy is draining", name)
+	if err := understood(&check); err != nil || check.GetPassThroughMode().GetValue() {
+		return err
 	}
-	return err
+	if x.upgradeType() != "" {
+		return fmt.Errorf("filter %s answers only when the request ends, and an upgrade request does not end", name)
+	}
+	x.respond(http.StatusOK, "filter %s answers health checks, with 503 while the proxy is draining", name)
+	return nil
 }
 
 // challengePath matches the paths that the translator's challenge filter answers.

@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"cmp"
 	"math"
 	"slices"
 
@@ -33,9 +32,12 @@ func (x *exchange) followBranches() error {
 			return err
 		}
 	}
-	main := slices.MaxFunc(x.branches, func(a, b branch) int {
-		return cmp.Or(cmp.Compare(usefulness(a.out), usefulness(b.out)), cmp.Compare(a.percent, b.percent))
-	}).out
+	var main wire.Explanation
+	for i, b := range x.branches {
+		if i == 0 || usefulness(b.out) >= usefulness(main) {
+			main = b.out
+		}
+	}
 	x.out.Outcome, x.out.Detail, x.out.Path = main.Outcome, main.Detail, main.Path
 	x.out.Status, x.out.Location, x.out.Backends = main.Status, main.Location, main.Backends
 	for _, b := range x.branches {
@@ -58,7 +60,7 @@ func (x *exchange) follow(route *routev3.Route) error {
 	return x.run(x.upgrade, x.runFilters, x.act)
 }
 
-// usefulness ranks the results of branches. The highest one becomes the outcome.
+// usefulness ranks the results of branches. The last of the highest becomes the outcome.
 func usefulness(out wire.Explanation) int {
 	switch {
 	case out.Outcome == wire.ExplainForward:
