@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -97,7 +98,12 @@ func (b *builder) checkExtensionRef(ref *gatewayv1.LocalObjectReference) *failur
 	return nil
 }
 
-// checkHeaderFilter rejects the headers for which Envoy would reject the whole route configuration.
+// legacyCommand finds the old spellings of format commands, which Envoy replaces with the new ones
+// even where the percent signs are escaped.
+var legacyCommand = regexp.MustCompile(`%((UPSTREAM|DYNAMIC)_METADATA\(\s*\[|PER_REQUEST_STATE\()`)
+
+// checkHeaderFilter rejects the headers that Envoy would alter, or for which it would reject the whole
+// route configuration.
 func (b *builder) checkHeaderFilter(x *rule, at Location, f *gatewayv1.HTTPHeaderFilter) {
 	checkName := func(at Location, name string) {
 		if strings.EqualFold(name, "host") {
@@ -112,6 +118,8 @@ func (b *builder) checkHeaderFilter(x *rule, at Location, f *gatewayv1.HTTPHeade
 			if !httpguts.ValidHeaderFieldValue(h.Value) {
 				b.rejectValue(x, at.item(list, i).field("value"),
 					"a header value cannot contain line breaks or other control characters; in YAML, use >- instead of | or >")
+			} else if command := legacyCommand.FindString(h.Value); command != "" {
+				b.rejectValue(x, at.item(list, i).field("value"), "Envoy would rewrite the text %s...; header values have no variables", command)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"regexp"
 	"regexp/syntax"
 	"unicode"
 	"unicode/utf8"
@@ -21,6 +22,10 @@ const (
 	raisedRegexSize = 2 * maxRegexSize
 )
 
+// unicodeEscape finds the escapes that Go accepts and Envoy may not: recent versions compile
+// patterns as Latin-1, and RE2 knows fewer names of Unicode classes.
+var unicodeEscape = regexp.MustCompile(`(^|[^\\])(\\\\)*\\([pP]|x\{0*[1-9a-fA-F][0-9a-fA-F]{2}|[4-7][0-7]{2})`)
+
 // checkRegex returns the matcher for a user's regular expression, or nil if it is invalid.
 func (b *builder) checkRegex(x *rule, at Location, pattern string) *matcherv3.RegexMatcher {
 	re, err := syntax.Parse(pattern, syntax.Perl)
@@ -29,9 +34,11 @@ func (b *builder) checkRegex(x *rule, at Location, pattern string) *matcherv3.Re
 		b.rejectValue(x, at, "%v; the syntax is that of RE2", err)
 	case pattern == "":
 		b.rejectValue(x, at, "the regular expression is empty")
+	case unicodeEscape.MatchString(pattern):
+		b.rejectValue(x, at, `Envoy matches bytes, so Unicode classes and escapes above \xFF are not supported`)
 	case programSize(re) > maxRegexSize:
 		b.rejectValue(x, at, "the regular expression is too complex: it compiles to more than %d instructions; "+
-			"use fewer counted repetitions and Unicode classes, or several matches", maxRegexSize)
+			"use fewer counted repetitions, or several matches", maxRegexSize)
 	default:
 		return regexMatcher(pattern)
 	}
