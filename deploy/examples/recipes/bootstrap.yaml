@@ -1,6 +1,5 @@
 # Protects an edge proxy from overload. Merge it into the proxy's bootstrap:
 #   ecpctl bootstrap edge-1 --fleet edge --merge bootstrap.yaml
-static_resources: {} # marks this file as a bootstrap
 overload_manager:
   refresh_interval: 0.25s
   resource_monitors:

@@ -3,6 +3,7 @@ package gateway
 import (
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -172,8 +173,10 @@ func (b *backend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func echoMessages(_ any, stream grpc.ServerStream) error {
 	for {
 		var message wrapperspb.StringValue
-		if stream.RecvMsg(&message) != nil {
-			return nil //nolint:nilerr // The client has finished.
+		if err := stream.RecvMsg(&message); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
 		}
 		if err := stream.SendMsg(&message); err != nil {
 			return err

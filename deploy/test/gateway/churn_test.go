@@ -20,6 +20,7 @@ import (
 // TestRouteChurn changes the routes that are in use hundreds of times. Backends come and go, so
 // clusters are created and removed too, including the one that the WebSockets were routed to.
 func TestRouteChurn(t *testing.T) {
+	t.Parallel() // only with tests that have their own Envoy
 	f := newFleet(t, "edge", edge)
 	f.change(t, f.replacement(scenario{documents: webGateway + "--- HTTPRoute app\nrules: [{to: a}]"}))
 	listeners := f.generated(t, "listener")

@@ -72,19 +72,24 @@ func edgeScenarios() []scenario {
 				f.check(t, call{url: "http://x.test/", method: "POST", body: 512 << 10, want: "a"})
 			}
 			f.check(t, call{url: "ws://x.test/", want: "a"}, call{url: "http://x.test/", shares: map[string]int{"a": 100}})
-			if clusters := f.admin(t, "/clusters"); !strings.Contains(clusters, "failed_outlier_check") {
-				t.Error("the endpoint was not ejected")
-			}
+			testkit.Until(t, "the endpoint is ejected", func() bool {
+				f.check(t, call{url: "http://x.test/", want: "a"})
+				return strings.Contains(f.admin(t, "/clusters"), "failed_outlier_check")
+			})
 		},
 	}, {
-		name:      "application errors eject no endpoint",
-		documents: httpGateway + "--- HTTPRoute app\nrules: [{to: c}]",
+		name: "application errors eject no endpoint",
+		documents: httpGateway + `
+--- Service pair
+metadata: {annotations: {ecp.internal/addresses: "127.0.0.1:<port of a>,127.0.0.1:<port of b>"}}
+--- HTTPRoute app
+rules: [{to: pair}]`,
 		then: func(t *testing.T, f *fleet) {
 			for range 20 {
 				f.check(t, call{url: "http://x.test/", header: headers{"Test-Fail: 503 1"}, want: "503"})
 			}
 			if clusters := f.admin(t, "/clusters"); strings.Contains(clusters, "failed_outlier_check") {
-				t.Error("the endpoint was ejected")
+				t.Error("an endpoint was ejected")
 			}
 		},
 	}, {

@@ -40,7 +40,7 @@ func startEdgeProxy(t *testing.T, name, envoyBin string) *fleet {
 	t.Helper()
 	f := newFleet(t, name, nil)
 	text := output(t, filepath.Join(bin, "ecpctl"), "--server", cluster.URLs()[0],
-		"bootstrap", name, "--fleet", name, "--merge", "../../examples/edge-bootstrap.yaml")
+		"bootstrap", name, "--fleet", name, "--merge", "../../examples/recipes/bootstrap.yaml")
 	var err error
 	f.envoy, err = startProxy(t.Context(), name, local.EnvoyOptions{Bin: envoyBin, Bootstrap: []byte(text), Dir: t.TempDir()})
 	if err != nil {

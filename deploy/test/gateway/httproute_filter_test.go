@@ -149,7 +149,7 @@ rules:
   filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]
 - matches: [{path: {value: /text}}]
   to: a
-  filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: "/$1/%25/(.*)"}}}]
+  filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: '/$1/\1/%25/(.*)'}}}]
 - to: a
   filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /base}}}]`,
 		calls: []call{
@@ -169,7 +169,7 @@ rules:
 			rewrite("/empty", "/"),
 			rewrite("/empty/a", "/a"),
 			rewrite("/v1.0+(x)/a", "/a"),
-			rewrite("/text/a", "/$1/%25/(.*)"),
+			rewrite("/text/a", `/$1/\1/%25/(.*)`),
 			rewrite("/other/a", "/base/other/a"),
 			rewrite("/", "/base/"),
 		},

@@ -214,6 +214,7 @@ rules:
 - {matches: [{headers: [{type: RegularExpression, name: X-Pair, value: "` + uuid + `,` + uuid + `"}]}], to: b}
 - {matches: [{queryParams: [{type: RegularExpression, name: pair, value: "` + uuid + `_` + uuid + `"}]}], to: c}
 - {matches: [{path: {type: RegularExpression, value: "/dots/.{12}"}}], to: b}
+- {matches: [{path: {type: RegularExpression, value: '/bytes/(\\p|[\x{80}-\x{00ff}]|\377|(?<name>é))'}}], to: b}
 - matches: [{path: {value: /a-long-prefix/that-is-rewritten/and-has-more-characters/than-the-default-limit/on-the-size-of-a-program}}]
   filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]
   to: a`,
@@ -238,7 +239,7 @@ rules: [{matches: [{path: {type: RegularExpression, value: "/(?=x)"}}], to: b}]
 --- HTTPRoute partly
 hostnames: [partly.test]
 rules:
-- {matches: [{path: {type: RegularExpression, value: '/\pL{200}'}}], to: b}
+- {matches: [{path: {type: RegularExpression, value: '/.{500}'}}], to: b}
 - {matches: [{path: {value: /fine}}], to: b}`,
 		status: `
 			HTTPRoute/syntax#0 Accepted=False/UnsupportedValue

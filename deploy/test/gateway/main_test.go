@@ -19,7 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/local"
 )
 
-// What all tests share.
+// The fixtures that all tests share.
 var (
 	bin      string // directory of the binaries
 	cluster  *local.Cluster

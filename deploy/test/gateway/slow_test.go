@@ -14,7 +14,8 @@ import (
 // TestSlowClients waits for longer than Envoy's default route timeout of 15 seconds. Streams must
 // survive that, while clients that never finish their headers or handshake are disconnected.
 func TestSlowClients(t *testing.T) {
-	f := newFleet(t, "edge", edge)
+	t.Parallel()
+	f := startEdgeProxy(t, "slow", "")
 	f.change(t, f.replacement(scenario{documents: webGateway + publicAndAdmin}))
 	stalled := map[string]net.Conn{"headers": f.connect(t, "tcp", 80), "handshake": f.connect(t, "tcp", 443)}
 	must(io.WriteString(stalled["headers"], "GET / HTTP/1.1\r\n"))
