@@ -215,6 +215,11 @@ func TestEveryOperation(t *testing.T) {
 	if revision.Resources["cluster"] != 2 || diff.From != 0 || len(diff.Changed) != 2 {
 		t.Errorf("revision is %+v, diff %+v", revision, diff)
 	}
+	explained, err := c.Explain(ctx, "edge", wire.ExplainRequest{URL: "http://shop.test", Revision: 2})
+	must(t, err)
+	if explained.Revision != 2 {
+		t.Errorf("explanation is %+v", explained)
+	}
 	status, err := c.FleetStatus(ctx, "edge", client.StatusQuery{Revision: 3, Wait: time.Second})
 	must(t, err)
 	if !status.Converged {
