@@ -31,7 +31,7 @@ The outcome is forward, redirect or respond, with exit code 0, or no_listener, n
 with exit code 1. It is unknown if it depends on something that the control plane cannot evaluate,
 such as the client's address.`,
 		Example: `  ecpctl explain http://localhost:10000/ --fleet edge
-  ecpctl explain http://localhost:10000/cart --fleet edge -X POST -H 'Cookie: beta=1' -o json`,
+  ecpctl explain http://localhost:10000/cart --fleet edge -X POST -H Cookie:beta=1 -o json`,
 		Args: cobra.ExactArgs(1),
 	}
 	addFleet(cmd, &fleet, "fleet to evaluate (default: the tenant's only fleet)")
