@@ -117,7 +117,7 @@ func versionHint(kind, version, path string) string {
 	if !strings.Contains(version, "alpha") {
 		return ""
 	}
-	change := ""
+	var change string
 	switch {
 	case kind == "TLSRoute" && path == "spec.hostnames":
 		change = "requires hostnames, and allows only DNS names"

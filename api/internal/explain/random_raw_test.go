@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -107,10 +108,10 @@ func (g *generator) request(secure bool, port int) wire.ExplainRequest {
 	set(15, "cookie", "c=one", `d=1; c="one"`, "c=two; c=one", "c")
 	set(10, "content-type", "application/grpc", "application/grpc+proto", "application/grpc-web")
 	set(5, "x-forwarded-proto", "http", "https")
-	if in.Method == "OPTIONS" {
+	if in.Method == http.MethodOptions {
 		set(90, "origin", "https://one.test", "https://two.test")
 		set(90, "access-control-request-method", "PUT")
-	} else if in.Method == "GET" && g.chance(5) {
+	} else if in.Method == http.MethodGet && g.chance(5) {
 		in.Headers["connection"], in.Headers["upgrade"] = "Upgrade", "websocket"
 	}
 	return in

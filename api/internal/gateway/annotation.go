@@ -91,10 +91,10 @@ func (s *serviceSettings) parseEndpoints(value string) error {
 		if name = strings.TrimSpace(name); err != nil || !isPrintable(name) || len(name) > maxEndpointsName {
 			return fmt.Errorf("%q must have the form PORT=NAME, as in 80=web", item)
 		}
-		if s.endpoints[int32(port)] != "" { //nolint:gosec // at most maxPort
+		if s.endpoints[int32(port)] != "" {
 			return fmt.Errorf("port %d appears twice", port)
 		}
-		s.endpoints[int32(port)] = name //nolint:gosec // at most maxPort
+		s.endpoints[int32(port)] = name
 	}
 	if len(s.endpoints) == 0 {
 		return errors.New("at least one PORT=NAME is required")

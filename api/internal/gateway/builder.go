@@ -17,7 +17,7 @@ const ownGroup = "ecp.internal"
 
 // builder turns documents into a graph whose roots are ports.
 type builder struct {
-	ctx        context.Context
+	ctx        context.Context //nolint:containedctx // a builder lives for one call
 	kubernetes bool
 	env        recorder
 	// byKind has the documents of each kind in order of precedence.

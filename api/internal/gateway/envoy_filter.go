@@ -114,7 +114,7 @@ func redirectRoutes(l *listener, e *routev3.Route, f *gatewayv1.HTTPRequestRedir
 		action.SchemeRewriteSpecifier = &routev3.RedirectAction_SchemeRedirect{SchemeRedirect: scheme}
 	}
 	if f.Port != nil {
-		port = uint32(*f.Port) //nolint:gosec // the schema limits it
+		port = uint32(*f.Port)
 	}
 	if port != defaultPort(scheme) {
 		action.PortRedirect = port

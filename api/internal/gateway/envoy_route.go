@@ -171,9 +171,9 @@ func (g *generator) setTimeoutsAndRetries(action *routev3.RouteAction, x *rule) 
 	if len(x.retry.Codes) > 0 {
 		on = append(on, "retriable-status-codes")
 	}
-	policy := g.retryPolicy(strings.Join(on, ","), uint32(min(ptr.Deref(x.retry.Attempts, defaultRetries), million))) //nolint:gosec // positive
+	policy := g.retryPolicy(strings.Join(on, ","), uint32(min(ptr.Deref(x.retry.Attempts, defaultRetries), million)))
 	for _, code := range slices.Compact(slices.Sorted(slices.Values(x.retry.Codes))) {
-		policy.RetriableStatusCodes = append(policy.RetriableStatusCodes, uint32(code)) //nolint:gosec // the schema limits it
+		policy.RetriableStatusCodes = append(policy.RetriableStatusCodes, uint32(code))
 	}
 	if attempt > 0 {
 		policy.PerTryTimeout = durationpb.New(attempt)

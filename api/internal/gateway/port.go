@@ -17,7 +17,7 @@ type portKey struct {
 }
 
 func portOf(l *listener) portKey {
-	key := portKey{"tcp", uint32(l.Port)} //nolint:gosec // the schema limits it
+	key := portKey{"tcp", uint32(l.Port)}
 	if l.Protocol == gatewayv1.UDPProtocolType {
 		key.transport = "udp"
 	}

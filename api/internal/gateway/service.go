@@ -177,7 +177,7 @@ func (s *service) selectEndpoints(be *backend, r *route) *failure {
 	const notFound = gatewayv1.RouteReasonBackendNotFound
 	switch {
 	case s.isExternal():
-		be.addresses = []address{{s.spec.ExternalName, uint32(be.port)}} //nolint:gosec // the schema limits it
+		be.addresses = []address{{s.spec.ExternalName, uint32(be.port)}}
 	case s.endpoints != nil:
 		if be.endpoints = s.endpoints[be.port]; be.endpoints == "" {
 			return failuref(notFound, "the annotation %sendpoints of %s has no entry for port %d", annotationPrefix, s.id(), be.port)

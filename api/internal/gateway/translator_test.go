@@ -23,7 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-//nolint:gochecknoglobals // compiling the schemas is slow
+// validator is shared, because compiling the schemas is slow.
 var validator = sync.OnceValue(document.NewValidator)
 
 // admit returns the documents in a YAML text, which may omit apiVersion.

@@ -14,7 +14,7 @@ import (
 
 // No message in this file may quote a value from a Secret.
 
-const tlsSecretType = "kubernetes.io/tls"
+const tlsSecretType = "kubernetes.io/tls" //nolint:gosec // a type, not a credential
 
 // secretName returns the name in the secret store of the Secret that an object is, or would produce
 // in Kubernetes. It returns "" for other objects.
