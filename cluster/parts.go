@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -18,7 +19,13 @@ import (
 const partBytes = 256 << 10
 
 // proposeInParts proposes a large command part by part. A node does so with one command at a time.
-func (n *Node) proposeInParts(ctx context.Context, body []byte, keyed bool) (*fsmpb.Result, error) {
+func (n *Node) proposeInParts(ctx context.Context, c *fsmpb.Command, body []byte, keyed bool) (*fsmpb.Result, error) {
+	// A change to one document replaces a whole route configuration, which is very repetitive.
+	// Replicating it uncompressed would take longer than translating it.
+	compressed := fsm.RequiredLevel(c) >= fsm.LevelDocuments
+	if compressed {
+		body = s2.Encode(nil, body)
+	}
 	select {
 	case n.large <- struct{}{}:
 		defer n.large.Unlock()
@@ -27,7 +34,7 @@ func (n *Node) proposeInParts(ctx context.Context, body []byte, keyed bool) (*fs
 	}
 	unknown := false // of an attempt before
 	for deadline := time.Now().Add(n.cfg.Failover); ; {
-		result, err := n.proposeParts(ctx, body)
+		result, err := n.proposeParts(ctx, body, compressed)
 		missing := result.GetCode() == string(fsm.CodeUnavailable)
 		unknown = unknown || fsm.CodeOf(err) == fsm.CodeOutcomeUnknown
 		if again := missing || err != nil && unknown && keyed; again && time.Now().Before(deadline) && ctx.Err() == nil {
@@ -40,7 +47,7 @@ func (n *Node) proposeInParts(ctx context.Context, body []byte, keyed bool) (*fs
 	}
 }
 
-func (n *Node) proposeParts(ctx context.Context, body []byte) (*fsmpb.Result, error) {
+func (n *Node) proposeParts(ctx context.Context, body []byte, compressed bool) (*fsmpb.Result, error) {
 	id := make([]byte, 16)
 	_, _ = rand.Read(id)
 	parts := slices.Collect(slices.Chunk(body, n.deps.partBytes))
@@ -54,7 +61,8 @@ func (n *Node) proposeParts(ctx context.Context, body []byte) (*fsmpb.Result, er
 		}
 	}
 	last := len(parts) - 1
-	return n.proposePart(ctx, &fsmpb.PutPart{Id: id, Number: uint32(last), Parts: uint32(len(parts)), Data: parts[last]}, false)
+	final := &fsmpb.PutPart{Id: id, Number: uint32(last), Parts: uint32(len(parts)), Data: parts[last], Compressed: compressed}
+	return n.proposePart(ctx, final, false)
 }
 
 func (n *Node) proposePart(ctx context.Context, part *fsmpb.PutPart, repeat bool) (*fsmpb.Result, error) {

@@ -45,7 +45,9 @@ func (n *Node) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, er
 	keyed := c.GetIdempotency().GetKey() != ""
 	propose := n.proposeUntil
 	if len(body) > n.deps.partBytes && fsm.Divisible(c) && n.State().FeatureLevel() >= fsm.LevelBounds {
-		propose = n.proposeInParts
+		propose = func(ctx context.Context, body []byte, keyed bool) (*fsmpb.Result, error) {
+			return n.proposeInParts(ctx, c, body, keyed)
+		}
 	}
 	result, err := propose(ctx, body, keyed)
 	n.metrics.proposals.WithLabelValues(outcomeLabel(result, err)).Inc()

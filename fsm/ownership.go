@@ -84,10 +84,10 @@ func (r *revisionBuilder) whyProtected(next *Revision, url, name string) string 
 		return ""
 	}
 	old, _ := r.base.Resource(url, name)
-	switch now, _ := next.Resource(url, name); {
-	case old == now:
+	switch now, _ := next.Resource(url, name); old {
+	case now:
 		return ""
-	case old == nil:
+	case nil:
 		return fmt.Sprintf("%s %q needs another name: the prefix %q is reserved in a fleet with documents",
 			ShortType(url), name, GeneratedPrefix)
 	}

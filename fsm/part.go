@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -49,12 +50,24 @@ func (t *transition) putPart(c *fsmpb.PutPart) (*fsmpb.Result, *Error) {
 		t.unfinished = slices.Concat(t.unfinished, []*fsmpb.Unfinished{u})
 		return &fsmpb.Result{}, nil
 	}
-	command := &fsmpb.Command{}
-	err := proto.Unmarshal(slices.Concat(u.Data...), command)
+	command, err := decodeCommand(slices.Concat(u.Data...), c.Compressed && t.level >= LevelDocuments)
 	if err != nil || !Divisible(command) || command.GetBatch() != nil && t.level < LevelPreconditions {
 		return nil, Refusal(CodeInvalid, "the parts are no command that may come in parts")
 	}
 	return t.command(command), nil
+}
+
+func decodeCommand(data []byte, compressed bool) (_ *fsmpb.Command, err error) {
+	if compressed {
+		if size, err := s2.DecodedLen(data); err != nil || size > maxUnfinishedBytes {
+			return nil, s2.ErrCorrupt
+		}
+		if data, err = s2.Decode(nil, data); err != nil {
+			return nil, err
+		}
+	}
+	command := &fsmpb.Command{}
+	return command, proto.Unmarshal(data, command)
 }
 
 // trimUnfinished drops the oldest unfinished commands beyond the bounds.

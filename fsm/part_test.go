@@ -2,10 +2,12 @@ package fsm_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -59,6 +61,26 @@ func TestACommandInParts(t *testing.T) {
 	}
 	m.refused(fsm.CodeInvalid, parts(t, "d", raiseLevel(99))[2])
 	m.refused(fsm.CodeInvalid, &fsmpb.Command{Op: &fsmpb.Command_PutPart{PutPart: &fsmpb.PutPart{Number: 3, Parts: 2}}})
+}
+
+func TestCompressedParts(t *testing.T) {
+	t.Parallel()
+	body, err := proto.Marshal(putEndpoints("web", "content"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	part := func(data []byte) *fsmpb.Command {
+		return &fsmpb.Command{Op: &fsmpb.Command_PutPart{PutPart: &fsmpb.PutPart{Id: []byte("a"), Parts: 1, Data: data, Compressed: true}}}
+	}
+	m := founded(t, fsm.LevelPreconditions)
+	m.refused(fsm.CodeInvalid, part(s2.Encode(nil, body))) // as by a binary that does not know the field
+	m.ok(raiseLevel(fsm.LevelDocuments))
+	m.refused(fsm.CodeInvalid, part(body))
+	m.refused(fsm.CodeInvalid, part(binary.AppendUvarint(nil, 1<<31))) // the declared size is too large
+	m.ok(part(s2.Encode(nil, body)))
+	if e, _ := m.state.Endpoints("default", "web"); string(e.GetBody()) != "content" {
+		t.Errorf("stored %v", e)
+	}
 }
 
 // Senders may die after any part.

@@ -1760,9 +1760,11 @@ type PutPart struct {
 	// Random, the same in all parts.
 	Id []byte `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// From 0.
-	Number        uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
-	Parts         uint32 `protobuf:"varint,3,opt,name=parts,proto3" json:"parts,omitempty"`
-	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	Number uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Parts  uint32 `protobuf:"varint,3,opt,name=parts,proto3" json:"parts,omitempty"`
+	Data   []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	// Set in the last part if the joined parts are one S2 block. Ignored below LevelDocuments.
+	Compressed    bool `protobuf:"varint,5,opt,name=compressed,proto3" json:"compressed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1823,6 +1825,13 @@ func (x *PutPart) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *PutPart) GetCompressed() bool {
+	if x != nil {
+		return x.Compressed
+	}
+	return false
 }
 
 // IdempotencyKey makes a retried command apply once. It belongs to the
@@ -4775,12 +4784,15 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\bprogress\x18\x04 \x01(\v2\x1f.ecp.fsm.v1.CertificateProgressR\bprogress\x12!\n" +
 	"\fissuer_index\x18\x05 \x01(\x04R\vissuerIndex\x12-\n" +
 	"\x06secret\x18\x06 \x01(\v2\x15.ecp.fsm.v1.PutSecretR\x06secret\x12%\n" +
-	"\x0esecret_version\x18\a \x01(\tR\rsecretVersion\"[\n" +
+	"\x0esecret_version\x18\a \x01(\tR\rsecretVersion\"{\n" +
 	"\aPutPart\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
 	"\x05parts\x18\x03 \x01(\rR\x05parts\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"E\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1e\n" +
+	"\n" +
+	"compressed\x18\x05 \x01(\bR\n" +
+	"compressed\"E\n" +
 	"\x0eIdempotencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
 	"\frequest_hash\x18\x02 \x01(\fR\vrequestHash\"\x85\x01\n" +
