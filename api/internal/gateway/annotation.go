@@ -79,6 +79,11 @@ type address struct {
 	port uint32
 }
 
+func (a address) isIP() bool {
+	_, err := netip.ParseAddr(a.host)
+	return err == nil
+}
+
 func (s *serviceSettings) annotations() []annotation {
 	return []annotation{{"endpoints", s.parseEndpoints}, {"addresses", s.parseAddresses}}
 }

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -107,14 +106,14 @@ func (g *generator) addCluster(name string, be *backend, policy *tlsPolicy, gw *
 		uses.documents = append(uses.documents, policy.id)
 		c.TransportSocket = g.upstreamTLS(policy, be.protocol, gw, uses)
 	}
-	g.charge(len(g.add(fsm.TypeCluster, name, c, uses).Body))
+	g.charge(len(g.add(fsm.TypeCluster, name, g.marshal(c), uses).Body))
 }
 
 // setAddresses makes c a static cluster, or a DNS cluster if any address is a name.
 func setAddresses(c *clusterv3.Cluster, addresses []address) {
 	discovery, group := clusterv3.Cluster_STATIC, &endpointv3.LocalityLbEndpoints{}
 	for _, a := range addresses {
-		if _, err := netip.ParseAddr(a.host); err != nil {
+		if !a.isIP() {
 			discovery, c.DnsLookupFamily = clusterv3.Cluster_STRICT_DNS, clusterv3.Cluster_V4_PREFERRED
 		}
 		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{
@@ -144,7 +143,7 @@ func (g *generator) unavailableCluster(uses *usage) string {
 	if !g.has(fsm.TypeCluster, name) {
 		c := &clusterv3.Cluster{Name: name}
 		setAddresses(c, nil)
-		g.add(fsm.TypeCluster, name, c, newUsage())
+		g.add(fsm.TypeCluster, name, g.marshal(c), newUsage())
 	}
 	return name
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // applyFilters configures the filters that do not depend on a route's action.
-func (g *generator) applyFilters(t *routeTable, e *routev3.Route, f *filters) {
+func (g *generator) applyFilters(e *routev3.Route, f *filters) {
 	e.RequestHeadersToAdd, e.RequestHeadersToRemove = headerChanges(f.request)
 	e.ResponseHeadersToAdd, e.ResponseHeadersToRemove = headerChanges(f.response)
 	if f.cors == nil && f.raw == nil {
@@ -31,7 +31,7 @@ func (g *generator) applyFilters(t *routeTable, e *routev3.Route, f *filters) {
 		e.TypedPerFilterConfig[corsFilter] = g.pack(corsPolicy(f.cors))
 	}
 	for _, name := range f.raw {
-		e.TypedPerFilterConfig[name], t.rawFilters[name] = g.enableFilter(), true
+		e.TypedPerFilterConfig[name] = g.enableFilter()
 	}
 }
 
@@ -155,9 +155,9 @@ func redirectCode(status *int) routev3.RedirectAction_RedirectResponseCode {
 
 // setMirrors scales each fraction to the range of the branch, because Envoy samples mirrors with the
 // same random number that has selected the branch.
-func (g *generator) setMirrors(t *routeTable, l *listener, action *routev3.RouteAction, br branch) {
-	for _, m := range br.filters.mirrors {
-		policy := &routev3.RouteAction_RequestMirrorPolicy{Cluster: g.cluster(m.backend, l, t.uses), DisableShadowHostSuffixAppend: true}
+func setMirrors(action *routev3.RouteAction, br branch) {
+	for i, m := range br.filters.mirrors {
+		policy := &routev3.RouteAction_RequestMirrorPolicy{Cluster: br.mirrors[i], DisableShadowHostSuffixAppend: true}
 		numerator, denominator := ptr.Deref(m.Percent, 100), int32(100)
 		if m.Fraction != nil {
 			numerator, denominator = m.Fraction.Numerator, ptr.Deref(m.Fraction.Denominator, 100)

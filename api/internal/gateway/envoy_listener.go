@@ -50,7 +50,7 @@ func (g *generator) addListener(p *port) {
 		out.ListenerFilters, out.FilterChains = g.listenerFilters(p), g.filterChains(p, uses)
 	}
 	bind := net.JoinHostPort(p.gateway.bind.String(), strconv.FormatUint(uint64(p.boundPort()), 10))
-	g.add(fsm.TypeListener, out.Name, out, uses).Binds = []string{p.transport + "/" + bind}
+	g.add(fsm.TypeListener, out.Name, g.marshal(out), uses).Binds = []string{p.transport + "/" + bind}
 }
 
 // listenerFilters does not depend on the hostnames, because changing these filters drains all

@@ -32,10 +32,13 @@ const (
 
 // compiledMatch has the Envoy routes for one match of a rule. They all have the name ID/RULE/MATCH.
 type compiledMatch struct {
-	rank              rank
-	routes            []*routev3.Route
-	size              int
-	needsDefaultRetry bool
+	rank rank
+	// routes is an encoded VirtualHost that has only the routes.
+	routes []byte
+	// defaultRetry means that a route needs the virtual host's retry policy.
+	defaultRetry bool
+	// buffers means that retries, mirrors or raw filters may need the whole body of a request.
+	buffers bool
 }
 
 // branch is what happens to a share of a rule's requests.
@@ -43,6 +46,11 @@ type branch struct {
 	filters *filters
 	// shares is empty if the requests are redirected, or must fail.
 	shares []share
+	// mirrors has the cluster of each of the filters' mirrors, or "" if it is invalid.
+	mirrors []string
+	// failover means that a retry could reach another host. Without it, the default retry policy is
+	// omitted, which halves the size of a simple virtual host.
+	failover bool
 	// from is the share of the branches before this one, in millionths, and upTo includes this one.
 	from, upTo uint32
 }
@@ -51,30 +59,37 @@ const million = 1_000_000
 
 // compileRoute returns the matches of an HTTPRoute or GRPCRoute.
 func (g *generator) compileRoute(t *routeTable, l *listener, r *route) []compiledMatch {
-	out, done := t.compiled[r]
-	if done {
-		return out
+	if matches, done := t.compiled[r]; done {
+		return matches
 	}
 	t.uses.documents = append(t.uses.documents, r.id)
+	branches := make([][]branch, len(r.rules))
+	for i, x := range r.rules {
+		branches[i] = g.branches(t, l, x)
+	}
+	t.compiled[r] = g.cache.lookUp(r, l, branches, func() []compiledMatch { return g.encodeRoute(l, r, branches) })
+	return t.compiled[r]
+}
+
+// encodeRoute has no side effects, and its result depends only on what [routeCache] compares.
+func (g *generator) encodeRoute(l *listener, r *route, branches [][]branch) (out []compiledMatch) {
 	pending := 0
 	for i, x := range r.rules {
-		branches := g.branches(t, l, x)
 		for j, m := range x.matches {
 			if m == nil || g.size+pending > maxGeneratedBytes { // the caller's charge then fails
 				continue
 			}
 			c, name := compiledMatch{rank: m.rank}, r.id+"/"+strconv.Itoa(i)+"/"+strconv.Itoa(j)
-			for _, br := range branches {
-				c.routes = append(c.routes, g.envoyRoutes(t, l, x, br, &routev3.Route{Name: name, Match: m.envoy})...)
+			host := &routev3.VirtualHost{}
+			for _, br := range branches[i] {
+				host.Routes = append(host.Routes, g.envoyRoutes(l, x, br, &routev3.Route{Name: name, Match: m.envoy})...)
+				c.defaultRetry = c.defaultRetry || br.failover && x.retry == nil
+				c.buffers = c.buffers || br.failover || x.retry != nil || len(br.mirrors)+len(br.filters.raw) > 0
 			}
-			for _, e := range c.routes {
-				c.size += proto.Size(e)
-				c.needsDefaultRetry = c.needsDefaultRetry || e.GetRoute() != nil && e.GetRoute().RetryPolicy == nil
-			}
-			out, pending = append(out, c), pending+c.size
+			c.routes = g.marshal(host)
+			out, pending = append(out, c), pending+len(c.routes)
 		}
 	}
-	t.compiled[r] = out
 	return out
 }
 
@@ -89,11 +104,11 @@ func (g *generator) branches(t *routeTable, l *listener, x *rule) []branch {
 	clusters := make([]string, len(x.backends))
 	for i, w := range x.backends {
 		clusters[i] = g.cluster(w.backend, l, t.uses)
-		whole.shares = addShare(whole.shares, clusters[i], w.weight)
+		whole.shares, whole.failover = addShare(whole.shares, clusters[i], w.weight), whole.failover || w.backend.mayHaveSeveralHosts()
 		split, total = split || clusters[i] == "" || w.filters != nil, total+uint64(w.weight)
 	}
 	if !split {
-		return []branch{whole}
+		return []branch{g.resolveFilters(t, l, whole)}
 	}
 	var out []branch
 	var sum uint64
@@ -102,21 +117,38 @@ func (g *generator) branches(t *routeTable, l *listener, x *rule) []branch {
 		sum += uint64(w.weight)
 		br.upTo = uint32(sum * million / total)
 		if clusters[i] != "" {
-			br.shares = []share{{clusters[i], w.weight}}
+			br.shares, br.failover = []share{{clusters[i], w.weight}}, w.backend.mayHaveSeveralHosts()
 		}
-		out = append(out, br)
+		out = append(out, g.resolveFilters(t, l, br))
 	}
 	return out
 }
 
+// resolveFilters adds the raw filters of a branch to the table, and generates its mirrors' clusters.
+func (g *generator) resolveFilters(t *routeTable, l *listener, br branch) branch {
+	for _, name := range br.filters.raw {
+		t.rawFilters[name] = true
+	}
+	if br.forwards() {
+		for _, m := range br.filters.mirrors {
+			br.mirrors = append(br.mirrors, g.cluster(m.backend, l, t.uses))
+		}
+	}
+	return br
+}
+
+func (br branch) forwards() bool {
+	return len(br.shares) > 0 && !br.filters.unresolved && br.filters.redirect == nil
+}
+
 // envoyRoutes completes a route that has only its name and match.
-func (g *generator) envoyRoutes(t *routeTable, l *listener, x *rule, br branch, e *routev3.Route) []*routev3.Route {
+func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Route) []*routev3.Route {
 	if br.upTo < million {
 		e.Match = proto.CloneOf(e.Match)
 		e.Match.RuntimeFraction = millionths(br.upTo)
 	}
 	f := br.filters
-	g.applyFilters(t, e, f)
+	g.applyFilters(e, f)
 	switch {
 	case f.unresolved || f.redirect == nil && len(br.shares) == 0:
 		e.Action = respond(http.StatusInternalServerError)
@@ -129,7 +161,7 @@ func (g *generator) envoyRoutes(t *routeTable, l *listener, x *rule, br branch, 
 		action := forwardTo(br.shares)
 		g.setTimeoutsAndRetries(action, x)
 		setRewrite(action, e.Match, f.rewrite)
-		g.setMirrors(t, l, action, br)
+		setMirrors(action, br)
 		e.Action = &routev3.Route_Route{Route: action}
 	}
 	return []*routev3.Route{e}

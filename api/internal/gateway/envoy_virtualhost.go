@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -18,8 +18,10 @@ const maxListedListeners = 32
 
 // routeTable is a route configuration while it is generated.
 type routeTable struct {
-	name          string
-	hosts         []*routev3.VirtualHost
+	name string
+	// body is the encoded RouteConfiguration so far. Encoded messages can be concatenated, which lets
+	// unchanged routes be copied instead of encoded again.
+	body          []byte
 	uses          *usage
 	rawFilters    map[string]bool
 	hasChallenges bool
@@ -27,25 +29,41 @@ type routeTable struct {
 	compiled map[*route][]compiledMatch
 }
 
-func newRouteTable(name string) *routeTable {
-	return &routeTable{name: name, uses: newUsage(), rawFilters: map[string]bool{}, compiled: map[*route][]compiledMatch{}}
+func (g *generator) newRouteTable(name string) *routeTable {
+	return &routeTable{
+		name: name, body: g.marshal(&routev3.RouteConfiguration{Name: name}),
+		uses: newUsage(), rawFilters: map[string]bool{}, compiled: map[*route][]compiledMatch{},
+	}
+}
+
+// Field numbers of RouteConfiguration and VirtualHost.
+const (
+	fieldVirtualHosts = 2
+	fieldHostName     = 1
+	fieldHostDomains  = 2
+)
+
+func appendField[T string | []byte](to []byte, field protowire.Number, value T) []byte {
+	to = protowire.AppendVarint(protowire.AppendTag(to, field, protowire.BytesType), uint64(len(value)))
+	return append(to, value...)
 }
 
 // addHTTPRoutes generates the route configuration that all listeners of a plain HTTP port share.
 func (g *generator) addHTTPRoutes(p *port) *routeTable {
-	t := newRouteTable(p.resourceName())
+	t := g.newRouteTable(p.resourceName())
 	challenges := g.challengeNames()
 	hostnames := sortedKeys(challenges)
 	for _, l := range p.serving {
 		hostnames = append(hostnames, l.hostnames()...)
 	}
 	slices.Sort(hostnames)
-	challenge := g.challengeRoute()
+	challenge := g.marshal(&routev3.VirtualHost{Routes: []*routev3.Route{g.challengeRoute()}})
 	for _, hostname := range slices.Compact(hostnames) {
-		host := g.addVirtualHost(t, p.listenerFor(hostname), hostname)
-		if challenges[hostname] && g.chargeMessage(challenge) {
-			host.Routes, t.hasChallenges = slices.Insert(host.Routes, 0, challenge), true
+		var first []byte
+		if challenges[hostname] {
+			first, t.hasChallenges = challenge, true
 		}
+		g.addVirtualHost(t, p.listenerFor(hostname), hostname, first)
 	}
 	return g.addRouteTable(t)
 }
@@ -56,9 +74,9 @@ func (g *generator) addHTTPRoutes(p *port) *routeTable {
 // Browsers reuse an HTTP/2 connection for every name in its certificate. A request for another
 // listener gets 421, which makes the client open a new connection.
 func (g *generator) addHTTPSRoutes(l *listener, nested []string) *routeTable {
-	t := newRouteTable(l.port.resourceName() + "/" + l.hostname)
+	t := g.newRouteTable(l.port.resourceName() + "/" + l.hostname)
 	for _, hostname := range l.hostnames() {
-		g.addVirtualHost(t, l, hostname)
+		g.addVirtualHost(t, l, hostname, nil)
 	}
 	others := slices.Clone(nested)
 	if len(l.port.serving) <= maxListedListeners {
@@ -74,7 +92,7 @@ func (g *generator) addHTTPSRoutes(l *listener, nested []string) *routeTable {
 		misdirected := &routev3.VirtualHost{Name: fsm.GeneratedPrefix + "misdirected", Domains: others, Routes: []*routev3.Route{{
 			Name: "misdirected", Match: prefixMatch("/"), Action: respond(http.StatusMisdirectedRequest),
 		}}}
-		t.hosts = append(t.hosts, misdirected)
+		t.body = appendField(t.body, fieldVirtualHosts, g.marshal(misdirected))
 		g.chargeMessage(misdirected)
 	}
 	return g.addRouteTable(t)
@@ -93,40 +111,59 @@ func (p *port) nestedHostnames() map[string][]string {
 	return nested
 }
 
-// addVirtualHost adds the virtual host for a hostname of a listener, which may be nil. Envoy tries
-// only one virtual host, so the routes of all wildcards that cover the hostname follow its own.
-func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string) *routev3.VirtualHost {
-	host := &routev3.VirtualHost{Name: hostname, Domains: []string{hostname}}
-	if l == nil || g.err != nil {
-		t.hosts = append(t.hosts, host)
-		return host
+// addVirtualHost adds the virtual host for a hostname of a listener, which may be nil. first holds
+// encoded routes that precede the listener's.
+func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, first []byte) {
+	host := appendField(appendField(g.scratch[:0], fieldHostName, hostname), fieldHostDomains, hostname)
+	host = append(host, first...)
+	var defaultRetry, buffers bool
+	for _, m := range g.matchesFor(t, l, hostname) {
+		if g.size+len(host) > maxGeneratedBytes {
+			break
+		}
+		host, defaultRetry, buffers = append(host, m.routes...), defaultRetry || m.defaultRetry, buffers || m.buffers
 	}
-	seen := map[*route]bool{}
+	if defaultRetry {
+		host = append(host, g.defaultRetry...)
+	}
+	if buffers {
+		host = append(host, g.retryBuffer...)
+	}
+	if g.scratch, g.err = host, cmp.Or(g.err, g.ctx.Err()); g.charge(len(host)) {
+		t.body = appendField(t.body, fieldVirtualHosts, host)
+	}
+}
+
+// matchesFor returns the matches for a hostname in order of precedence. Envoy tries only one virtual
+// host, so the matches of all wildcards that cover the hostname follow its own.
+func (g *generator) matchesFor(t *routeTable, l *listener, hostname string) (matches []compiledMatch) {
+	if l == nil {
+		return nil
+	}
+	seen, pending := map[*route]bool{}, 0
 	for pattern := range covering(hostname) {
-		var matches []compiledMatch
+		start := len(matches)
 		for _, r := range l.routes[pattern] {
-			if !seen[r] {
-				seen[r], matches = true, append(matches, g.compileRoute(t, l, r)...)
-				g.charge(1) // bounds the work for routes without valid matches
+			// The charge bounds the work for routes without rules. With too many matches, the caller's fails.
+			if !g.charge(1) || g.size+pending > maxGeneratedBytes {
+				return matches
+			}
+			if seen[r] {
+				continue
+			}
+			seen[r] = true
+			for _, m := range g.compileRoute(t, l, r) {
+				matches, pending = append(matches, m), pending+len(m.routes)
 			}
 		}
-		slices.SortStableFunc(matches, func(x, y compiledMatch) int { return slices.Compare(y.rank[:], x.rank[:]) })
-		for _, m := range matches {
-			host.Routes, host.RequestBodyBufferLimit = append(host.Routes, m.routes...), g.retryBuffer
-			g.charge(m.size)
-			if m.needsDefaultRetry {
-				host.RetryPolicy = g.defaultRetry
-			}
-		}
+		slices.SortStableFunc(matches[start:], func(x, y compiledMatch) int { return slices.Compare(y.rank[:], x.rank[:]) })
 	}
-	g.charge(2*len(hostname) + proto.Size(host.RetryPolicy))
-	t.hosts, g.err = append(t.hosts, host), cmp.Or(g.err, g.ctx.Err())
-	return host
+	return matches
 }
 
 func (g *generator) addRouteTable(t *routeTable) *routeTable {
-	config := &routev3.RouteConfiguration{Name: t.name, VirtualHosts: t.hosts, IgnorePortInHostMatching: true}
-	g.add(fsm.TypeRoute, t.name, config, t.uses)
+	body := slices.Concat(t.body, g.marshal(&routev3.RouteConfiguration{IgnorePortInHostMatching: true}))
+	g.add(fsm.TypeRoute, t.name, body, t.uses)
 	return t
 }
 

@@ -29,9 +29,11 @@ type generator struct {
 
 	// shadowed has the routes that have been warned about because another one takes their traffic.
 	shadowed map[*route]bool
-	// defaultRetry and retryBuffer are shared by all virtual hosts.
-	defaultRetry *routev3.RetryPolicy
-	retryBuffer  *wrapperspb.UInt64Value
+	// defaultRetry and retryBuffer are encoded fields of VirtualHost.
+	defaultRetry, retryBuffer []byte
+	// scratch is the buffer for the virtual host that is being encoded.
+	scratch []byte
+	cache   routeCache
 }
 
 type resourceKey struct{ typeURL, name string }
@@ -55,9 +57,10 @@ func (u *usage) refer(kind fsmpb.Reference_Kind, name string) {
 	u.references[reference{kind, name}] = true
 }
 
-func newGenerator(b *builder) *generator {
-	g := &generator{builder: b, sources: map[resourceKey][]string{}, shadowed: map[*route]bool{}}
-	g.defaultRetry, g.retryBuffer = g.retryPolicy(connectionFailures, defaultRetries), wrapperspb.UInt64(retryBufferBytes)
+func newGenerator(b *builder, cache routeCache) *generator {
+	g := &generator{builder: b, sources: map[resourceKey][]string{}, shadowed: map[*route]bool{}, cache: cache}
+	g.defaultRetry = g.marshal(&routev3.VirtualHost{RetryPolicy: g.retryPolicy(connectionFailures, defaultRetries)})
+	g.retryBuffer = g.marshal(&routev3.VirtualHost{RequestBodyBufferLimit: wrapperspb.UInt64(retryBufferBytes)})
 	return g
 }
 
@@ -93,8 +96,7 @@ func (l *listener) releaseRules() {
 
 // add adds a resource to the output. Its bytes are the same as if it had been sent as JSON, so
 // applying an exported resource again changes nothing.
-func (g *generator) add(typeURL, name string, m proto.Message, uses *usage) *fsmpb.Resource {
-	body := g.marshal(m)
+func (g *generator) add(typeURL, name string, body []byte, uses *usage) *fsmpb.Resource {
 	res := &fsmpb.Resource{TypeUrl: typeURL, Name: name, Body: body, Hash: fsm.ResourceHash(body, nil, 0)}
 	for ref := range uses.references {
 		res.References = append(res.References, &fsmpb.Reference{Kind: ref.kind, Name: ref.name, Ours: ref.kind != fsmpb.Reference_CLUSTER})

@@ -13,7 +13,7 @@ import (
 // would have one of them rejected: serving REST and gRPC under one name is common, and unambiguous
 // if gRPC matches come first.
 func (b *builder) addGRPCRoute(id string, object *gatewayv1.GRPCRoute) {
-	r := b.newRoute(id, object.Namespace)
+	r := b.newRoute(id, object)
 	for i := range object.Spec.Rules {
 		spec, x := &object.Spec.Rules[i], b.newRule(r)
 		matches := spec.Matches

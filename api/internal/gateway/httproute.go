@@ -11,7 +11,7 @@ import (
 )
 
 func (b *builder) addHTTPRoute(id string, object *gatewayv1.HTTPRoute) {
-	r := b.newRoute(id, object.Namespace)
+	r := b.newRoute(id, object)
 	for i := range object.Spec.Rules {
 		spec, x := &object.Spec.Rules[i], b.newRule(r)
 		x.timeouts, x.retry = spec.Timeouts, spec.Retry

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
@@ -13,7 +14,8 @@ import (
 type route struct {
 	referrer
 
-	id string
+	id     string
+	object metav1.Object
 	// rules are those of an HTTPRoute or GRPCRoute. The other kinds have only backends.
 	rules    []*rule
 	backends []weightedBackend
@@ -39,8 +41,8 @@ type weightedBackend struct {
 	filters *filters
 }
 
-func (b *builder) newRoute(id, namespace string) *route {
-	r := &route{referrer: referrer{kindOf(id), namespace}, id: id}
+func (b *builder) newRoute(id string, object metav1.Object) *route {
+	r := &route{referrer: referrer{kindOf(id), object.GetNamespace()}, id: id, object: object}
 	b.status[id] = r.status
 	return r
 }

@@ -51,6 +51,11 @@ type backend struct {
 	addresses []address
 }
 
+// mayHaveSeveralHosts is false for a single IP address, and for nil.
+func (be *backend) mayHaveSeveralHosts() bool {
+	return be != nil && (len(be.addresses) != 1 || !be.addresses[0].isIP())
+}
+
 func (b *builder) service(t target) *service {
 	id := t.id()
 	if b.services[id] == nil {

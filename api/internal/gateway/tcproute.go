@@ -8,7 +8,7 @@ import (
 )
 
 func (b *builder) addTCPRoute(id string, object *gatewayv1.TCPRoute) {
-	r := b.newRoute(id, object.Namespace)
+	r := b.newRoute(id, object)
 	for _, rule := range object.Spec.Rules {
 		b.addBackends(r, rule.BackendRefs)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func (b *builder) addTLSRoute(id string, object *gatewayv1.TLSRoute) {
-	r := b.newRoute(id, object.Namespace)
+	r := b.newRoute(id, object)
 	for _, rule := range object.Spec.Rules {
 		b.addBackends(r, rule.BackendRefs)
 	}

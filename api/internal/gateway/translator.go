@@ -90,8 +90,12 @@ func (r *Result) Sources(typeURL, name string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(r.sources[resourceKey{typeURL, name}])))
 }
 
-// Translator translates the documents of one fleet. The zero value is ready to use.
-type Translator struct{}
+// Translator translates the documents of one fleet. It caches encoded routes by the address of their
+// object, so callers should reuse unchanged documents. The zero value is ready to use. It is not safe
+// for concurrent use.
+type Translator struct {
+	routes map[routeKey]cachedRoute
+}
 
 // Translate generates Envoy resources from documents. Invalid documents produce problems rather than
 // an error, and are handled as the Gateway API specifies. The only errors are the context's and
@@ -101,10 +105,11 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	if err := b.build(); err != nil {
 		return nil, err
 	}
-	g := newGenerator(b)
+	g := newGenerator(b, routeCache{previous: t.routes, next: make(map[routeKey]cachedRoute, len(t.routes))})
 	if err := g.generate(); err != nil {
 		return nil, err
 	}
+	t.routes = g.cache.next
 	slices.SortStableFunc(b.problems, func(x, y Problem) int { return cmp.Compare(x.Document, y.Document) })
 	return &Result{
 		Resources: g.resources, Inputs: b.env.inputs(in.KubernetesSemantics), Problems: b.problems,

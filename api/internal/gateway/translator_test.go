@@ -146,6 +146,43 @@ func TestOrderAndReplayDoNotMatter(t *testing.T) {
 	})
 }
 
+// flakyEnvironment lacks all secrets, raw clusters or raw filters, depending on the bits of its value.
+type flakyEnvironment struct {
+	testEnvironment
+
+	missing int
+}
+
+func (e flakyEnvironment) HasSecret(string) bool  { return e.missing&1 == 0 }
+func (e flakyEnvironment) HasCluster(string) bool { return e.missing&2 == 0 }
+
+func (e flakyEnvironment) FilterType(name string) string {
+	if e.missing&4 != 0 {
+		return ""
+	}
+	return e.testEnvironment.FilterType(name)
+}
+
+func TestCacheDoesNotChangeResults(t *testing.T) {
+	eachExample(t, func(t *testing.T, _ string, docs []*document.Document) {
+		translator := &Translator{}
+		for seed := range testkit.Seeds(t, 200) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			in := Input{
+				Documents:           slices.DeleteFunc(slices.Clone(docs), func(*document.Document) bool { return random.IntN(6) == 0 }),
+				KubernetesSemantics: random.IntN(4) == 0, Environment: flakyEnvironment{missing: random.IntN(8) & random.IntN(8)},
+			}
+			cached, err := translator.Translate(t.Context(), in)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !slices.EqualFunc(cached.Resources, translate(t, in).Resources, func(x, y *fsmpb.Resource) bool { return proto.Equal(x, y) }) {
+				t.Fatalf("seed %d: the result depends on the previous translation", seed)
+			}
+		}
+	})
+}
+
 // checkLikeRaw checks that a generated resource passes the validation of raw ones, and that it
 // would be stored in the same way.
 func checkLikeRaw(t *testing.T, res *fsmpb.Resource) {
@@ -239,10 +276,12 @@ func TestMultiplyingInputIsRefused(t *testing.T) {
 func BenchmarkTranslate(b *testing.B) {
 	for _, n := range []int{500, 5000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			in := Input{Documents: sites(b, n)}
+			translator, in := &Translator{}, Input{Documents: sites(b, n), Environment: testEnvironment{}}
 			b.ReportAllocs()
 			for b.Loop() {
-				translate(b, in)
+				if _, err := translator.Translate(b.Context(), in); err != nil {
+					b.Fatal(err)
+				}
 			}
 		})
 	}

@@ -22,7 +22,7 @@ func udpSocket() *corev3.UdpSocketConfig {
 }
 
 func (b *builder) addUDPRoute(id string, object *gatewayv1.UDPRoute) {
-	r := b.newRoute(id, object.Namespace)
+	r := b.newRoute(id, object)
 	for _, rule := range object.Spec.Rules {
 		b.addBackends(r, rule.BackendRefs)
 	}

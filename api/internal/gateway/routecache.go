@@ -1,0 +1,65 @@
+package gateway
+
+import (
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+// routeCache carries encoded routes from one translation to the next. References are always resolved
+// again, so only the encoding is saved, and only if they resolve as before.
+type routeCache struct{ previous, next map[routeKey]cachedRoute }
+
+// routeKey is a route with the properties of a listener that its redirects depend on.
+type routeKey struct {
+	object          metav1.Object
+	protocol        gatewayv1.ProtocolType
+	port, boundPort uint32
+}
+
+type cachedRoute struct {
+	resolved []resolution
+	matches  []compiledMatch
+}
+
+// resolution is the part of a branch that depends on more than the route's own document.
+type resolution struct {
+	rule                 int
+	shares               []share
+	mirrors, raw         []string
+	failover, unresolved bool
+	// mirrorFilters identifies the mirrors that resolve, since each has its own fraction.
+	mirrorFilters []*gatewayv1.HTTPRequestMirrorFilter
+}
+
+func (x resolution) equal(y resolution) bool {
+	return x.rule == y.rule && x.failover == y.failover && x.unresolved == y.unresolved && slices.Equal(x.shares, y.shares) &&
+		slices.Equal(x.mirrors, y.mirrors) && slices.Equal(x.raw, y.raw) && slices.Equal(x.mirrorFilters, y.mirrorFilters)
+}
+
+// lookUp returns the encoded matches of a route whose rules have the given branches.
+func (c routeCache) lookUp(r *route, l *listener, branches [][]branch, encode func() []compiledMatch) []compiledMatch {
+	var resolved []resolution
+	for i := range branches {
+		for _, br := range branches[i] {
+			x := resolution{
+				rule: i, shares: br.shares, mirrors: br.mirrors, raw: br.filters.raw, failover: br.failover, unresolved: br.filters.unresolved,
+			}
+			for _, m := range br.filters.mirrors {
+				x.mirrorFilters = append(x.mirrorFilters, m.HTTPRequestMirrorFilter)
+			}
+			resolved = append(resolved, x)
+		}
+	}
+	key := routeKey{r.object, l.Protocol, l.port.number, l.port.boundPort()}
+	cached, ok := c.next[key]
+	if !ok {
+		cached, ok = c.previous[key]
+	}
+	if !ok || !slices.EqualFunc(cached.resolved, resolved, resolution.equal) {
+		cached = cachedRoute{resolved, encode()}
+	}
+	c.next[key] = cached
+	return cached.matches
+}
