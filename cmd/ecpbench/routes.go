@@ -34,6 +34,7 @@ type routesOptions struct {
 	envoy     string
 	hostnames []int
 	changes   int
+	backends  int
 }
 
 func (a *app) routesCommand() *cobra.Command {
@@ -56,6 +57,7 @@ with all hostnames. Ratios are relative to the raw change. All traffic stays on 
 	f.StringVar(&o.envoy, "envoy", "", "path to the Envoy binary (default: $ENVOY_BIN, the one that make installs, or envoy in the PATH)")
 	f.IntSliceVar(&o.hostnames, "hostnames", []int{500, 5000}, "numbers of hostnames to measure")
 	f.IntVar(&o.changes, "changes", 20, "number of changes per round")
+	f.IntVar(&o.backends, "backends", 1, "number of addresses of the shared backend; with more than one, documents generate a retry policy")
 	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := o.check(); err != nil {
@@ -72,8 +74,8 @@ func (o *routesOptions) check() (err error) {
 			return misuse("--hostnames includes %d; each number must be at least 1", n)
 		}
 	}
-	if o.changes < 1 {
-		return misuse("--changes is %d; it must be at least 1", o.changes)
+	if o.changes < 1 || o.backends < 1 {
+		return misuse("--changes and --backends must be at least 1")
 	}
 	if o.envoy == "" {
 		o.envoy, err = launch.FindEnvoy()
@@ -127,13 +129,16 @@ func (o *routesOptions) figures(prefix string, all []*routeSample) []figure {
 
 // measureSites measures one way to configure one number of hostnames.
 func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster, dir string, s *sites) (_ *routeSample, err error) {
-	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	defer backend.Close()
+	for range o.backends {
+		backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		defer backend.Close()
+		s.backends = append(s.backends, backend.Listener.Addr().String())
+	}
 	ports, err := launch.FreePorts(1)
 	if err != nil {
 		return nil, err
 	}
-	s.port, s.backend = ports[0], backend.Listener.Addr().String()
+	s.port = ports[0]
 	leader, err := c.Leader(ctx)
 	if err != nil {
 		return nil, err

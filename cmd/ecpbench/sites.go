@@ -18,7 +18,7 @@ type sites struct {
 	// documents selects Gateway API documents instead of raw Envoy resources.
 	documents bool
 	port      int
-	backend   string
+	backends  []string
 }
 
 func siteName(i int) string { return fmt.Sprintf("site-%d.example.com", i) }
@@ -30,11 +30,15 @@ func (s *sites) changing() int { return s.count / 2 }
 func (s *sites) all() wire.ChangeSet {
 	set := s.change(0)
 	if !s.documents {
-		host, port, _ := net.SplitHostPort(s.backend)
-		set.Upsert = append(set.Upsert, fmt.Appendf(nil, rawListener, s.port), fmt.Appendf(nil, rawCluster, host, port))
+		var endpoints []string
+		for _, address := range s.backends {
+			host, port, _ := net.SplitHostPort(address)
+			endpoints = append(endpoints, fmt.Sprintf(rawEndpoint, host, port))
+		}
+		set.Upsert = append(set.Upsert, fmt.Appendf(nil, rawListener, s.port), fmt.Appendf(nil, rawCluster, strings.Join(endpoints, ",")))
 		return set
 	}
-	set.Documents = append(set.Documents, fmt.Appendf(nil, gatewayDocument, s.port), fmt.Appendf(nil, serviceDocument, s.backend))
+	set.Documents = append(set.Documents, fmt.Appendf(nil, gatewayDocument, s.port), fmt.Appendf(nil, serviceDocument, strings.Join(s.backends, ",")))
 	for i := range s.count {
 		if i != s.changing() {
 			set.Documents = append(set.Documents, fmt.Appendf(nil, routeDocument, siteName(i), ""))
@@ -75,7 +79,8 @@ const (
 			"stat_prefix":"sites","rds":{"route_config_name":"sites","config_source":{"ads":{}}},
 			"http_filters":[{"name":"router","typed_config":{"@type":"type.googleapis.com/envoy.extensions.filters.http.router.v3.Router"}}]}}]}]}`
 	rawCluster = `{"@type":"type.googleapis.com/envoy.config.cluster.v3.Cluster","name":"web","load_assignment":{"cluster_name":"web",
-		"endpoints":[{"lb_endpoints":[{"endpoint":{"address":{"socket_address":{"address":%q,"port_value":%s}}}}]}]}}`
-	rawRoutes = `{"@type":"type.googleapis.com/envoy.config.route.v3.RouteConfiguration","name":"sites","virtual_hosts":[%s]}`
-	rawHost   = `{"name":%[1]q,"domains":[%[1]q],"routes":[{"name":%[1]q,"match":{"prefix":"/"},"route":{"cluster":"web"}%s}]}`
+		"endpoints":[{"lb_endpoints":[%s]}]}}`
+	rawEndpoint = `{"endpoint":{"address":{"socket_address":{"address":%q,"port_value":%s}}}}`
+	rawRoutes   = `{"@type":"type.googleapis.com/envoy.config.route.v3.RouteConfiguration","name":"sites","virtual_hosts":[%s]}`
+	rawHost     = `{"name":%[1]q,"domains":[%[1]q],"routes":[{"name":%[1]q,"match":{"prefix":"/"},"route":{"cluster":"web"}%s}]}`
 )
