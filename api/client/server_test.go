@@ -301,6 +301,7 @@ func TestEveryOperation(t *testing.T) {
 		t.Errorf("archive %+v: %v", a, err)
 	}
 
+	readDocuments(t, c)
 	_, err = c.DeleteEndpoints(ctx, "a/b", true)
 	must(t, err)
 	_, err = c.DeleteFleet(ctx, "edge", true)
@@ -388,6 +389,24 @@ func TestEveryOperation(t *testing.T) {
 				t.Errorf("no method of the client made a %s %s", method, path)
 			}
 		}
+	}
+}
+
+// readDocuments adds a document to the fleet "edge" and reads it back.
+func readDocuments(t *testing.T, c *client.Client) {
+	t.Helper()
+	ctx := t.Context()
+	service := json.RawMessage(`{"apiVersion":"v1","kind":"Service","metadata":{"name":"shop"}}`)
+	changed, err := c.Change(ctx, "edge", wire.ChangeSet{Documents: []json.RawMessage{service}}, client.ChangeOptions{})
+	must(t, err)
+	one, err := c.GetDocument(ctx, "edge", "Service/default/shop", changed.Revision)
+	must(t, err)
+	all, err := client.Collect(c.Documents(ctx, "edge", 0))
+	must(t, err)
+	before, err := client.Collect(c.Documents(ctx, "edge", changed.Revision-1))
+	must(t, err)
+	if len(all) != 1 || !bytes.Equal(all[0], one) || len(before) != 0 {
+		t.Errorf("got the document %s, the list %s and the earlier list %s", one, all, before)
 	}
 }
 
@@ -537,7 +556,7 @@ func manageAccess(t *testing.T, c *client.Client) {
 func wasAsked(asked *sync.Map, method, template string) (found bool) {
 	asked.Range(func(key, _ any) bool {
 		what, _ := key.(string)
-		got := strings.Split(strings.ReplaceAll(strings.ReplaceAll(what, "a/b", "ab"), "p/1", "p1"), "/")
+		got := strings.Split(strings.NewReplacer("a/b", "ab", "p/1", "p1", "Service/default/shop", "shop").Replace(what), "/")
 		want := strings.Split(method+" "+template, "/")
 		fits := len(got) == len(want)
 		for i := range want {
