@@ -149,7 +149,7 @@ func (s *Server) readBundle(c, writer *call, include func(secret string) bool) (
 		return nil, nil, err
 	}
 	ch := s.changeSet(c.ctx, d, &in.changeSetBody, &fsmpb.ChangeFleet{Tenant: b.tenant, Fleet: b.fleet, Force: force})
-	ch.create = b.create
+	ch.create, c.documents = b.create, len(ch.request.Documents)
 	if changes {
 		b.change = ch
 	}

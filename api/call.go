@@ -27,6 +27,7 @@ type call struct {
 	principal fsm.Principal
 	address   string    // IP address of the client
 	deadline  time.Time // by when the body must have arrived
+	documents int       // the number of Gateway API documents in the body
 	waits     bool      // may take long: it waits, streams, or has a long body
 	index     uint64    // log index that the answer reflects; 0: that of the present state
 	epoch     string    // of index; "": that of the present state

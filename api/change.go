@@ -29,6 +29,9 @@ func (s *Server) changeFleet(c *call) (*answer, error) {
 	}
 	command := &fsmpb.ChangeFleet{Tenant: c.param("tenant"), Fleet: c.param("fleet"), Force: force}
 	ch, err := s.decodeChangeSet(c.ctx, raw, command)
+	if ch != nil {
+		c.documents = len(ch.request.Documents)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func (s *Server) decodeChangeSet(ctx context.Context, raw []byte, to *fsmpb.Chan
 	d := decodeBody(raw, &in)
 	ch := s.changeSet(ctx, d, &in, to)
 	if ctx.Err() != nil {
-		return nil, ctx.Err()
+		return ch, ctx.Err()
 	}
 	if len(d.Errors) > 0 {
 		if foreign := envoyfile.Foreign(raw); foreign != "" {
@@ -121,16 +121,13 @@ func (d decoder) addErrors(path string, errs []wire.FieldError) {
 	}
 }
 
-// isInternalType reports whether a type is part of the control plane's own storage format.
-func isInternalType(url string) bool { return strings.HasPrefix(url, fsm.TypePrefix+"ecp.fsm.") }
-
 // upsert adds a resource, which is nil if notes are its mistakes.
 func (c *changeSet) upsert(path string, res *fsmpb.Resource, notes []wire.FieldError) {
 	if res == nil {
 		c.Errors = append(c.Errors, notes...)
 		return
 	}
-	if isInternalType(res.GetTypeUrl()) {
+	if !fsm.IsServed(res.GetTypeUrl()) {
 		c.Fail(wire.CodeUnknownType, path, "%s is not a resource type", strings.TrimPrefix(res.GetTypeUrl(), fsm.TypePrefix))
 		return
 	}
@@ -152,7 +149,7 @@ func (c *changeSet) remove(path string, raw json.RawMessage) {
 	}
 	before, url := len(c.Errors), fsm.TypeURL(k.Type)
 	switch {
-	case k.Type == wire.TypeDocument || isInternalType(url):
+	case k.Type == wire.TypeDocument || !fsm.IsServed(url):
 		c.Fail(wire.CodeUnknownType, path+".type", "%q is not a resource type; to delete a document, use \"delete_documents\"", k.Type)
 	case !plausibleType(k.Type):
 		c.Fail(wire.CodeUnknownType, path+".type", "%q is neither a short type name (such as \"cluster\") nor a type URL", k.Type)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -180,7 +181,9 @@ func TestInvalidDocuments(t *testing.T) {
 	r.post(changePath, `{"semantics":"lax"}`).refused(wire.CodeInvalid, "semantics")
 	r.post(changePath, withDocuments(`"expect_revision":7,`, httpRoute("a", toRawCluster))).refused(wire.CodeRevisionConflict)
 	r.post(changePath, `{"delete":[{"type":"ecp.fsm.v1.Document","name":"`+shopID+`"}]}`).refused(wire.CodeUnknownType)
-	r.post(changePath, upserts(`{"@type":"type.googleapis.com/ecp.fsm.v1.Tenant","name":"a"}`)).refused(wire.CodeUnknownType)
+	for _, url := range []string{fsm.TypeDocument, fsm.TypeTranslationInputs} {
+		r.post(changePath, upserts(`{"@type":"`+url+`","name":"a"}`)).refused(wire.CodeUnknownType)
+	}
 
 	for _, name := range []string{"first", "second"} { // with and without precedence over "public"
 		p = r.post(changePath, withDocuments("", strings.Replace(gatewayWith(plainListener), "public", name, 1))).
@@ -403,6 +406,34 @@ func TestStaleTranslation(t *testing.T) {
 		}
 		contains(t, r.get(fleetPath+"/resources?type=route").is(200).raw, "first.example.com", "second.example.com")
 	}
+}
+
+// late is a node whose proposals fail as real ones do when the request has no time left.
+type late struct{ *node }
+
+func (late) Propose(ctx context.Context, _ *fsmpb.Command) (*fsmpb.Result, error) {
+	<-ctx.Done()
+	return nil, fsm.Refusal(fsm.CodeNoLeader, "there is no leader")
+}
+
+func TestDocumentsTimeOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withEnvoy, withoutNetwork).withFleet()
+		slow := newRigOn(t, newNode(r.ledger), withEnvoy, withoutNetwork, func(o *rig, _ *api.Config, d *api.Deps) { d.Cluster = late{o.node} })
+		for _, path := range []string{changePath, applyPath + "edge"} {
+			p := slow.post(path, withDocuments("", gatewayWith(plainListener))).refused(wire.CodeTimeout)
+			contains(t, p.Detail, "fewer documents")
+		}
+	})
+}
+
+// Only the types of documents and translation inputs are reserved. Releases accepted all others.
+func TestOtherInternalTypesStayResources(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy).withFleet()
+	r.change(`{"@type":"type.googleapis.com/ecp.fsm.v1.Tenant","name":"a"}`)
+	r.post(changePath, `{"delete":[{"type":"ecp.fsm.v1.Tenant","name":"a"}]}`).is(201)
 }
 
 func TestDocumentsBeforeFinalization(t *testing.T) {

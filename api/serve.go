@@ -42,7 +42,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 
 	a, err := s.handle(c)
-	status := s.write(c, a, err)
+	status := s.write(c, a, c.explainTimeout(err))
 	took := time.Since(start)
 	s.metrics.observe(c, status, took)
 	s.log.LogAttrs(r.Context(), slog.LevelDebug, "request",

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 
@@ -105,6 +106,20 @@ func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *
 		}
 	}
 	return nil, c.ctx.Err()
+}
+
+// explainTimeout adds advice to the error of a request whose documents used up its time. If the time
+// ends just before the proposal, the cluster reports that as no_leader, although it has a leader.
+func (c *call) explainTimeout(err error) error {
+	if err == nil || c.documents == 0 || !errors.Is(c.ctx.Err(), context.DeadlineExceeded) {
+		return err
+	}
+	if code := problemOf(err).Code; code != wire.CodeTimeout && code != wire.CodeNoLeader {
+		return err
+	}
+	return refuse(wire.CodeTimeout, "the request timed out on the control plane node, and nothing was stored; "+
+		"validating a new document takes about a millisecond, and the request has %d: "+
+		"try again, or apply fewer documents at a time", c.documents)
 }
 
 // replayOr returns the original result of a repeated request, which need not be valid for the
