@@ -103,6 +103,11 @@ func TestDocumentCommands(t *testing.T) {
 	}
 	edge("", "retranslate").exits(exitDone).prints("no difference")
 
+	// A copy of the resources alone has no documents, and both commands say so.
+	resources := edge("", "get resources -o yaml").complains("ecpctl get documents").out
+	ecpctl(t, server, resources, "apply", "-f", "-", "--fleet", "copy").exits(exitDone).complains("stored as a raw resource")
+	edge(shopRoute, "import -").exits(exitFailed).complains(`use "ecpctl apply -f"`)
+
 	// A change of a label generates nothing, but is a change.
 	labelled := strings.Replace(shopRoute, "{name: shop}", "{name: shop, labels: {team: web}}", 1)
 	edge(labelled, "diff -f - --exit-code").exits(exitDiffers).prints("updated document HTTPRoute/default/shop", "+    team: web")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -156,10 +157,26 @@ generated from the fleet's documents; see "ecpctl get documents".`,
 			return showAll(a, all, err, resourceRows)
 		default:
 			all, err := client.Collect(c.Resources(cmd.Context(), fleet, q))
+			if err == nil && q.Type == "" && !a.wantsTable() {
+				a.noteDocuments(cmd.Context(), c, fleet, q.Revision, all)
+			}
 			return showAll(a, all, err, resourceRows)
 		}
 	})
 	return cmd
+}
+
+// noteDocuments points out that an export of a fleet's resources lacks its documents, if it has any.
+func (a *app) noteDocuments(ctx context.Context, c *client.Client, fleet string, revision uint64, all []wire.Resource) {
+	if !slices.ContainsFunc(all, func(r wire.Resource) bool { return strings.HasPrefix(r.Name, generatedPrefix) }) {
+		return
+	}
+	for _, err := range c.Documents(ctx, fleet, revision) {
+		if err == nil { // older nodes have no documents
+			a.note(`the output has generated resources, but not their documents; export those with "ecpctl get documents"`)
+		}
+		return
+	}
 }
 
 // resourcesNamed returns a fleet's resources with a name, of any type.

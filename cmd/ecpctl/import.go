@@ -253,7 +253,11 @@ func (a *app) importObject(d document, o object) (docs []document, err error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	if len(docs) == 0 && o.Items == nil {
+	switch {
+	case len(docs) > 0 || o.Items != nil:
+	case strings.HasPrefix(o.Version, "gateway.networking."):
+		a.note(`skipping %s %s: use "ecpctl apply -f" for Gateway API documents`, clean(o.Kind), clean(o.Metadata.Name))
+	default:
 		a.note("skipping %s %s: it contains no Envoy configuration", clean(o.Kind), clean(o.Metadata.Name))
 	}
 	return docs, nil

@@ -107,7 +107,8 @@ covers the last 30 days by default, and at most 366 days.`,
 		t.row("AT", "BY", "FLEET", "KIND", "WHAT")
 		for _, c := range items {
 			words := describeEvent(wire.Event{Data: c.Data})
-			if n := c.Changes + c.DocumentChanges; n > 0 {
+			generated := listChanges(c.Documents, c.Changed).generated // not counted, as in the history
+			if n := c.Changes + c.DocumentChanges - len(generated); n > 0 {
 				words = plural(n, "change") + ", " + words
 			}
 			t.row(c.At, c.By, c.Fleet, c.Kind, words)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -44,7 +45,25 @@ func (l *Linter) Notices(ctx context.Context, st *fsm.State, c *Change, r *fsmpb
 		rolledBackRoutes(st, after, edits),
 		shadowedRoutes(ctx, before, edits),
 		removedHosts(edits),
+		reservedNames(after, edits),
 	)
+}
+
+// reservedNames returns a notice if a change adds raw resources with the prefix of generated ones.
+// They are usually copies from a fleet with documents, made by an export or an import.
+func reservedNames(after *fsm.Revision, edits []edit) []wire.FieldError {
+	if after == nil { // the fleet may have documents
+		return nil
+	}
+	for _, e := range edits {
+		if e.added && strings.HasPrefix(e.res.GetName(), fsm.GeneratedPrefix) {
+			return []wire.FieldError{{Path: e.path, Detail: fmt.Sprintf(
+				"%s %q is stored as a raw resource, and the fleet cannot have Gateway API documents while raw names "+
+					"start with %q; to copy a fleet with documents, also apply the output of `ecpctl get documents -o yaml` "+
+					"in the same command", fsm.ShortType(e.res.GetTypeUrl()), e.res.GetName(), fsm.GeneratedPrefix)}}
+		}
+	}
+	return nil
 }
 
 // removedHosts returns a notice for each cluster that keeps sending traffic to removed endpoints.
