@@ -2,6 +2,7 @@ package envoyfile
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 )
 
@@ -110,4 +111,30 @@ func kindOf(raw []byte) kind {
 		return version1
 	}
 	return other
+}
+
+// bootstrapFields are the top-level fields of Envoy's bootstrap.
+const bootstrapFields = `admin application_log_config bootstrap_extensions certificate_provider_instances cluster_manager
+	config_sources default_config_source default_regex_engine default_socket_interface deferred_stat_options
+	dns_resolution_config dynamic_resources enable_dispatcher_stats enable_worker_cpu_affinity fatal_actions flags_path
+	grpc_async_client_manager_config hds_config header_prefix inline_headers layered_runtime listener_manager
+	memory_allocator_manager node node_context_params overload_manager perf_tracing_file_path static_resources
+	stats_config stats_eviction_interval stats_flush_interval stats_flush_on_admin stats_server_version_override
+	stats_sinks tracing typed_dns_resolver_config use_tcp_for_dns_lookups watchdog watchdogs
+	xds_config_tracker_extension xds_delegate_extension`
+
+// onlyBootstrapFields reports whether a document is a bootstrap, even if it has no resources.
+func onlyBootstrapFields(raw []byte) bool {
+	var file object
+	if json.Unmarshal(raw, &file) != nil || len(file) == 0 || file.object("cluster_manager").field("clusters") != nil {
+		return false // only the v1 API has clusters there
+	}
+	fold := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, "_", "")) }
+	known := strings.Fields(fold(bootstrapFields))
+	for name := range file {
+		if !slices.Contains(known, fold(name)) {
+			return false
+		}
+	}
+	return true
 }

@@ -100,6 +100,9 @@ func NewImporter(o Options) *Importer { return &Importer{known: map[string]bool{
 // Read adds a file.
 func (i *Importer) Read(name string, raw []byte) error {
 	kind := kindOf(raw)
+	if i.options.Bootstrap && (kind == other || kind == version1) && onlyBootstrapFields(raw) {
+		kind = bootstrap
+	}
 	switch kind {
 	case other:
 		if fromIstio(raw) {

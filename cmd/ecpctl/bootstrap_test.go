@@ -42,6 +42,24 @@ func TestMergeRejectsWhatEnvoyWouldReject(t *testing.T) {
 	merge("static_resources: {clusters: [{name: web, " + v1 + "}]}").exits(exitDone)
 }
 
+func TestMergeAcceptsSettingsAlone(t *testing.T) {
+	t.Parallel()
+	merge := func(file string) *result {
+		return ecpctl(t, deadServer(t), file, "bootstrap", "edge-1", "--fleet", "edge", "--xds", "cp:18000", "--merge", "-")
+	}
+	for file, want := range map[string]string{
+		"overload_manager: {refresh_interval: 7s}":                                                  "refresh_interval: 7s",
+		"statsFlushInterval: 7s":                                                                    "stats_flush_interval: 7s",
+		"admin: {profile_path: /tmp/a}":                                                             "profile_path: /tmp/a",
+		"cluster_manager: {local_cluster_name: envoy_control_plane}":                                "local_cluster_name",
+		`{"@type": type.googleapis.com/envoy.config.bootstrap.v3.Bootstrap, header_prefix: x-edge}`: "x-edge",
+	} {
+		merge(file).exits(exitDone).prints(want).omits("v3.Bootstrap")
+	}
+	merge("{name: web, admin: {}}").exits(exitFailed).complains("neither an Envoy bootstrap")
+	merge("cluster_manager: {clusters: []}").exits(exitFailed).complains("v1 API")
+}
+
 func TestRenewalOnlyNotesProblems(t *testing.T) {
 	t.Parallel()
 	ca, out := t.TempDir(), write(t, map[string]string{"bootstrap.yaml": lookaheadInStats})

@@ -20,7 +20,8 @@ func merge(ours, self, nodes, own object, detected, sources []string) object {
 	own = snake(own)
 	static, out := snake(inside(own["static_resources"])), maps.Clone(own)
 	delete(out, "static_resources")
-	for _, name := range []string{"dynamic_resources", "node"} {
+	// A bootstrap from /config_dump has an "@type", which Envoy rejects in a file.
+	for _, name := range []string{"@type", "dynamic_resources", "node"} {
 		delete(out, name)
 	}
 	clusters, listeners := rows(static["clusters"]), rows(static["listeners"])
