@@ -120,6 +120,10 @@ func setAddresses(c *clusterv3.Cluster, addresses []address) {
 			HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: socketAddress(a)}},
 		})
 	}
+	// A server on localhost may have bound only ::1, as Node.js does. A logical host tries both.
+	if len(addresses) == 1 && addresses[0].host == "localhost" {
+		discovery, c.DnsLookupFamily = clusterv3.Cluster_LOGICAL_DNS, clusterv3.Cluster_ALL
+	}
 	c.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: discovery}
 	c.LoadAssignment = &endpointv3.ClusterLoadAssignment{ClusterName: c.Name, Endpoints: []*endpointv3.LocalityLbEndpoints{group}}
 }

@@ -40,10 +40,16 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 		RouteSpecifier: &hcmv3.HttpConnectionManager_Rds{Rds: &hcmv3.Rds{ConfigSource: ads(), RouteConfigName: routes.name}},
 		HttpFilters:    g.httpFilters(routes, uses), AccessLog: g.accessLog(gw),
 		UpgradeConfigs: []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}},
-		// Apache HttpClient offers an upgrade to TLS by default, which Envoy would answer with 403.
-		HttpProtocolOptions: &corev3.Http1ProtocolOptions{IgnoreHttp_11Upgrade: []*matcherv3.StringMatcher{
-			{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: "TLS/"}, IgnoreCase: true},
-		}},
+		HttpProtocolOptions: &corev3.Http1ProtocolOptions{
+			// nginx as a proxy, HAProxy's health checks and ab use HTTP/1.0, which would get 426.
+			AcceptHttp_10: true,
+			// Apache HttpClient offers an upgrade to TLS by default, which Envoy would answer with 403.
+			IgnoreHttp_11Upgrade: []*matcherv3.StringMatcher{
+				{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: "TLS/"}, IgnoreCase: true},
+			},
+		},
+		// "example.com." is the same host as "example.com", and no route can have the dot.
+		StripTrailingHostDot: true,
 		// By default, Envoy overwrites the Server header after a route's filters have changed it.
 		ServerHeaderTransformation: hcmv3.HttpConnectionManager_PASS_THROUGH,
 

@@ -85,6 +85,19 @@ func TestExpose(t *testing.T) {
 		site.wantWebSocket()
 		site.wantStreaming()
 	}
+	for range 8 {
+		wantStatusLine(t, ports[0], "GET / HTTP/1.0\r\nHost: shop.example.com", " 308 ")
+		wantStatusLine(t, ports[0], "GET / HTTP/1.1\r\nHost: shop.example.com.", " 308 ")
+	}
+	if listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "[::1]:0"); err == nil {
+		dev := &httptest.Server{Listener: listener, Config: &http.Server{Handler: first.Config.Handler, ReadHeaderTimeout: testkit.Patience}}
+		dev.Start()
+		t.Cleanup(dev.Close)
+		c.ecpctl(0, "", "expose", "dev.test", strings.Replace(dev.URL, "[::1]", "localhost", 1), "--no-tls", wait)
+		for range 8 {
+			wantStatusLine(t, ports[0], "GET / HTTP/1.1\r\nHost: dev.test", " 200 ")
+		}
+	}
 	second.Close()
 	site.wantNoFailures()
 
@@ -94,6 +107,21 @@ func TestExpose(t *testing.T) {
 	if out := c.ecpctl(0, "", "certificates", "list"); strings.Contains(out, "example.com") {
 		t.Errorf("certificates are still renewed:\n%s", out)
 	}
+}
+
+// wantStatusLine sends a request as it is written, until the response has a status.
+func wantStatusLine(t *testing.T, port int, request, status string) {
+	t.Helper()
+	testkit.Eventually(t, strconv.Quote(request), func() error {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", local.Loopback(port))
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		_, sent := io.WriteString(conn, request+"\r\n\r\n")
+		line, err := bufio.NewReader(conn).ReadString('\n')
+		return errors.Join(sent, err, says(status)(line))
+	})
 }
 
 // startSiteBackend starts a server that echoes WebSocket messages and the lines of request bodies.
