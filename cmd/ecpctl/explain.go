@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -39,7 +41,7 @@ such as the client's address.`,
 	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "request header, as `'NAME: VALUE'` (repeatable)")
 	cmd.Flags().Uint64Var(&in.Revision, "revision", 0, "`REVISION` to evaluate (default: the current one)")
 	cmd.RunE = a.withClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
-		in.URL = args[0]
+		in.URL = withASCIIHost(args[0])
 		if in.Headers, err = parseHeaders(headers); err != nil {
 			return err
 		}
@@ -52,7 +54,10 @@ such as the client's address.`,
 			return fmt.Errorf(`tenant %s has no fleet; create one with "ecpctl expose" or "ecpctl apply"`, c.Tenant())
 		}
 		x, err := c.Explain(cmd.Context(), fleet, in)
-		if client.CodeOf(err) == wire.CodeInvalid {
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeInvalid {
+			if len(e.Errors) == 1 { // the user has typed arguments, not a request body
+				return misuse("%s", withPath(e.Errors[0]))
+			}
 			return &exitError{code: exitUsage, err: err}
 		}
 		if err := a.answer(x, err, func(t *table) { printExplanation(t, fleet, x) }); err != nil {
@@ -64,6 +69,16 @@ such as the client's address.`,
 		return nil
 	})
 	return cmd
+}
+
+// withASCIIHost converts an internationalized hostname in a URL to Punycode, as expose does.
+func withASCIIHost(text string) string {
+	scheme, authority, _ := splitURL(text)
+	host := (&url.URL{Host: authority}).Hostname()
+	if ascii, err := normalizeHostname(host); err == nil && scheme != "" && !isASCII(host) {
+		return strings.Replace(text, host, ascii, 1)
+	}
+	return text
 }
 
 // parseHeaders parses flags of the form "NAME: VALUE". It joins repeated headers as Envoy does.

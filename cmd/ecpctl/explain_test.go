@@ -48,6 +48,13 @@ spec:
 	ecpctl(t, s, "", "explain", "http://shop.test/cart").exits(exitDone).prints(
 		"HTTPRoute/default/shop/0/0: header beta is missing", "HTTPRoute/default/shop, spec.rules[1]",
 		"service shop (cluster gateway/default/shop/80/http) has no endpoints, so Envoy responds with 503")
+	ecpctl(t, s, "", "explain", "http://Bücher.test:80/ü").exits(exitDone).prints("/%C3%BC")
+	ecpctl(t, s, "", "explain", "http://shop.test/a%2Fb").exits(exitDone).prints("add escaped-slashes to the Gateway's annotation")
+	ecpctl(t, s, "", "explain", "http://shop.test/a//b").exits(exitDone).prints("add repeated-slashes")
+	ecpctl(t, s, "", "explain", "http://shop.test/", "-H", "api_key: 1").exits(exitDone).prints("add underscores", "HTTP/2")
+	ecpctl(t, s, "", "explain", "http://ann:pw@shop.test/").exits(exitUsage).complains("ecpctl: url: must not contain a user name")
+	ecpctl(t, s, "", "delete", "document", "--fleet", "edge", "HTTPRoute/default/shpo").exits(exitDone).
+		complains("fleet edge has no document HTTPRoute/default/shpo")
 }
 
 func TestExplainOutput(t *testing.T) {

@@ -334,6 +334,8 @@ func (a *app) printSite(s *website, f *exposeFlags) error {
 	if p.gateway != defaultGateway && f.bind == "" {
 		documents = documents[1:] // applying a new Gateway would replace the user's own
 		a.note("notice: the Gateway %s is not printed; it must exist and set spec.allowedListeners", p.gateway)
+	} else {
+		a.note("notice: if the fleet already has %s, omit it: applying it would replace its address and port", p.gateway)
 	}
 	if s.acme {
 		a.note("notice: these documents need a certificate: ecpctl certificates put %s --names %[1]s", wire.ShellWord(s.host))

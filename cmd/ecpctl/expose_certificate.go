@@ -70,6 +70,10 @@ func (e *exposure) createCertificate(ctx context.Context) error {
 	if in.Issuer, err = e.chooseIssuer(ctx); err != nil {
 		return err
 	}
+	if isPrivateName(name) {
+		e.advise([]wire.FieldError{{Detail: name + " is not a public name, so Let's Encrypt and other public CAs will not " +
+			"issue its certificate; unless issuer " + in.Issuer + " is a private CA, use --secret or --no-tls"}})
+	}
 	return e.putSiteCertificate(ctx, in, "ordered from issuer "+in.Issuer)
 }
 

@@ -26,6 +26,7 @@ const (
 	annotationAddresses  = "ecp.internal/addresses"
 	annotationBind       = "ecp.internal/bind"
 	annotationPortOffset = "ecp.internal/port-offset"
+	annotationHops       = "ecp.internal/trusted-hops"
 
 	orOtherGateway = "or use another Gateway with --gateway, --http-port and --https-port."
 )
@@ -44,6 +45,8 @@ type sitePlan struct {
 	gateway, bind       string
 	offset              int
 	httpPort, httpsPort int
+	// behindProxy is true if the Gateway trusts the headers of a load balancer.
+	behindProxy bool
 	// exclusive is true if the change is only correct for the revision that it was planned for,
 	// because it deletes documents or writes a shared Gateway.
 	exclusive bool
@@ -127,6 +130,7 @@ func (p *sitePlan) prepareGateway() error {
 	}
 	p.bind = cmp.Or(g.Metadata.Annotations[annotationBind], defaultBind)
 	p.offset, _ = strconv.Atoi(g.Metadata.Annotations[annotationPortOffset])
+	p.behindProxy = cmp.Or(g.Metadata.Annotations[annotationHops], "0") != "0"
 	if from := g.Spec.AllowedListeners.Namespaces.From; from == "" || from == "None" || from == "Same" && namespace != "default" {
 		return refusal(p.gateway+" does not allow the ListenerSet that expose would add in namespace default",
 			"Set spec.allowedListeners.namespaces.from to All in the Gateway and apply it, "+orOtherGateway)
@@ -195,7 +199,13 @@ func (p *sitePlan) addSite() error {
 	if err != nil {
 		return err
 	}
-	if err := p.addRoute(name, p.scheme(), fields{"backendRefs": []fields{backend}}); err != nil || s.secret == "" {
+	rule := fields{"backendRefs": []fields{backend}}
+	if !p.behindProxy {
+		// Envoy passes these on, but frameworks take them for the proxy's word on the URL and client.
+		forged := []string{"Forwarded", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Real-IP"}
+		rule["filters"] = []fields{{"type": "RequestHeaderModifier", "requestHeaderModifier": fields{"remove": forged}}}
+	}
+	if err := p.addRoute(name, p.scheme(), rule); err != nil || s.secret == "" {
 		return err
 	}
 	redirect := fields{"scheme": "https", "statusCode": http.StatusPermanentRedirect}

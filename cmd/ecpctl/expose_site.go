@@ -120,6 +120,11 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 	}
 	_, notIP := netip.ParseAddr(strings.Trim(host, "[]"))
 	switch {
+	case host == "":
+		return "", misuse("%q has no hostname; for a local test, use a name such as app.localhost, "+
+			"and %s to choose the port", arg, portFlag)
+	case strings.Contains(host, ","):
+		return "", misuse("%q lists several hostnames; run the command once for each", arg)
 	case notIP == nil:
 		return "", misuse("%s is an IP address, but the first argument must be the site's hostname; "+
 			"for a local test, use a name such as app.localhost, and --bind to choose the address", host)
@@ -131,7 +136,7 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 		return "", misuse("%q is an HTTPS URL, which contradicts --no-tls", arg)
 	case rest != "":
 		return "", misuse("%q has a path, but expose serves whole hostnames; "+
-			"to route by path, edit and apply the output of --print", arg)
+			"to route by path, expose the hostname, then attach an HTTPRoute to the ListenerSet of that name", arg)
 	case port != "" && !f.remove:
 		return "", misuse("%q has a port; specify only the hostname, and use %s %s", arg, portFlag, port)
 	}
@@ -168,7 +173,7 @@ var (
 // normalizeHostname returns a DNS name in lower case and ASCII, without a trailing dot.
 func normalizeHostname(name string) (string, error) {
 	ascii := strings.ToLower(name)
-	if strings.ContainsFunc(name, func(r rune) bool { return r > '~' }) {
+	if !isASCII(name) {
 		var err error
 		if ascii, err = idna.Lookup.ToASCII(name); err != nil {
 			return "", misuse("%q is not a valid internationalized hostname: %w", name, err)
@@ -187,9 +192,16 @@ func normalizeHostname(name string) (string, error) {
 	return ascii, nil
 }
 
+func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return r > '~' }) }
+
+// isSocket reports whether a target is a Unix socket, in the notation of Caddy or nginx.
+func isSocket(target string) bool {
+	return strings.HasPrefix(target, "/") || strings.HasPrefix(target, "unix:/") || strings.HasPrefix(target, "unix//")
+}
+
 // isServiceName reports whether a sole target names a service rather than an address.
 func isServiceName(target string) bool {
-	return target != "" && !strings.ContainsAny(target, ":,") && !numericName.MatchString(target)
+	return target != "" && !strings.ContainsAny(target, ":,") && !numericName.MatchString(target) && !isSocket(target)
 }
 
 // looksLikeHost reports whether a service name may be an address whose port was forgotten.
@@ -207,9 +219,16 @@ func parseTarget(target string) (string, error) {
 	port, badPort := strconv.ParseUint(portText, 10, 16)
 	_, notNumber := strconv.Atoi(strings.TrimPrefix(authority, ":"))
 	switch {
-	case scheme != "" && scheme != "http":
+	case isSocket(target):
+		return "", misuse("the target %q is a Unix socket, but expose needs a TCP address such as 127.0.0.1:8080", target)
+	case scheme == "https":
 		return "", misuse("the target %q must use plain HTTP; "+
-			"for TLS to backends, apply the output of --print with a BackendTLSPolicy", target)
+			"for TLS to backends, specify HOST:PORT and apply a BackendTLSPolicy for the site's Service", target)
+	case scheme == "h2c" || scheme == "grpc":
+		return "", misuse("the target %q must use HTTP/1.1; for HTTP/2 or gRPC backends, apply a Service "+
+			"whose port has appProtocol kubernetes.io/h2c, and pass its name as the target", target)
+	case scheme != "" && scheme != "http":
+		return "", misuse("the target %q must use plain HTTP, which includes WebSocket; specify only HOST:PORT", target)
 	case rest != "":
 		return "", misuse("the target %q has a path; specify only HOST:PORT", target)
 	case notNumber == nil:
@@ -256,6 +275,12 @@ func shorten(name string, limit int) string {
 	sum := sha256.Sum256([]byte(name))
 	hash := "-" + hex.EncodeToString(sum[:8])
 	return strings.TrimRight(name[:limit-len(hash)], ".-") + hash
+}
+
+// isPrivateName reports whether a host is in a domain that does not exist in the public DNS.
+func isPrivateName(host string) bool {
+	i := strings.LastIndexByte(host, '.')
+	return i < 0 || slices.Contains([]string{"localhost", "local", "internal", "lan", "arpa", "test", "example", "invalid"}, host[i+1:])
 }
 
 // covers reports whether a certificate with these DNS names is valid for a host.

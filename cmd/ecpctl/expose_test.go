@@ -270,6 +270,28 @@ func TestExposeResumes(t *testing.T) {
 	x.hasCertificates("")
 }
 
+func TestExposeRemovesForgedHeaders(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	x.apply(`"kind": "Gateway", "metadata": {"name": "balanced", "annotations": {"ecp.internal/trusted-hops": "1"}}, "spec": ` +
+		`{"gatewayClassName": "any", "allowedListeners": {"namespaces": {"from": "All"}}, ` +
+		`"listeners": [{"name": "http", "protocol": "HTTP", "port": 81}]}`)
+	x.converges("expose a.test web --no-tls --http-port 81")
+	x.run("get documents --fleet edge -o yaml").omits("X-Forwarded-Host")
+	x.converges("expose b.test web --no-tls")
+	x.run("get documents --fleet edge -o yaml").prints("X-Forwarded-Host")
+}
+
+func TestExposeNotices(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	x.run("expose app.localhost 10.0.0.5:80 --accept-terms --dry-run").exits(exitDone).complains("not a public name")
+	x.run("expose shop.example.com web --print").exits(exitDone).complains("already has Gateway/default/expose")
+	if r := x.run("expose shop.example.com 10.0.0.5:80 --accept-terms --dry-run").exits(exitDone); r.stderr != "" {
+		t.Error(r.stderr)
+	}
+}
+
 func TestExposePrint(t *testing.T) {
 	t.Parallel()
 	const line = "expose a.test 10.0.0.5:80 --no-tls --bind 127.0.0.1"

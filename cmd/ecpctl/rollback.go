@@ -61,7 +61,11 @@ func (a *app) runChange(cmd *cobra.Command, fill func(set *wire.ChangeSet, args 
 		}
 		fill(&set, args)
 		return a.revise(cmd.Context(), c, f, func(o client.ChangeOptions) (*wire.Changed, error) {
-			return c.Change(cmd.Context(), f.fleet, set, o)
+			changed, err := c.Change(cmd.Context(), f.fleet, set, o)
+			if err == nil && !o.DryRun {
+				a.noteMissingDocuments(f.fleet, set.DeleteDocuments, changed)
+			}
+			return changed, err
 		})
 	})
 }
@@ -93,4 +97,17 @@ func (a *app) revise(
 		}
 	}
 	return err
+}
+
+// noteMissingDocuments points out IDs that deleted nothing: after a typo, the route is still served.
+func (a *app) noteMissingDocuments(fleet string, ids []string, changed *wire.Changed) {
+	deleted := map[string]bool{}
+	for _, d := range changed.Documents {
+		deleted[d.Name] = true
+	}
+	for _, id := range ids {
+		if !deleted[id] {
+			a.note(`notice: fleet %s has no document %s; "ecpctl get documents" lists the IDs`, fleet, clean(id))
+		}
+	}
 }

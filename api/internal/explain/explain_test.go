@@ -325,7 +325,7 @@ func TestInvalidRequests(t *testing.T) {
 		"url: must have a port":           {URL: "tcp://db.test"},
 		"url: must be at most":            {URL: url + "/" + strings.Repeat("a", maxURLBytes)},
 		`url: "bücher.test" is not`:       {URL: "http://bücher.test"},
-		`url: "ann@shop.test" is not`:     {URL: "http://ann@shop.test"},
+		"url: must not contain a user":    {URL: "http://ann@shop.test"},
 		"url: only http and https":        {URL: "udp://dns.test:53/a"},
 		`method: "GET /" is not`:          {URL: url, Method: "GET /"},
 		"method: only http and https":     {URL: "tls://a", Method: "PUT"},

@@ -81,6 +81,8 @@ func (x *exchange) decodeHeaders() error {
 		switch common.GetHeadersWithUnderscoresAction() {
 		case corev3.HttpProtocolOptions_REJECT_REQUEST:
 			x.respond(http.StatusBadRequest, "the listener rejects header names with underscores, such as %s", name)
+			x.note("over HTTP/2, Envoy resets the stream instead of responding")
+			x.noteAllow("underscores")
 			return nil
 		case corev3.HttpProtocolOptions_DROP_HEADER:
 			x.note("the listener drops header %s, because its name contains an underscore", name)
@@ -93,6 +95,13 @@ func (x *exchange) decodeHeaders() error {
 		return errors.New("the request may exceed the listener's limits on headers")
 	}
 	return nil
+}
+
+// noteAllow says how to turn off a request check, if the listener is generated from a Gateway.
+func (x *exchange) noteAllow(check string) {
+	if strings.HasPrefix(x.out.Listener, fsm.GeneratedPrefix) {
+		x.note("to pass such requests on, add %s to the Gateway's annotation ecp.internal/allow", check)
+	}
 }
 
 // normalizeHost removes the port and the trailing dot from the host, if the listener says so.

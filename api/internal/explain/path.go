@@ -64,8 +64,12 @@ func (x *exchange) normalizePath() error {
 		x.respond(http.StatusBadRequest, "the listener rejects gRPC paths with escaped slashes")
 	case redirect:
 		x.redirect(http.StatusTemporaryRedirect, path+query, "the listener redirects paths with escaped slashes")
+		x.noteAllow("escaped-slashes")
 	case path != original:
 		x.note("the listener normalizes the path to %s before routing", path)
+		if x.manager.GetMergeSlashes() && strings.Contains(original, "//") {
+			x.noteAllow("repeated-slashes")
+		}
 	}
 	return nil
 }

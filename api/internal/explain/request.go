@@ -92,7 +92,10 @@ func (r *Request) setURL(text string) error {
 	}
 	end := strings.IndexAny(rest+"/", "/?")
 	u, err := url.Parse("//" + rest[:end])
-	if err != nil || u.Hostname() == "" || u.User != nil || !httpguts.ValidHostHeader(u.Host) {
+	if strings.Contains(rest[:end], "@") {
+		return errors.New("must not contain a user name or password; use the Authorization header instead")
+	}
+	if err != nil || u.Hostname() == "" || !httpguts.ValidHostHeader(u.Host) {
 		return fmt.Errorf("%.100q is not a host or host:port; write international names in Punycode", rest[:end])
 	}
 	r.host = strings.ToLower(u.Hostname())

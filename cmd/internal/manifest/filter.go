@@ -143,7 +143,8 @@ func (l *loader) reportSkipped(usable bool) {
 	}
 	// Without usable Kubernetes objects, the files may be meant for Envoy, so report them as such.
 	for _, o := range l.objects {
-		if !l.skips(o) && (!hasObjects || !o.companion) {
+		// Of the Kubernetes objects, only a ConfigMap may hold Envoy configuration.
+		if !l.skips(o) && (!hasObjects || !o.companion && (o.kind == "ConfigMap" || o.text("apiVersion") == "")) {
 			_, err := Expand(o.Document)
 			l.ok(err)
 		}

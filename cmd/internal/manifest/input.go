@@ -57,7 +57,7 @@ func (in Input) Load() (*Plan, error) {
 		switch d, err := o.document(); {
 		case !l.ok(err):
 		case i > 0 && documents[i-1].id() == o.id():
-			l.ok(o.errorf("", "%s already defines %s", documents[i-1].Origin.Position(), o.id()))
+			l.ok(o.errorf("", "%s already defines %s; rename or remove one of them", documents[i-1].Origin.Position(), o.id()))
 		default:
 			p.Documents = append(p.Documents, d)
 		}

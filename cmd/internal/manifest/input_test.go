@@ -154,6 +154,11 @@ func TestLoadKinds(t *testing.T) {
 			files:    files{"a.yaml": kube("v1", "ConfigMap", "envoy", "")},
 			messages: []string{"notice:", `error: a.yaml:1: ...use "ecpctl import"`, "error: found nothing to apply"},
 		},
+		"only a Deployment": {
+			files:    files{"a.yaml": kube("apps/v1", "Deployment", "web", "")},
+			messages: []string{"notice:", "error: found nothing to apply"},
+		},
+		"only subdirectories": {files: files{"routes/a.yaml": shop}, messages: []string{"error: found no ...add -R"}},
 		"EndpointSlice": {
 			files: files{"a.yaml": shop + kube("discovery.k8s.io/v1", "EndpointSlice", "web", "")},
 			sent:  "HTTPRoute/shop", messages: []string{"warning: a.yaml:6: an EndpointSlice has no effect"},

@@ -74,6 +74,9 @@ func (r Reader) files(path string) ([]string, error) {
 	files, err := r.list(path)
 	if err == nil && len(files) == 0 {
 		err = fmt.Errorf("found no .yaml, .yml or .json file in %s", path)
+		if below, _ := (Reader{Recursive: true}).list(path); len(below) > 0 {
+			err = fmt.Errorf("%w; add -R to read its subdirectories", err)
+		}
 	}
 	return files, err
 }
