@@ -30,11 +30,11 @@ func (s *session) repeatRights(ctx context.Context, tx pgx.Tx, st *fsm.State) er
 	}
 	rows, err := tx.Query(ctx, rightsAfter, id.GetParentClusterId(), int64(id.GetParentSeq()))
 	if err != nil {
-		return fmt.Errorf("read permission changes made after the backup: %w", err)
+		return fmt.Errorf("load the permission changes made after the backup: %w", err)
 	}
 	events, err := pgx.CollectRows(rows, pgx.RowToStructByPos[rightsEvent])
 	if err != nil {
-		return fmt.Errorf("read permission changes made after the backup: %w", err)
+		return fmt.Errorf("load the permission changes made after the backup: %w", err)
 	}
 	for _, e := range events {
 		c, err := e.command()
