@@ -250,9 +250,10 @@ func (s *Server) addSecret(c *call, b *bundle, name string, raw []byte, restrict
 	if info == nil {
 		return notes, nil
 	}
+	notices := unusableCertificateNotices(plain)
 	command := s.sealed(b.tenant, name, plain)
 	command.Info = info
-	b.secrets = append(b.secrets, bundled[*fsmpb.PutSecret]{command: command, warnings: notes})
+	b.secrets = append(b.secrets, bundled[*fsmpb.PutSecret]{command: command, warnings: notes, notices: notices})
 	if restrict {
 		command.Within, command.Fleets = c.fleets(), []string{b.fleet}
 		return nil, s.keepFleets(c, command)

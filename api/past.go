@@ -193,7 +193,7 @@ func (s *Server) rollbackSecret(c *call) (*answer, error) {
 	command := s.sealed(x.GetTenant(), x.GetName(), plain)
 	command.Info, command.Fleets, command.Within = x.GetInfo(), x.GetFleets(), c.fleets()
 	command.ExpectVersion = in.ExpectVersion
-	return s.writeSecret(c, raw, command, nil)
+	return s.writeSecret(c, raw, command, nil, nil)
 }
 
 // mayGive reports whether the caller may write a secret for the fleets of this one.

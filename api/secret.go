@@ -151,6 +151,7 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 	if info == nil {
 		return nil, refuseAll(notes)
 	}
+	notices := unusableCertificateNotices(plain)
 	command := s.sealed(tenant, name, plain)
 	command.Info = info
 	if err := s.setFleets(c, command); err != nil {
@@ -160,16 +161,18 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.writeSecret(c, sum, command, notes)
+	return s.writeSecret(c, sum, command, notes, notices)
 }
 
 // writeSecret stores a secret, and warns of fleets that need it and may not use it.
-func (s *Server) writeSecret(c *call, raw []byte, command *fsmpb.PutSecret, warnings []wire.FieldError) (*answer, error) {
+func (s *Server) writeSecret(c *call, raw []byte, command *fsmpb.PutSecret, warnings, notices []wire.FieldError) (*answer, error) {
 	w, err := s.writeLive(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(w.result), body: c.secretWritten(w, command, warnings)}, nil
+	written := c.secretWritten(w, command, warnings)
+	written.Notices = notices
+	return &answer{status: statusOf(w.result), body: written}, nil
 }
 
 // secretWritten returns the response to a write of a secret.

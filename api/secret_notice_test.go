@@ -1,0 +1,52 @@
+package api_test
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/pem"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+func TestCertificatesThatEnvoyRejects(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, withSealer)
+	keys := map[int]*rsa.PrivateKey{}
+	for _, bits := range []int{1024, 2048} {
+		key, err := rsa.GenerateKey(rand.Reader, bits)
+		if err != nil {
+			t.Fatal(err)
+		}
+		keys[bits] = key
+	}
+	names := []string{"shop.test"}
+	mustStaple := []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}, Value: []byte{0x30, 3, 2, 1, 5}}}
+	for i, c := range []struct {
+		want     string
+		bits     int
+		template *x509.Certificate
+	}{
+		{"", 2048, &x509.Certificate{DNSNames: names}},
+		{"", 2048, &x509.Certificate{Subject: pkix.Name{CommonName: "shop"}}},
+		{"2048 bits", 1024, &x509.Certificate{DNSNames: names}},
+		{"common name", 2048, &x509.Certificate{}},
+		{"OCSP", 2048, &x509.Certificate{DNSNames: names, ExtraExtensions: mustStaple}},
+	} {
+		der, err := x509.CreateCertificate(rand.Reader, c.template, c.template, keys[c.bits].Public(), keys[c.bits])
+		if err != nil {
+			t.Fatal(err)
+		}
+		body := fmt.Sprintf(`{"tls_certificate": {"certificate_chain": {"inline_string": %q}, "private_key": {"filename": "key.pem"}}}`,
+			pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+		got := decoded[wire.SecretWritten](r.put(fmt.Sprint(secretsPath, "/site-", i), body), 201)
+		if (got.Notices == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(got.Notices), c.want) || got.Warnings != nil {
+			t.Errorf("case %d: got %+v, want the notice %q", i, got, c.want)
+		}
+	}
+}
