@@ -6,6 +6,7 @@ import (
 	"time"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	upstreamhttpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"google.golang.org/protobuf/proto"
@@ -19,6 +20,9 @@ import (
 
 const (
 	connectTimeout = 5 * time.Second
+	// backendIdleTimeout makes Envoy close an unused HTTP/1.1 connection before the backend does, which
+	// Node.js, Apache and Uvicorn do after 5 s. A request that is sent just then would get 503.
+	backendIdleTimeout = 4 * time.Second
 	// circuitBreakerLimit replaces Envoy's defaults, which would allow a backend only 1,024
 	// WebSockets, and only three concurrent retries when one of its hosts is down.
 	circuitBreakerLimit = 100_000
@@ -93,13 +97,7 @@ func (g *generator) addCluster(name string, be *backend, policy *tlsPolicy, gw *
 	if be.protocol != protocolUDP {
 		c.OutlierDetection = ejectUnreachableHosts()
 	}
-	if be.protocol == protocolHTTP2 {
-		explicit := &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig{
-			ProtocolConfig: &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig_Http2ProtocolOptions{Http2ProtocolOptions: http2Options()},
-		}
-		options := &upstreamhttpv3.HttpProtocolOptions{
-			UpstreamProtocolOptions: &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig_{ExplicitHttpConfig: explicit},
-		}
+	if options := httpOptions(be.protocol); options != nil {
 		c.TypedExtensionProtocolOptions = map[string]*anypb.Any{string(proto.MessageName(options)): g.pack(options)}
 	}
 	if policy != nil {
@@ -107,6 +105,26 @@ func (g *generator) addCluster(name string, be *backend, policy *tlsPolicy, gw *
 		c.TransportSocket = g.upstreamTLS(policy, be.protocol, gw, uses)
 	}
 	g.charge(len(g.add(fsm.TypeCluster, name, g.marshal(c), uses).Body))
+}
+
+// httpOptions returns a cluster's HTTP options, or nil if its protocol is not HTTP.
+func httpOptions(protocol string) *upstreamhttpv3.HttpProtocolOptions {
+	explicit := &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig{}
+	options := &upstreamhttpv3.HttpProtocolOptions{
+		UpstreamProtocolOptions: &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig_{ExplicitHttpConfig: explicit},
+	}
+	switch protocol {
+	case protocolHTTP:
+		explicit.ProtocolConfig = &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig_HttpProtocolOptions{
+			HttpProtocolOptions: &corev3.Http1ProtocolOptions{},
+		}
+		options.CommonHttpProtocolOptions = &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(backendIdleTimeout)}
+	case protocolHTTP2:
+		explicit.ProtocolConfig = &upstreamhttpv3.HttpProtocolOptions_ExplicitHttpConfig_Http2ProtocolOptions{Http2ProtocolOptions: http2Options()}
+	default:
+		return nil
+	}
+	return options
 }
 
 // setAddresses makes c a static cluster, or a DNS cluster if any address is a name.
@@ -129,7 +147,8 @@ func setAddresses(c *clusterv3.Cluster, addresses []address) {
 }
 
 // ejectUnreachableHosts ejects hosts after connection failures, but never because of their
-// responses: one failing URL must not take a healthy host out of service.
+// responses: a URL that returns errors must not take a healthy host out of service. Envoy counts
+// timeouts and resets as connection failures, and has no setting to tell them apart.
 func ejectUnreachableHosts() *clusterv3.OutlierDetection {
 	off := wrapperspb.UInt32(0)
 	return &clusterv3.OutlierDetection{

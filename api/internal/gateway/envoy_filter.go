@@ -5,16 +5,13 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	corsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/cors/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
@@ -29,6 +26,8 @@ func (g *generator) applyFilters(e *routev3.Route, f *filters) {
 	e.TypedPerFilterConfig = map[string]*anypb.Any{}
 	if f.cors != nil {
 		e.TypedPerFilterConfig[corsFilter] = g.pack(corsPolicy(f.cors))
+		// The response depends on the origin, but Envoy does not tell caches so.
+		e.ResponseHeadersToAdd = append(e.ResponseHeadersToAdd, &corev3.HeaderValueOption{Header: &corev3.HeaderValue{Key: "vary", Value: "Origin"}})
 	}
 	for _, name := range f.raw {
 		e.TypedPerFilterConfig[name] = g.enableFilter()
@@ -169,36 +168,4 @@ func setMirrors(action *routev3.RouteAction, br branch) {
 			action.RequestMirrorPolicies = append(action.RequestMirrorPolicies, policy)
 		}
 	}
-}
-
-// corsPolicy relies on Envoy to echo the request's origin, method and headers for "*", which is
-// required for requests with credentials.
-func corsPolicy(f *gatewayv1.HTTPCORSFilter) *corsv3.CorsPolicy {
-	p := &corsv3.CorsPolicy{
-		AllowMethods: joinNames(f.AllowMethods), AllowHeaders: joinNames(f.AllowHeaders), ExposeHeaders: joinNames(f.ExposeHeaders),
-		MaxAge: strconv.Itoa(int(cmp.Or(f.MaxAge, 5))), ForwardNotMatchingPreflights: wrapperspb.Bool(false),
-	}
-	if ptr.Deref(f.AllowCredentials, false) {
-		p.AllowCredentials = wrapperspb.Bool(true)
-		p.ExposeHeaders = joinNames(slices.DeleteFunc(slices.Clone(f.ExposeHeaders), func(h gatewayv1.HTTPHeaderName) bool { return h == "*" }))
-	}
-	for _, allowed := range f.AllowOrigins {
-		origin := strings.ToLower(string(allowed))
-		scheme, _, _ := strings.Cut(origin, ":")
-		origin = strings.TrimSuffix(origin, ":"+strconv.Itoa(int(defaultPort(scheme)))) // browsers omit it
-		m := exactString(origin)
-		if origin != "*" && strings.Contains(origin, "*") {
-			m.MatchPattern = &matcherv3.StringMatcher_SafeRegex{SafeRegex: regexMatcher(strings.Replace(regexp.QuoteMeta(origin), `\*`, "[a-z0-9._-]+", 1))}
-		}
-		p.AllowOriginStringMatch = append(p.AllowOriginStringMatch, m)
-	}
-	return p
-}
-
-func joinNames[T ~string](names []T) string {
-	var out []string
-	for _, name := range names {
-		out = append(out, string(name))
-	}
-	return strings.Join(out, ", ")
 }

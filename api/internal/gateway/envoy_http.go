@@ -39,16 +39,9 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 		StatPrefix:     fmt.Sprintf("gateway_tcp_%d", l.Port),
 		RouteSpecifier: &hcmv3.HttpConnectionManager_Rds{Rds: &hcmv3.Rds{ConfigSource: ads(), RouteConfigName: routes.name}},
 		HttpFilters:    g.httpFilters(routes, uses), AccessLog: g.accessLog(gw),
-		UpgradeConfigs: []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}},
-		HttpProtocolOptions: &corev3.Http1ProtocolOptions{
-			// nginx as a proxy, HAProxy's health checks and ab use HTTP/1.0, which would get 426.
-			AcceptHttp_10: true,
-			// Apache HttpClient offers an upgrade to TLS by default, which Envoy would answer with 403.
-			IgnoreHttp_11Upgrade: []*matcherv3.StringMatcher{
-				{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: "TLS/"}, IgnoreCase: true},
-			},
-		},
-		// "example.com." is the same host as "example.com", and no route can have the dot.
+		UpgradeConfigs:      []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}},
+		HttpProtocolOptions: http1Options(),
+		// No hostname in a document can end with a dot, so "example.com." could not be routed otherwise.
 		StripTrailingHostDot: true,
 		// By default, Envoy overwrites the Server header after a route's filters have changed it.
 		ServerHeaderTransformation: hcmv3.HttpConnectionManager_PASS_THROUGH,
@@ -86,6 +79,17 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 	}}
 	g.chargeMessage(chain)
 	return chain
+}
+
+func http1Options() *corev3.Http1ProtocolOptions {
+	return &corev3.Http1ProtocolOptions{
+		// nginx as a proxy, ab and many health checks use HTTP/1.0, the latter often without a Host header.
+		AcceptHttp_10: true, DefaultHostForHttp_10: "localhost",
+		// Apache HttpClient offers an upgrade to TLS by default, which Envoy would answer with 403.
+		IgnoreHttp_11Upgrade: []*matcherv3.StringMatcher{
+			{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: "TLS/"}, IgnoreCase: true},
+		},
+	}
 }
 
 func http2Options() *corev3.Http2ProtocolOptions {

@@ -163,6 +163,7 @@ func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Rout
 		setRewrite(action, e.Match, f.rewrite)
 		setMirrors(action, br)
 		e.Action = &routev3.Route_Route{Route: action}
+		return withPreflight(e, f.cors)
 	}
 	return []*routev3.Route{e}
 }
