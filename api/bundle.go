@@ -250,7 +250,11 @@ func (s *Server) addSecret(c *call, b *bundle, name string, raw []byte, restrict
 	if info == nil {
 		return notes, nil
 	}
-	notices := unusableCertificateNotices(plain)
+	notices, errs := s.checkCertificate(b.tenant, name, plain)
+	if errs != nil {
+		clear(plain)
+		return errs, nil
+	}
 	command := s.sealed(b.tenant, name, plain)
 	command.Info = info
 	b.secrets = append(b.secrets, bundled[*fsmpb.PutSecret]{command: command, warnings: notes, notices: notices})

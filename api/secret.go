@@ -151,7 +151,11 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 	if info == nil {
 		return nil, refuseAll(notes)
 	}
-	notices := unusableCertificateNotices(plain)
+	notices, errs := s.checkCertificate(tenant, name, plain)
+	if errs != nil {
+		clear(plain)
+		return nil, refuseAll(errs)
+	}
 	command := s.sealed(tenant, name, plain)
 	command.Info = info
 	if err := s.setFleets(c, command); err != nil {

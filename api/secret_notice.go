@@ -6,19 +6,42 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"slices"
+	"strings"
 
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// unusableCertificateNotices reports a valid certificate that Envoy rejects. Secrets have no rollout
-// that would catch it. plain is an encoded Secret.
-func unusableCertificateNotices(plain []byte) []wire.FieldError {
+// checkCertificate reports a valid certificate that Envoy rejects. Secrets have no rollout that would
+// catch it, and a starting Envoy then also drops the other secrets of the same response. It is an
+// error if a Gateway uses the secret, and otherwise a notice, because earlier releases accept it.
+func (s *Server) checkCertificate(tenant, name string, plain []byte) (notices, errs []wire.FieldError) {
+	reason := whyRejected(plain)
+	if reason == "" {
+		return nil, nil
+	}
+	detail := "Envoy rejects this certificate on a listener, because " + reason +
+		"; after a restart, a proxy could lose its other certificates too. Use another certificate"
+	st := s.deps.Cluster.State()
+	for f := range st.Fleets(tenant, "") {
+		for _, res := range st.InService(tenant, f.GetName(), fsm.TypeListener) {
+			if strings.HasPrefix(res.GetName(), fsm.GeneratedPrefix) && fsm.Refers(res, fsmpb.Reference_SECRET, name) {
+				return nil, []wire.FieldError{{Path: "tls_certificate.certificate_chain", Code: wire.CodeInvalidResource, Detail: detail}}
+			}
+		}
+	}
+	return []wire.FieldError{{Detail: detail}}, nil
+}
+
+// whyRejected returns why Envoy would reject the certificate in an encoded Secret, or "".
+func whyRejected(plain []byte) string {
 	secret := &tlsv3.Secret{}
 	if proto.Unmarshal(plain, secret) != nil {
-		return nil
+		return ""
 	}
 	c := secret.GetTlsCertificate()
 	block, rest := pem.Decode(append([]byte(c.GetCertificateChain().GetInlineString()), c.GetCertificateChain().GetInlineBytes()...))
@@ -26,21 +49,12 @@ func unusableCertificateNotices(plain []byte) []wire.FieldError {
 		block, rest = pem.Decode(rest)
 	}
 	if block == nil {
-		return nil
+		return ""
 	}
 	leaf, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return nil
+		return ""
 	}
-	reason := whyUnusable(leaf, c.GetOcspStaple() != nil)
-	if reason == "" {
-		return nil
-	}
-	return []wire.FieldError{{Detail: "Envoy rejects this certificate on a listener, because " + reason +
-		". Running proxies keep their previous certificate, but have none after a restart. Store another certificate"}}
-}
-
-func whyUnusable(leaf *x509.Certificate, stapled bool) string {
 	const minRSABits, subjectAltName, mustStaple = 2048, "2.5.29.17", "1.3.6.1.5.5.7.1.24"
 	has := func(oid string) bool {
 		return slices.ContainsFunc(leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == oid })
@@ -50,7 +64,7 @@ func whyUnusable(leaf *x509.Certificate, stapled bool) string {
 		return "its RSA key has fewer than 2048 bits"
 	case leaf.Subject.CommonName == "" && !has(subjectAltName):
 		return "it has neither a common name nor a subject alternative name"
-	case has(mustStaple) && !stapled:
+	case has(mustStaple) && c.GetOcspStaple() == nil:
 		return "it requires OCSP stapling, and the secret has no ocsp_staple"
 	}
 	return ""

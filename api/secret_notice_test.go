@@ -10,13 +10,16 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
 func TestCertificatesThatEnvoyRejects(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, withEnvoy, withSealer)
+	r := newRig(t, withEnvoy, withSealer).withFleet()
+	r.put(secretsPath+"/site", tlsSecret(issued(t, "site", "ca", time.Hour, "shop.example.com"))).is(201)
+	r.post(changePath, withDocuments("", gatewayWith(tlsListener))).is(201)
 	keys := map[int]*rsa.PrivateKey{}
 	for _, bits := range []int{1024, 2048} {
 		key, err := rsa.GenerateKey(rand.Reader, bits)
@@ -38,6 +41,7 @@ func TestCertificatesThatEnvoyRejects(t *testing.T) {
 		{"common name", 2048, &x509.Certificate{}},
 		{"OCSP", 2048, &x509.Certificate{DNSNames: names, ExtraExtensions: mustStaple}},
 	} {
+		c.template.NotBefore, c.template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
 		der, err := x509.CreateCertificate(rand.Reader, c.template, c.template, keys[c.bits].Public(), keys[c.bits])
 		if err != nil {
 			t.Fatal(err)
@@ -48,5 +52,11 @@ func TestCertificatesThatEnvoyRejects(t *testing.T) {
 		if (got.Notices == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(got.Notices), c.want) || got.Warnings != nil {
 			t.Errorf("case %d: got %+v, want the notice %q", i, got, c.want)
 		}
+		if c.want == "" {
+			r.put(secretsPath+"/site", body).is(200)
+			continue
+		}
+		r.put(secretsPath+"/site", body).refused(wire.CodeInvalidResource)
+		r.post(applyPath+"edge", `{"secrets":[{"name":"site",`+body[1:]+`]}`).refused(wire.CodeInvalidResource)
 	}
 }
