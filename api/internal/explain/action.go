@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 )
 
 // act does the work of the router filter.
@@ -32,12 +33,27 @@ func (x *exchange) act() error {
 		return understood(action.DirectResponse)
 	}
 	x.out.Status = http.StatusNotFound
-	if x.host != nil {
+	if len(x.host.GetRoutes()) > 0 {
 		x.conclude(wire.ExplainNoRoute, "no route of the virtual host matches")
 		return nil
 	}
 	name, err := x.hostName()
-	x.conclude(wire.ExplainNoRoute, "no virtual host matches %s%s", name, domainAdvice(x.config.GetVirtualHosts(), name))
+	if x.host == nil {
+		x.conclude(wire.ExplainNoRoute, "no virtual host matches %s%s", name, domainAdvice(x.config.GetVirtualHosts(), name))
+		return err
+	}
+	// A Gateway listener always has a virtual host for its own hostname, where mistyped names end up.
+	var served []string
+	for _, host := range x.config.GetVirtualHosts() {
+		if len(host.GetRoutes()) > 0 && !strings.HasPrefix(host.GetName(), fsm.GeneratedPrefix) {
+			served = append(served, host.GetDomains()...)
+		}
+	}
+	advice := ""
+	if slices.Sort(served); served != nil {
+		advice = "; the listener has routes for " + list(served)
+	}
+	x.conclude(wire.ExplainNoRoute, "there are no routes for %s%s", name, advice)
 	return err
 }
 

@@ -231,6 +231,12 @@ func TestNoRoute(t *testing.T) {
 	t.Parallel()
 	runCases(t, wire.ExplainNoRoute, []explainCase{
 		{"host", []string{routes("", toWeb)}, "http://blog.test", []string{"no virtual host matches blog.test; the listener serves shop.test", "'status':404"}},
+		{
+			"virtual host without routes",
+			[]string{onPort80(manager(`route_config: {virtual_hosts: [{name: any, domains: ["*"]}, {name: shop, domains: [shop.test], routes: [` + toWeb + `]}]}`))},
+			"http://shpo.test",
+			[]string{"there are no routes for shpo.test; the listener has routes for shop.test"},
+		},
 		{"port in the host", []string{routes("", toWeb)}, "http://shop.test Host=shop.test:80", []string{"strip_any_host_port"}},
 		{
 			"missing route configuration",
