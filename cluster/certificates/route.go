@@ -28,8 +28,8 @@ const (
 
 // Statuses of a certificate whose challenges no fleet would answer.
 const (
-	noRoute = "no proxy has the HTTP-01 challenge route; " +
-		"to add it to a fleet, run: ecpctl certificates route --fleet FLEET --apply"
+	// noRoute keeps its released wording, because programs may match on it.
+	noRoute   = "no fleet has proxies with the route that answers the authority: ecpctl certificates route --fleet FLEET --apply"
 	noGateway = "no proxy has the HTTP-01 challenge route; use the certificate in a Gateway that has an HTTP listener, " +
 		"or for raw listeners run: ecpctl certificates route --fleet FLEET --apply"
 )

@@ -196,7 +196,7 @@ func (a *app) applyChallengeRoute(ctx context.Context, c *client.Client, f *appl
 		a.warnOfPorts(f.fleet, name, served[name])
 	}
 	if f.message == "" {
-		f.message = "HTTP-01 challenge route"
+		f.message = "route that answers authorities"
 	}
 	return a.write(ctx, c, f, p)
 }
