@@ -21,11 +21,7 @@ func listDocuments(s *Server, c *call, st *fsm.State) (any, error) {
 }
 
 func getDocument(s *Server, c *call, st *fsm.State) (any, error) {
-	n, err := c.number("revision")
-	if err != nil {
-		return nil, err
-	}
-	rev, err := s.revisionOf(c, st, n)
+	rev, err := s.queriedRevision(c, st)
 	if err != nil {
 		return nil, err
 	}

@@ -39,6 +39,15 @@ func (s *Server) revisionOf(c *call, st *fsm.State, n uint64) (*fsm.Revision, er
 	return r, nil
 }
 
+// queriedRevision is revisionOf for the query parameter "revision".
+func (s *Server) queriedRevision(c *call, st *fsm.State) (*fsm.Revision, error) {
+	n, err := c.number("revision")
+	if err != nil {
+		return nil, err
+	}
+	return s.revisionOf(c, st, n)
+}
+
 func (s *Server) resourceJSON(res *fsmpb.Resource) (wire.Resource, error) {
 	message, err := s.message(res)
 	if err != nil {
@@ -136,11 +145,7 @@ func getResource(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := c.number("revision")
-	if err != nil {
-		return nil, err
-	}
-	rev, err := s.revisionOf(c, st, n)
+	rev, err := s.queriedRevision(c, st)
 	if err != nil {
 		return nil, err
 	}
