@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -97,7 +96,7 @@ func (s *Server) changeBack(c *call, to *fsmpb.RollbackFleet) (*fsmpb.ChangeFlee
 		Translated: true, // the revision's documents and generated resources are consistent
 	}
 	size, limit := 0, wire.MaxBodyBytes
-	if translation.HasDocuments(past) {
+	if past.HasDocuments() {
 		limit = maxTranslatedBytes
 	}
 	for _, url := range past.Types() {
@@ -125,7 +124,7 @@ func (s *Server) withReferences(rev *fsm.Revision, res *fsmpb.Resource) (row *fs
 		return row, nil
 	}
 	row.References, row.Binds, err = s.deps.Resources.Extract(res.GetTypeUrl(), res.GetBody())
-	if translation.HasDocuments(rev) && strings.HasPrefix(res.GetName(), fsm.GeneratedPrefix) {
+	if rev.IsGenerated(res.GetName()) {
 		row.References = translation.CompactReferences(row.References)
 	}
 	return row, err

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/internal/gateway"
-	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -266,11 +265,11 @@ func (s *Server) replaceIn(c *call, tenant, fleet, old, now string) error {
 		// consistent with the documents.
 		change := &fsmpb.ChangeFleet{
 			Tenant: tenant, Fleet: fleet, ExpectRevision: proto.Uint64(rev.Info.GetRevision()), Message: "new ACME account key",
-			Translated: translation.HasDocuments(rev),
+			Translated: rev.HasDocuments(),
 		}
 		for _, res := range containing(rev, old) {
 			var body []byte
-			if change.Translated && strings.HasPrefix(res.Name, fsm.GeneratedPrefix) {
+			if rev.IsGenerated(res.Name) {
 				body = gateway.ReplaceThumbprint(res.Body, old, now)
 			} else {
 				body = bytes.ReplaceAll(res.Body, []byte(old), []byte(now)) // all thumbprints have the same length

@@ -29,14 +29,19 @@ func IsServed(typeURL string) bool {
 	return typeURL != TypeDocument && typeURL != TypeTranslationInputs
 }
 
-// hasDocuments reports whether a revision, which may be nil, has documents.
-func (s *State) hasDocuments(r *Revision) bool {
-	return s.level >= LevelDocuments && r.Len(TypeDocument) > 0
+// HasDocuments reports whether a revision, which may be nil, has documents.
+func (r *Revision) HasDocuments() bool { return r.Len(TypeDocument) > 0 }
+
+// IsGenerated reports whether a name belongs to a generated resource in a revision, which may be nil.
+func (r *Revision) IsGenerated(name string) bool {
+	return strings.HasPrefix(name, GeneratedPrefix) && r.HasDocuments()
 }
 
-// isGenerated reports whether a name belongs to a generated resource in a revision.
+// hasDocuments and isGenerated are for Apply, which must ignore documents below LevelDocuments.
+func (s *State) hasDocuments(r *Revision) bool { return s.level >= LevelDocuments && r.HasDocuments() }
+
 func (s *State) isGenerated(r *Revision, name string) bool {
-	return strings.HasPrefix(name, GeneratedPrefix) && s.hasDocuments(r)
+	return s.level >= LevelDocuments && r.IsGenerated(name)
 }
 
 // prefixed yields the resources of a type whose names start with GeneratedPrefix.

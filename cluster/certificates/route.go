@@ -94,10 +94,10 @@ func newGate(cluster Cluster, st *fsm.State, tenant string) *gate {
 
 // addListeners records which secrets the listeners in a fleet's newest revision use.
 func (g *gate) addListeners(f *fsmpb.Fleet, newest *fsm.Revision) {
-	g.hasDocuments = g.hasDocuments || newest.Len(fsm.TypeDocument) > 0
+	g.hasDocuments = g.hasDocuments || newest.HasDocuments()
 	plain := hasPlainListener(newest)
 	for listener := range newest.Resources(fsm.TypeListener) {
-		raw := !isGenerated(newest, listener)
+		raw := !newest.IsGenerated(listener.GetName())
 		for _, ref := range listener.GetReferences() {
 			if ref.GetKind() != fsmpb.Reference_SECRET {
 				continue
@@ -238,16 +238,11 @@ type headcount struct{ connected, synced int }
 // prevent renewals.
 func (n headcount) mostlySynced() bool { return 2*n.synced > n.connected }
 
-// isGenerated reports whether a resource was generated from the revision's documents.
-func isGenerated(rev *fsm.Revision, res *fsmpb.Resource) bool {
-	return rev.Len(fsm.TypeDocument) > 0 && strings.HasPrefix(res.GetName(), fsm.GeneratedPrefix)
-}
-
 // hasPlainListener reports whether a revision's documents serve HTTP without TLS. The route
 // configuration of such a port is "gateway/tcp-80", whereas those for HTTPS end in "/HOSTNAME".
 func hasPlainListener(rev *fsm.Revision) bool {
 	for res := range rev.Resources(fsm.TypeRoute) {
-		if isGenerated(rev, res) && strings.Count(res.GetName(), "/") == 1 {
+		if rev.IsGenerated(res.GetName()) && strings.Count(res.GetName(), "/") == 1 {
 			return true
 		}
 	}
@@ -258,7 +253,7 @@ func hasPlainListener(rev *fsm.Revision) bool {
 func hasRawRoute(rev *fsm.Revision, thumbprint string) bool {
 	for _, url := range []string{fsm.TypeRoute, fsm.TypeListener, fsm.TypeVirtualHost} {
 		for res := range rev.Resources(url) {
-			if !isGenerated(rev, res) && bytes.Contains(res.GetBody(), []byte(thumbprint)) {
+			if !rev.IsGenerated(res.GetName()) && bytes.Contains(res.GetBody(), []byte(thumbprint)) {
 				return true
 			}
 		}

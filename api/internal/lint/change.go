@@ -62,7 +62,7 @@ func (c *Change) reusedAddresses(before, after *fsm.Revision) (out []wire.FieldE
 		}
 	}
 	for i, res := range c.Upsert {
-		if generated(before, res.GetName()) {
+		if before.IsGenerated(res.GetName()) {
 			continue
 		}
 		for _, bind := range res.GetBinds() {

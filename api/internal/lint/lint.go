@@ -2,9 +2,7 @@ package lint
 
 import (
 	"context"
-	"strings"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -13,12 +11,6 @@ type Linter struct {
 	Resources Resources
 	// Gather queries all nodes, with a timeout. It returns the responses and, by node, the errors.
 	Gather func(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error)
-}
-
-// generated reports whether a resource name belongs to the translator in a revision, which may be
-// nil. Users cannot edit such resources, so findings about them would be noise.
-func generated(rev *fsm.Revision, name string) bool {
-	return strings.HasPrefix(name, fsm.GeneratedPrefix) && rev.Len(fsm.TypeDocument) > 0
 }
 
 // Resources inspects stored Envoy messages. It is the subset of api.Resources that a Linter uses.

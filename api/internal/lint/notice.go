@@ -37,7 +37,7 @@ func (l *Linter) Notices(ctx context.Context, st *fsm.State, c *Change, r *fsmpb
 	after, _ := st.Revision(c.Tenant, c.Fleet, r.GetRevision())
 	var edits []edit
 	for i, res := range c.Upsert {
-		if op, ok := ops[resourceKey{res.GetTypeUrl(), res.GetName()}]; ok && !generated(after, res.GetName()) {
+		if op, ok := ops[resourceKey{res.GetTypeUrl(), res.GetName()}]; ok && !after.IsGenerated(res.GetName()) {
 			edits = append(edits, edit{fmt.Sprintf("upsert[%d]", i), res, op == fsmpb.Change_ADDED})
 		}
 	}

@@ -42,7 +42,7 @@ func rolledBackRoutes(st *fsm.State, current *fsm.Revision, edits []edit) (out [
 			res, _ := b.failed.Resource(key.typeURL, key.name)
 			missing := b.missingClusters(res)
 			i := slices.IndexFunc(missing, func(name string) bool { return added[name] != "" })
-			if i < 0 || seen[key] || generated(b.failed, key.name) {
+			if i < 0 || seen[key] || b.failed.IsGenerated(key.name) {
 				continue
 			}
 			seen[key] = true
@@ -108,7 +108,7 @@ func (b rollback) advice(res *fsmpb.Resource, missing []string) string {
 	diff := fmt.Sprintf("ecpctl diff %s %d %d", scope, b.reverted.Info.GetRevision(), info.GetRevision())
 	var intro, only string
 	// The generated resources of the failed revision would be refused if they differ from today's.
-	conflict := b.failed.Len(fsm.TypeDocument) > 0
+	conflict := b.failed.HasDocuments()
 	for _, later := range fsm.Diff(b.reverted, b.current) {
 		if later.GetTypeUrl() == res.GetTypeUrl() && later.GetName() == res.GetName() {
 			return "The resource has changed since then, so add the lost route to its current version. To see the route, run: " + diff

@@ -124,7 +124,7 @@ func (a *analysis) suspects(resources []*fsmpb.Resource) []suspect {
 	seen := map[string]bool{}
 	for i, res := range resources {
 		url, name := res.GetTypeUrl(), res.GetName()
-		if generated(a.rev, name) && wildcardDetails[url] == "" {
+		if a.rev.IsGenerated(name) && wildcardDetails[url] == "" {
 			continue
 		}
 		x := suspect{index: i, key: &fsmpb.ResourceKey{TypeUrl: url, Name: name}, certain: a.rev.Len(fsm.TypeListener) > 0}
@@ -222,7 +222,7 @@ func (a *analysis) requests() map[string]map[string]requester {
 	read := 0
 	for _, by := range [...]string{fsm.TypeListener, fsm.TypeExtension} {
 		for res := range a.rev.Resources(by) {
-			if generated(a.rev, res.GetName()) {
+			if a.rev.IsGenerated(res.GetName()) {
 				continue // it requests only what its references name
 			}
 			if read++; read > maxParsed || a.ctx.Err() != nil {

@@ -30,7 +30,7 @@ type blameKey struct {
 // Blame appends to an error message from a proxy the documents that are its likely cause. typeURL is
 // the type that the proxy rejected, or "" if it is unknown. rev may be nil.
 func (c *Cache) Blame(ctx context.Context, st *fsm.State, rev *fsm.Revision, typeURL, message string) string {
-	if message == "" || !HasDocuments(rev) {
+	if message == "" || !rev.HasDocuments() {
 		return message
 	}
 	key := blameKey{weak.Make(rev), typeURL, message}

@@ -161,9 +161,6 @@ func (c *Cache) close(key fleetKey, f *fleet) {
 	}
 }
 
-// HasDocuments reports whether a revision, which may be nil, has documents.
-func HasDocuments(rev *fsm.Revision) bool { return rev.Len(fsm.TypeDocument) > 0 }
-
 // snapshot returns the translation of a revision that has documents. The revision may come from st
 // or from the archive.
 func (c *Cache) snapshot(ctx context.Context, st *fsm.State, rev *fsm.Revision) (*snapshot, error) {
@@ -187,7 +184,7 @@ func (c *Cache) snapshot(ctx context.Context, st *fsm.State, rev *fsm.Revision) 
 // latest revision has. It returns false if the context ends first.
 func (c *Cache) NeedsRetranslation(ctx context.Context, st *fsm.State, tenant, name string) bool {
 	rev, _ := st.Revision(tenant, name, 0)
-	if !HasDocuments(rev) {
+	if !rev.HasDocuments() {
 		return false
 	}
 	key, id := fleetKey{tenant, name}, weak.Make(rev)

@@ -51,7 +51,7 @@ func (r *Request) MayTranslate(st *fsm.State) bool {
 // change can do so too: listeners declare the types of their filters, and an unresolved reference
 // may become valid. Removing a raw resource that documents need is refused by package fsm.
 func (r *Request) needsTranslation(base *fsm.Revision) bool {
-	if !HasDocuments(base) {
+	if !base.HasDocuments() {
 		return len(r.Documents) > 0
 	}
 	inputs, err := recordedInputs(base)

@@ -126,7 +126,7 @@ func (s *snapshot) lostSecrets(env gateway.Environment) (names []string) {
 // diff returns the changes that replace the generated resources of rev with those of the snapshot.
 // Both may be nil.
 func (s *snapshot) diff(rev *fsm.Revision) (upsert []*fsmpb.Resource, remove []*fsmpb.ResourceKey) {
-	if !HasDocuments(rev) {
+	if !rev.HasDocuments() {
 		return s.resources(), nil
 	}
 	for _, res := range s.resources() {
@@ -195,7 +195,7 @@ func recordedInputs(rev *fsm.Revision) (*fsmpb.TranslationInputs, error) {
 
 // loadCurrent returns the snapshot of the fleet's latest revision, or nil if it has no documents.
 func (f *fleet) loadCurrent(ctx context.Context, rev *fsm.Revision) (*snapshot, error) {
-	if !HasDocuments(rev) {
+	if !rev.HasDocuments() {
 		f.current = nil
 		return nil, nil
 	}

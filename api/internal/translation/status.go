@@ -30,7 +30,7 @@ type Statuses struct {
 // Statuses returns the statuses for a revision, which may be nil. They describe the revision as it
 // was translated, except that those of the latest revision also report secrets that are gone.
 func (c *Cache) Statuses(ctx context.Context, st *fsm.State, rev *fsm.Revision) (Statuses, error) {
-	if !HasDocuments(rev) {
+	if !rev.HasDocuments() {
 		return Statuses{}, nil
 	}
 	s, err := c.snapshot(ctx, st, rev)
