@@ -51,6 +51,7 @@ DEFINITIONS      := $(TOOLS)/kubernetes-definitions/$(OPERATOR_VERSION)-$(GATEWA
 PEBBLE           := $(TOOLS)/pebble/$(PEBBLE_VERSION)
 STEP_CA          := $(TOOLS)/step-ca/$(STEP_CA_VERSION)/step-ca
 SERVERS          := $(TOOLS)/servers/$(call checksum,deploy/local/servers.txt)/bin
+TRAEFIK          := $(TOOLS)/traefik/$(call checksum,deploy/local/traefik.txt)/bin/traefik
 NODEJS           := $(TOOLS)/node/$(call checksum,api/console/node-requirements.txt)
 OIDC_PROVIDER    := $(TOOLS)/oidc-provider/$(call checksum,deploy/local/oidc/package-lock.json)
 OPENAPI_PYTHON   := $(TOOLS)/openapi-python-client/$(call checksum,deploy/clients/python/requirements.txt)
@@ -289,6 +290,10 @@ kubernetes: $(SERVERS)/consul $(DEFINITIONS) ## Install the Kubernetes binaries 
 	@echo $(SERVERS)
 	@echo $(DEFINITIONS)
 
+.PHONY: traefik
+traefik: $(TRAEFIK) ## Install Traefik, a baseline for ecpbench, and print its path
+	@echo $(TRAEFIK)
+
 .PHONY: deploy-test
 deploy-test: image-test compose-test packages-test ## Test the image, the Compose files and the .deb package, without Docker
 
@@ -403,6 +408,9 @@ $(PEBBLE)/pebble:
 
 # Nomad is open source up to 1.6.
 $(SERVERS)/consul: | deploy/local/servers.txt
+	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
+
+$(TRAEFIK): | deploy/local/traefik.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
 
 # Optimization, and the key stores and databases that the tests do not use, only slow down the build.

@@ -119,6 +119,9 @@ type ClusterSetup struct {
 	Instances int `json:"instances,omitempty"` // of each service
 	Churn     int `json:"churn,omitempty"`     // services that change per second
 	Proxies   int `json:"proxies,omitempty"`
+	// Of routes --kubernetes.
+	Routes  int `json:"routes,omitempty"`
+	Samples int `json:"samples,omitempty"`
 	// SyncMicros is how long a write of 4 KiB with its fdatasync takes.
 	SyncMicros float64 `json:"sync_us"`
 }
@@ -134,6 +137,8 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		{s.Services > 0, " of %d endpoints", s.Instances},
 		{s.Services > 0, ", %d changes a second", s.Churn},
 		{s.Services > 0, ", %d proxies", s.Proxies},
+		{s.Routes > 0, ", %d HTTPRoutes in Kubernetes", s.Routes},
+		{s.Routes > 0, ", %d of them sampled", s.Samples},
 		{s.Clients > 0, ", %d clients", s.Clients},
 		{s.Size > 0, ", values of %d bytes", s.Size},
 		{s.Offered > 0, ", %d writes a second", s.Offered},

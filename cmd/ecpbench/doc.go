@@ -22,7 +22,8 @@
 // envoy-control-plane processes and, if etcd is installed, three etcd processes on the same disk.
 // Ratios are relative to etcd. The sources command has such a cluster watch a fake Kubernetes API
 // server; its ratios are relative to endpoints written through the REST API. The routes command
-// adds a real Envoy, and compares a change to one HTTPRoute with a raw route configuration.
+// adds a real Envoy, and compares a change to one HTTPRoute with a raw route configuration. With
+// --kubernetes, it compares the Kubernetes controller with Traefik, using a real API server.
 //
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the
 // order. A server's CPU and memory usage come from /proc, and its network traffic from the sockets'

@@ -91,6 +91,11 @@ func (e *usageError) Error() string { return e.err.Error() }
 
 func (e *usageError) Unwrap() error { return e.err }
 
+// exitCode is the outcome of a child process that has run the command and reported any error.
+type exitCode int
+
+func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
+
 func misuse(format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...)}
 }
@@ -99,6 +104,9 @@ func misuse(format string, args ...any) error {
 func (a *app) report(err error) int {
 	if err == nil {
 		return exitDone
+	}
+	if code, ok := errors.AsType[exitCode](err); ok {
+		return int(code)
 	}
 	if errors.Is(err, context.Canceled) && !errors.Is(err, errTimeout) {
 		err = errors.New("interrupted")

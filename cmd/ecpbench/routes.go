@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"time"
 
@@ -30,11 +31,13 @@ const (
 
 type routesOptions struct {
 	clusterOptions
+	httpRoutesOptions
 
-	envoy     string
-	hostnames []int
-	changes   int
-	backends  int
+	kubernetes bool
+	envoy      string
+	hostnames  []int
+	changes    int
+	backends   int
 }
 
 func (a *app) routesCommand() *cobra.Command {
@@ -47,9 +50,18 @@ each. It then changes one route at a time, and measures the time from submitting
 Envoy serves it.
 
 Each change is sent as one HTTPRoute and, on another cluster, as a minimal raw route configuration
-with all hostnames. Ratios are relative to the raw change. All traffic stays on 127.0.0.1.`,
+with all hostnames. Ratios are relative to the raw change. All traffic stays on 127.0.0.1.
+
+With --kubernetes, it creates HTTPRoutes one by one through a real Kubernetes API server, each with
+its own hostname, and measures the time until each is served. Background requests go to the routes
+that exist. It compares gateway-controller, three nodes and Envoy with Traefik, on the same sample:
+ten evenly spaced batches of routes, each route created while the gateway is idle. Traefik gets the
+routes between the batches while it is stopped. This needs a checkout, from which it installs the
+servers, and root or user namespaces: all traffic stays in a new network namespace.`,
 		Example: `  ecpbench routes
-  ecpbench routes --hostnames 100,1000,10000 --changes 50`,
+  ecpbench routes --hostnames 100,1000,10000 --changes 50
+  ecpbench routes --kubernetes
+  ecpbench routes --kubernetes --only-samples --samples 50`,
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
@@ -58,14 +70,47 @@ with all hostnames. Ratios are relative to the raw change. All traffic stays on 
 	f.IntSliceVar(&o.hostnames, "hostnames", []int{500, 5000}, "numbers of hostnames to measure")
 	f.IntVar(&o.changes, "changes", 20, "number of changes per round")
 	f.IntVar(&o.backends, "backends", 1, "number of addresses of the shared backend; with more than one, documents generate a retry policy")
+	f.BoolVar(&o.kubernetes, "kubernetes", false, "create HTTPRoutes through a Kubernetes API server instead")
+	f.StringSliceVar(&o.gateways, "servers", []string{traefikName, threenodes.ECP}, "with --kubernetes: gateways to measure; ratios require traefik")
+	f.IntVar(&o.routes, "routes", 3000, "with --kubernetes: number of HTTPRoutes")
+	f.IntVar(&o.samples, "samples", 200, "with --kubernetes: number of routes that all gateways are compared on")
+	f.BoolVar(&o.onlySamples, "only-samples", false, "with --kubernetes: measure only the sample for ecp too")
+	for _, name := range []string{"hostnames", "changes", "backends"} {
+		cmd.MarkFlagsMutuallyExclusive("kubernetes", name)
+	}
 	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := o.check(); err != nil {
 			return err
 		}
+		if o.kubernetes {
+			return a.routesInKubernetes(cmd.Context(), o)
+		}
+		for _, name := range []string{"servers", "routes", "samples", "only-samples"} {
+			if f.Changed(name) {
+				return misuse("--%s requires --kubernetes", name)
+			}
+		}
 		return a.measureClusters(cmd.Context(), "routes", &o.clusterOptions, ClusterSetup{}, o.measure)
 	}
 	return cmd
+}
+
+func (a *app) routesInKubernetes(ctx context.Context, o *routesOptions) error {
+	a.started = true
+	tools, err := findKubernetesTools(ctx, slices.Contains(o.gateways, traefikName))
+	if err != nil {
+		return err
+	}
+	backend, err := isolate()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = backend.Stop(ctx) }() // the result is complete
+	setup := ClusterSetup{Routes: o.routes, Samples: o.samples}
+	return a.measureClusters(ctx, "routes", &o.clusterOptions, setup, func(ctx context.Context, r *clusterRun) error {
+		return o.measureKubernetes(ctx, r, tools)
+	})
 }
 
 func (o *routesOptions) check() (err error) {
@@ -76,6 +121,9 @@ func (o *routesOptions) check() (err error) {
 	}
 	if o.changes < 1 || o.backends < 1 {
 		return misuse("--changes and --backends must be at least 1")
+	}
+	if err := o.httpRoutesOptions.check(); err != nil {
+		return err
 	}
 	if o.envoy == "" {
 		o.envoy, err = launch.FindEnvoy()
@@ -151,7 +199,7 @@ func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster,
 	if _, err := api.PutFleet(ctx, fleetName(0), wire.FleetPut{}); err != nil {
 		return nil, err
 	}
-	envoy, err := o.startEnvoy(ctx, dir, c.XDS(leader))
+	envoy, err := o.startEnvoy(ctx, dir, fleetName(0), c.XDS(leader))
 	if err != nil {
 		return nil, err
 	}
@@ -179,8 +227,8 @@ func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster,
 	return out, errors.Join(err, errStart, errEnd, errMemory)
 }
 
-func (o *routesOptions) startEnvoy(ctx context.Context, dir, xds string) (*launch.Envoy, error) {
-	config, err := bootstrap.Envoy(bootstrap.Options{Proxy: "bench", Fleet: fleetName(0), XDS: []string{xds}})
+func (o *routesOptions) startEnvoy(ctx context.Context, dir, fleet, xds string) (*launch.Envoy, error) {
+	config, err := bootstrap.Envoy(bootstrap.Options{Proxy: "bench", Fleet: fleet, XDS: []string{xds}})
 	if err != nil {
 		return nil, err
 	}
