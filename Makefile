@@ -102,7 +102,7 @@ FSM_COVERAGE := 90
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: run
 run: COMMANDS := ./cmd/envoy-control-plane ./cmd/ecpctl
@@ -208,6 +208,23 @@ test-long: build test-tools ## Run the long tests; installs Debian packages, so 
 	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
 	@$(LONG_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
 
+# The Gateway API conformance suite is a module of its own. Only a complete run writes the report.
+CONFORMANCE        := deploy/test/conformance
+CONFORMANCE_REPORT := $(CURDIR)/dist/conformance/report.yaml
+
+.PHONY: conformance conformance-quick
+conformance: build envoy ## Run the Gateway API conformance suite (TESTS=regexp) and write dist/conformance/report.yaml
+	@$(if $(TESTS),,rm -f $(CONFORMANCE_REPORT))
+	@cd $(CONFORMANCE) && ECP_BUILT=1 $(TEST) -parallel 4 -timeout 60m -args -version=$(VERSION) \
+	  $(if $(TESTS),-tests='$(value TESTS)',-report-output=$(CONFORMANCE_REPORT))
+
+conformance-quick: ## Run a few conformance tests of each profile
+	@$(MAKE) --no-print-directory conformance TESTS='^($(subst $() ,|,$(strip $(QUICK_TESTS))))$$'
+
+QUICK_TESTS := BackendTLSPolicy GatewayInfrastructureMetadata GatewayModifyListeners GatewayStaticAddresses \
+  GRPCExactMethodMatching HTTPRouteHTTPSListener HTTPRouteReferenceGrant HTTPRouteRequestMirror HTTPRouteServiceTypes \
+  ListenerSetHTTPRouting TCPRouteParentRefAttachAll TLSRouteSimpleSameNamespace UDPRoute
+
 .PHONY: tools test-tools
 tools: $(GOLANGCI_LINT) $(BUF) $(ESBUILD) $(ACTIONLINT) $(HADOLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) test-tools ## Install the tools that .ci/run needs
 
@@ -244,6 +261,7 @@ lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) ## Check formatting, import r
 	$(BUF) breaking --against $(PROTOBUF_RECORD)
 	api/console/node_modules/.bin/tsc --project api/console
 	$(GO) mod tidy -diff
+	cd $(CONFORMANCE) && $(GOLANGCI_LINT) run && $(GO) mod tidy -diff
 
 .PHONY: api-check
 api-check: ## Check that the Go API is compatible with earlier releases; needs the git history
@@ -252,6 +270,7 @@ api-check: ## Check that the Go API is compatible with earlier releases; needs t
 .PHONY: format
 format: $(GOLANGCI_LINT) ## Format the Go source
 	$(GOLANGCI_LINT) fmt
+	cd $(CONFORMANCE) && $(GOLANGCI_LINT) fmt
 
 .PHONY: generate
 generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/reference and the records in deploy/released
