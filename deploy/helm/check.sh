@@ -40,6 +40,7 @@ for values in deploy/helm/cases/*.yaml deploy/helm/plain.yaml; do
   done
   # There are no schemas here for custom resources.
   render "$values" "${versions[0]}" --set monitoring.serviceMonitor.enabled=false,monitoring.prometheusRule.enabled=false,httpRoute.enabled=false \
+    --set gatewayController.gatewayClass= \
     > "$work/$(basename "$values")"
 done
 

@@ -40,3 +40,4 @@ monitoring:
   prometheusRule: {enabled: true, labels: {release: prometheus}}
 backup: {to: /backup, existingClaim: backups}
 postgresql: {enabled: true}
+gatewayController: {enabled: true}

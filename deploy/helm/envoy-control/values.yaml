@@ -244,6 +244,34 @@ httpRoute:
   parentRefs: []
   hostnames: []
 
+# Controller that turns this Kubernetes cluster's Gateway API objects into fleets. Install the
+# Gateway API CRDs first, and set secretsKey for listeners with certificates. See docs/kubernetes.md.
+# Its pods share the nodes' image, nodeSelector, tolerations and priorityClassName.
+gatewayController:
+  # Disabled by default because the controller can read the Secrets of all namespaces.
+  enabled: false
+  # One pod is active; the others are standbys.
+  replicaCount: 2
+  # Tenant that holds the Gateways' fleets, endpoints and secrets. Use it for nothing else.
+  tenant: kubernetes
+  # Secret with a token (key "token") that has the operator role in the tenant, which must then
+  # exist. If empty, each pod creates the tenant and signs its token with JWT_SECRET when it starts.
+  tokenSecret: ""
+  # Name of the GatewayClass to create; empty creates none.
+  gatewayClass: ecp
+  # The controller serves the GatewayClasses that have this controllerName. Each release in a
+  # Kubernetes cluster needs its own controllerName and gatewayClass.
+  controllerName: ecp.internal/gateway
+  # Type of the Service that is created for each Gateway: LoadBalancer, NodePort or ClusterIP. With
+  # "none", the proxies run outside Kubernetes, and there is no Service.
+  serviceType: LoadBalancer
+  # How proxies reach backends: "pods" uses pod addresses, and "nodes" the Services' node ports.
+  reach: pods
+  logLevel: info
+  resources:
+    requests: {cpu: 100m, memory: 128Mi, ephemeral-storage: 16Mi}
+    limits: {memory: 1Gi, ephemeral-storage: 256Mi}
+
 # All ingress and egress traffic is denied unless it is allowed here.
 networkPolicy:
   enabled: true
@@ -274,8 +302,8 @@ networkPolicy:
   s3:
     port: 443
     to: []
-  # Egress to the Kubernetes API server, if sources.inClusterTenants is set. Policies apply to the
-  # server's own address and port, not to those of the "kubernetes" Service.
+  # Egress to the Kubernetes API server, for gatewayController and sources.inClusterTenants. Policies
+  # apply to the server's own address and port, not to those of the "kubernetes" Service.
   kubernetes:
     ports: [443, 6443]
     to: []

@@ -20,19 +20,19 @@ import (
 )
 
 // TestChartPodsAreRestricted: every pod meets the restricted pod security
-// standard, writes only to its volumes and has no Kubernetes token, except
-// for nodes that are granted a role for in-cluster sources.
+// standard, writes only to its volumes and has no Kubernetes token, unless
+// its service account is granted a role.
 func TestChartPodsAreRestricted(t *testing.T) {
 	forEachCase(t, func(t *testing.T, all objects) {
-		inCluster := false
-		each(all, func(string, *rbacv1.ClusterRoleBinding) { inCluster = true })
+		bound := map[string]bool{}
+		each(all, func(_ string, b *rbacv1.ClusterRoleBinding) { bound[b.Subjects[0].Name] = true })
 		for name, pod := range pods(all) {
 			s := pod.Spec.SecurityContext
 			if s == nil || s.RunAsNonRoot == nil || !*s.RunAsNonRoot || s.RunAsUser != nil && *s.RunAsUser == 0 ||
 				s.SeccompProfile == nil || s.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault {
 				t.Errorf("%s: the pod may run as root, or use any system call: %+v", name, s)
 			}
-			want := inCluster && name == "StatefulSet/envoy-control"
+			want := bound[pod.Spec.ServiceAccountName]
 			if mounted := pod.Spec.AutomountServiceAccountToken; mounted == nil || *mounted != want {
 				t.Errorf("%s: automountServiceAccountToken is not %t", name, want)
 			}

@@ -34,6 +34,7 @@ var kinds = map[string]func() any{
 	"v1/ServiceAccount":                       func() any { return &corev1.ServiceAccount{} },
 	"v1/Pod":                                  func() any { return &corev1.Pod{} },
 	"apps/v1/StatefulSet":                     func() any { return &appsv1.StatefulSet{} },
+	"apps/v1/Deployment":                      func() any { return &appsv1.Deployment{} },
 	"batch/v1/Job":                            func() any { return &batchv1.Job{} },
 	"autoscaling/v2/HorizontalPodAutoscaler":  func() any { return &autoscalingv2.HorizontalPodAutoscaler{} },
 	"networking.k8s.io/v1/NetworkPolicy":      func() any { return &networkingv1.NetworkPolicy{} },
@@ -43,6 +44,9 @@ var kinds = map[string]func() any{
 	"monitoring.coreos.com/v1/PrometheusRule": func() any { return &map[string]any{} },
 	"gateway.networking.k8s.io/v1/HTTPRoute":  func() any { return &map[string]any{} },
 
+	"gateway.networking.k8s.io/v1/GatewayClass":       func() any { return &map[string]any{} },
+	"rbac.authorization.k8s.io/v1/Role":               func() any { return &rbacv1.Role{} },
+	"rbac.authorization.k8s.io/v1/RoleBinding":        func() any { return &rbacv1.RoleBinding{} },
 	"rbac.authorization.k8s.io/v1/ClusterRole":        func() any { return &rbacv1.ClusterRole{} },
 	"rbac.authorization.k8s.io/v1/ClusterRoleBinding": func() any { return &rbacv1.ClusterRoleBinding{} },
 }
@@ -171,6 +175,7 @@ func nodes(t *testing.T, all objects) (*appsv1.StatefulSet, *corev1.Container) {
 func pods(all objects) map[string]*corev1.PodTemplateSpec {
 	out := map[string]*corev1.PodTemplateSpec{}
 	each(all, func(name string, o *appsv1.StatefulSet) { out[name] = &o.Spec.Template })
+	each(all, func(name string, o *appsv1.Deployment) { out[name] = &o.Spec.Template })
 	each(all, func(name string, o *batchv1.Job) { out[name] = &o.Spec.Template })
 	each(all, func(name string, o *corev1.Pod) {
 		out[name] = &corev1.PodTemplateSpec{ObjectMeta: o.ObjectMeta, Spec: o.Spec}

@@ -252,3 +252,55 @@ by the job label only. Arguments: list ROOT EXPRESSION. */}}
 {{- define "ec.publicHosts" -}}
 {{ join "," .Values.enrolment.publicHosts | default (.Values.xds.external.enabled | ternary .Values.xds.external.host "") }}
 {{- end }}
+
+{{/* Egress to the Kubernetes API server. */}}
+{{- define "ec.kubernetesAPI" -}}
+- ports:
+    {{- range (.Values.networkPolicy.kubernetes).ports | default (list 443 6443) }}
+    - {protocol: TCP, port: {{ . }}}
+    {{- end }}
+  {{- with (.Values.networkPolicy.kubernetes).to }}
+  to:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
+
+{{/* The gatewayController values as YAML. The defaults repeat values.yaml, which Helm ignores when an older release
+is upgraded with --reuse-values. */}}
+{{- define "ec.gatewayController" -}}
+{{- $values := dict "replicaCount" 2 "tenant" "kubernetes" "gatewayClass" "ecp" "controllerName" "ecp.internal/gateway"
+  "serviceType" "LoadBalancer" "reach" "pods" "logLevel" "info" "resources" (dict
+    "requests" (dict "cpu" "100m" "memory" "128Mi" "ephemeral-storage" "16Mi")
+    "limits" (dict "memory" "1Gi" "ephemeral-storage" "256Mi")) -}}
+{{- range $key, $value := .Values.gatewayController -}}
+{{- $_ := set $values $key $value -}}
+{{- end -}}
+{{- toYaml $values -}}
+{{- end }}
+
+{{/* The common fields of a container that runs one ecpctl command. */}}
+{{- define "ec.setupContainer" -}}
+image: {{ include "ec.image" . }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+resources:
+  requests: {cpu: 10m, memory: 32Mi, ephemeral-storage: 16Mi}
+  limits: {memory: 128Mi, ephemeral-storage: 64Mi}
+securityContext:
+  {{- include "ec.containerSecurity" . | nindent 2 }}
+{{- end }}
+
+{{/* The fields of a container that signs a token and writes it to the volume "token". */}}
+{{- define "ec.tokenSigner" -}}
+{{ include "ec.setupContainer" . }}
+env:
+  - name: JWT_SECRET
+    valueFrom:
+      secretKeyRef: {name: {{ include "ec.secret" . }}, key: JWT_SECRET}
+  {{- range list "JWT_ISSUER" "JWT_AUDIENCE" }}
+  - name: {{ . }}
+    valueFrom:
+      configMapKeyRef: {name: {{ include "ec.object" (list $ "config") }}, key: {{ . }}, optional: true}
+  {{- end }}
+volumeMounts:
+  - {name: token, mountPath: /run/token}
+{{- end }}

@@ -40,6 +40,11 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "ec.selector" (list $ "client") | nindent 14 }}
+        {{- if ($.Values.gatewayController).enabled }}
+        - podSelector:
+            matchLabels:
+              {{- include "ec.selector" (list $ "gateway-controller") | nindent 14 }}
+        {{- end }}
         {{- with .api }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -123,14 +128,7 @@ spec:
       {{- end }}
     {{- end }}
     {{- if $.Values.sources.inClusterTenants }}
-    - ports:
-        {{- range (.kubernetes).ports | default (list 443 6443) }}
-        - {protocol: TCP, port: {{ . }}}
-        {{- end }}
-      {{- with (.kubernetes).to }}
-      to:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "ec.kubernetesAPI" $ | nindent 4 }}
     {{- end }}
     {{- range $.Values.sources.networks }}
     {{- include "ec.network" . | nindent 4 }}

@@ -1,0 +1,2 @@
+# /gatewayController/controllerName
+gatewayController: {enabled: true, controllerName: ecp}

@@ -1,0 +1,2 @@
+# /gatewayController/serviceType
+gatewayController: {enabled: true, serviceType: ExternalName}

@@ -1,0 +1,3 @@
+# gatewayController.tokenSecret: nodes with config.INSECURE
+gatewayController: {enabled: true, tokenSecret: my-token}
+config: {INSECURE: "true"}

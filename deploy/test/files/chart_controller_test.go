@@ -1,0 +1,100 @@
+//go:build full
+
+package files_test
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+)
+
+const (
+	controllerName = "envoy-control-gateway-controller"
+	defaultValues  = "helm/cases/default.yaml"
+	withController = "gatewayController.enabled=true"
+)
+
+func controllerPod(t *testing.T, all objects) corev1.PodTemplateSpec {
+	t.Helper()
+	return only[appsv1.Deployment](t, all, "Deployment/"+controllerName).Spec.Template
+}
+
+// TestChartControllerLeavesTheNodesAlone checks that enabling the controller restarts no node, and
+// that the network policies let it reach them.
+func TestChartControllerLeavesTheNodesAlone(t *testing.T) {
+	const policy = "NetworkPolicy/envoy-control-networkpolicy"
+	on := render(t, defaultValues, withController)
+	for name, object := range render(t, defaultValues) {
+		if strings.Contains(name, "gateway") || name != policy && !reflect.DeepEqual(object, on[name]) {
+			t.Errorf("%s exists without the controller, or changes with it", name)
+		}
+	}
+	labels := controllerPod(t, on).Labels
+	admits := func(rule networkingv1.NetworkPolicyIngressRule) bool {
+		return rule.Ports[0].Port.StrVal == "http" && slices.ContainsFunc(rule.From, func(peer networkingv1.NetworkPolicyPeer) bool {
+			return peer.PodSelector != nil && maps.Equal(peer.PodSelector.MatchLabels, overlap(peer.PodSelector.MatchLabels, labels))
+		})
+	}
+	if !slices.ContainsFunc(only[networkingv1.NetworkPolicy](t, on, policy).Spec.Ingress, admits) {
+		t.Error("the nodes do not admit the controller")
+	}
+}
+
+// TestChartControllerDefaults checks the defaults that apply after --reuse-values against values.yaml.
+func TestChartControllerDefaults(t *testing.T) {
+	missing := []string{withController}
+	for _, key := range strings.Fields("replicaCount tenant tokenSecret gatewayClass controllerName serviceType reach logLevel resources") {
+		missing = append(missing, "gatewayController."+key+"=null")
+	}
+	if !reflect.DeepEqual(render(t, defaultValues, missing...), render(t, defaultValues, withController)) {
+		t.Error("the defaults in _helpers.tpl differ from values.yaml")
+	}
+}
+
+// TestChartControllerCredentials checks that only init containers get the signing secret, and none
+// if the user supplies a token or the nodes need none.
+func TestChartControllerCredentials(t *testing.T) {
+	for set, want := range map[string][]string{
+		withController:                         {"admin-token", "token"},
+		"gatewayController.tokenSecret=my-own": nil,
+		"config.INSECURE=true":                 nil,
+	} {
+		pod := controllerPod(t, render(t, defaultValues, withController, set))
+		var signers []string
+		for _, c := range containers(&pod) {
+			if len(c.EnvFrom) > 0 || slices.ContainsFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == "JWT_SECRET" }) {
+				signers = append(signers, c.Name)
+			}
+		}
+		if !slices.Equal(signers, want) {
+			t.Errorf("with %s, the containers %v get the signing secret, want %v", set, signers, want)
+		}
+	}
+}
+
+// TestChartControllerPermissions checks the permissions that depend on the values.
+func TestChartControllerPermissions(t *testing.T) {
+	for _, c := range []struct {
+		values, verb, resource string
+		want                   bool
+	}{
+		{"everything", "create", "services", true},
+		{"everything", "list", "nodes", false},
+		{"gateway-external", "create", "services", false},
+		{"gateway-external", "list", "nodes", true},
+	} {
+		role := only[rbacv1.ClusterRole](t, render(t, "helm/cases/"+c.values+".yaml"), "ClusterRole/envoy-control-"+controllerName)
+		if got := slices.ContainsFunc(role.Rules, func(r rbacv1.PolicyRule) bool {
+			return slices.Contains(r.Verbs, c.verb) && slices.Contains(r.Resources, c.resource)
+		}); got != c.want {
+			t.Errorf("%s: may %s %s: %t", c.values, c.verb, c.resource, got)
+		}
+	}
+}
