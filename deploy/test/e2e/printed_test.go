@@ -48,6 +48,8 @@ func TestPrintedCommands(t *testing.T) {
 	}
 	// TestPrintedCommandsOfGatewayGuide runs the code blocks of that guide.
 	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == gatewayGuide && !p.sentence })
+	// TestGatewayGuide in deploy/test/kubernetes runs the code blocks of that guide.
+	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == "../../../docs/kubernetes.md" && !p.sentence })
 	// TestVMGuide runs the commands that need machines of their own.
 	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == vmGuide && strings.Contains(p.text, "join-tokens") })
 	if len(all) == 0 {

@@ -120,6 +120,9 @@ func (c chart) notes(t *testing.T, said string) {
 		}
 	}
 	want, dir := 2, t.TempDir()
+	if c.namespace == "chart-gateway-external" {
+		want = 3
+	}
 	if c.namespace == "chart-identity" {
 		want = 4
 		if err := pki.Init(filepath.Join(dir, "enrolment"), pki.DefaultTrustDomain); err != nil { // as "ca init" does

@@ -37,6 +37,8 @@ type kubelet struct {
 	held map[string]bool
 	// finished are the pods that have succeeded, even if they were deleted later.
 	finished map[string]corev1.Pod
+	// runtime, if set, really runs the pods.
+	runtime *podRuntime
 }
 
 func machine(zone int) string { return fmt.Sprintf("machine-%d", zone) }
@@ -136,9 +138,10 @@ func (k *kubelet) step(ctx context.Context, pod *corev1.Pod, i int) error {
 	switch {
 	case pod.Status.Phase == corev1.PodSucceeded:
 		return nil
+	case k.runtime != nil && pod.Spec.NodeName != "":
+		return k.runtime.sync(ctx, pod)
 	case pod.DeletionTimestamp != nil:
-		now := metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: metav1.NewUIDPreconditions(string(pod.UID))}
-		return k.api.do(ctx, request{method: http.MethodDelete, path: path, body: now}, nil)
+		return removePod(ctx, pod)
 	case pod.Spec.NodeName == "":
 		binding := corev1.Binding{
 			ObjectMeta: metav1.ObjectMeta{Name: pod.Name, Namespace: pod.Namespace},
@@ -151,15 +154,20 @@ func (k *kubelet) step(ctx context.Context, pod *corev1.Pod, i int) error {
 	if missing, err := k.misses(ctx, pod); missing || err != nil {
 		return err
 	}
-	status := k.status(pod, strings.HasSuffix(image, ":"+neverReady))
+	status := podStatus(pod, strings.HasSuffix(image, ":"+neverReady))
 	if status.Phase == corev1.PodSucceeded {
 		k.finished[pod.Namespace+"/"+pod.Name] = *pod
 	}
-	patch := request{method: http.MethodPatch, path: path + "/status", kind: "application/merge-patch+json", body: map[string]any{"status": status}}
-	return k.api.do(ctx, patch, nil)
+	return setStatus(ctx, pod, status)
 }
 
-func (k *kubelet) status(pod *corev1.Pod, broken bool) corev1.PodStatus {
+func setStatus(ctx context.Context, pod *corev1.Pod, status corev1.PodStatus) error {
+	path := podsPath(pod.Namespace) + "/" + pod.Name + "/status"
+	patch := request{method: http.MethodPatch, path: path, kind: "application/merge-patch+json", body: map[string]any{"status": status}}
+	return server.do(ctx, patch, nil)
+}
+
+func podStatus(pod *corev1.Pod, broken bool) corev1.PodStatus {
 	if pod.Spec.RestartPolicy == corev1.RestartPolicyNever {
 		return corev1.PodStatus{Phase: corev1.PodSucceeded}
 	}
@@ -210,4 +218,10 @@ func (k *kubelet) misses(ctx context.Context, pod *corev1.Pod) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// removePod deletes a pod whose containers have stopped.
+func removePod(ctx context.Context, pod *corev1.Pod) error {
+	now := metav1.DeleteOptions{GracePeriodSeconds: new(int64), Preconditions: metav1.NewUIDPreconditions(string(pod.UID))}
+	return server.do(ctx, request{method: http.MethodDelete, path: podsPath(pod.Namespace) + "/" + pod.Name, body: now}, nil)
 }

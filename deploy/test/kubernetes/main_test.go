@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/local"
@@ -57,6 +59,11 @@ func build() error {
 		return fmt.Errorf("make printed %q", paths)
 	}
 	tools.kubernetes, tools.definitions, tools.helm = paths[0], paths[1], paths[2]
+	module, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api").Output()
+	if err != nil {
+		return fmt.Errorf("find the Gateway API module: %w", err)
+	}
+	tools.gatewayAPI = filepath.Join(strings.TrimSpace(string(module)), "config/crd/standard")
 	return nil
 }
 
@@ -67,7 +74,7 @@ func prepareServer(ctx context.Context) error {
 	if err != nil || len(files) != 3 {
 		return fmt.Errorf("definitions of more kinds: %v, %w", files, err)
 	}
-	for _, file := range files {
+	for _, file := range append(files, filepath.Join(tools.gatewayAPI, "gateway.networking.k8s.io_gatewayclasses.yaml")) {
 		// The definitions are too big for the annotation of a normal apply.
 		if out, err := command(ctx, "kubectl", "apply", "--server-side", "-f", file).CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, out)

@@ -16,6 +16,7 @@ type programs struct {
 	kubernetes  string // folder
 	helm        string
 	definitions string // folder with the definitions of more kinds
+	gatewayAPI  string // directory with the standard Gateway API CRDs
 	environment []string
 }
 

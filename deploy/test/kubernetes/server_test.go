@@ -15,7 +15,7 @@ import (
 // need machines with heartbeats, volumes or a cloud.
 const controllers = "statefulset-controller,disruption-controller,horizontal-pod-autoscaler-controller,job-controller," +
 	"serviceaccount-controller,endpointslice-controller,garbage-collector-controller,namespace-controller," +
-	"persistentvolumeclaim-protection-controller"
+	"persistentvolumeclaim-protection-controller,deployment-controller,replicaset-controller"
 
 // startServer starts etcd, the API server and the controllers on loopback. They
 // stop with this process.

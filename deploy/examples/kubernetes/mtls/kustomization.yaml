@@ -1,0 +1,5 @@
+# The same Gateway for a release with identity.enabled. See deploy/cert-manager/README.md.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [../gateway, policy.yaml]
+patches: [{path: certificate.yaml}]
