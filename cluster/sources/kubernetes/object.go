@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/org/envoy-control-plane/internal/kubebackend"
 )
 
 // object is what matters of an EndpointSlice, a Service or a Node.
@@ -49,16 +51,16 @@ func read(x any) (service string, o object) {
 			}
 		}
 		for _, e := range x.Endpoints {
-			ready := ptr.Deref(e.Conditions.Ready, true)
-			if len(e.Addresses) > 0 && (ready || ptr.Deref(e.Conditions.Serving, false)) {
-				o.add(e.Addresses[0], ready, ptr.Deref(e.NodeName, ""), ptr.Deref(e.Zone, "")) // the others have no meaning
+			ip, ready, serving := kubebackend.Pod(e)
+			if serving {
+				o.add(ip, ready, ptr.Deref(e.NodeName, ""), ptr.Deref(e.Zone, ""))
 			}
 			switch {
-			case len(e.Addresses) == 0, ready:
+			case !ip.IsValid(), ready:
 			case ptr.Deref(e.Conditions.Terminating, false):
-				o.excluded = appendIP(o.excluded, e.Addresses[0])
+				o.excluded = append(o.excluded, ip)
 			default:
-				o.unready = appendIP(o.unready, e.Addresses[0])
+				o.unready = append(o.unready, ip)
 			}
 		}
 	case *corev1.Service:
@@ -72,16 +74,12 @@ func read(x any) (service string, o object) {
 		}
 	case *corev1.Node:
 		o.size = x.Size()
-		ready := slices.ContainsFunc(x.Status.Conditions, func(c corev1.NodeCondition) bool {
-			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-		})
-		for _, a := range x.Status.Addresses {
+		for _, ip := range kubebackend.InternalIPs(x) {
 			switch {
-			case a.Type != corev1.NodeInternalIP:
-			case outOfService(x):
-				o.excluded = appendIP(o.excluded, a.Address)
-			case ready:
-				o.add(a.Address, true, x.Name, x.Labels[corev1.LabelTopologyZone])
+			case kubebackend.IsOutOfService(x):
+				o.excluded = append(o.excluded, ip)
+			case kubebackend.IsReady(x):
+				o.add(ip, true, x.Name, x.Labels[corev1.LabelTopologyZone])
 			}
 		}
 	}
@@ -89,28 +87,6 @@ func read(x any) (service string, o object) {
 	return service, o
 }
 
-// add adds an endpoint, unless its address is a host name.
-func (o *object) add(address string, ready bool, node, zone string) {
-	if ip, err := netip.ParseAddr(address); err == nil {
-		o.endpoints = append(o.endpoints, endpoint{ip.Unmap(), ready, unique.Make(node), unique.Make(zone)})
-	}
-}
-
-// appendIP appends an address, unless it is a host name.
-func appendIP(to []netip.Addr, address string) []netip.Addr {
-	if ip, err := netip.ParseAddr(address); err == nil {
-		return append(to, ip.Unmap())
-	}
-	return to
-}
-
-// outOfService reports whether a node is excluded from load balancers or about to be deleted. A
-// cordoned node still forwards traffic.
-func outOfService(n *corev1.Node) bool {
-	if value, ok := n.Labels[corev1.LabelNodeExcludeBalancers]; ok && value != "false" {
-		return true
-	}
-	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
-		return t.Key == "ToBeDeletedByClusterAutoscaler" || t.Key == corev1.TaintNodeOutOfService
-	})
+func (o *object) add(ip netip.Addr, ready bool, node, zone string) {
+	o.endpoints = append(o.endpoints, endpoint{ip, ready, unique.Make(node), unique.Make(zone)})
 }
