@@ -62,7 +62,7 @@ func rootCommand() *cobra.Command {
 func commands() []*cobra.Command {
 	return []*cobra.Command{
 		initCommand(), inviteCommand(), joinCommand(), serveCommand(), configCommand(), validateCommand(), devCommand(),
-		migrateCommand(), doctorCommand(), recoverCommand(), caCommand(), healthCommand(), versionCommand(),
+		migrateCommand(), doctorCommand(), recoverCommand(), caCommand(), healthCommand(), gatewayControllerCommand(), versionCommand(),
 	}
 }
 

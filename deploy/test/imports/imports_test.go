@@ -26,8 +26,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"./api/apitest", "./api/openapi/checker", "net/http/httptest",
 			"github.com/anishathalye/porcupine", "github.com/chromedp", "github.com/getkin", "github.com/vishvananda",
 			"github.com/stretchr", "golang.org/x/tools",
-			// The typed clientset links every Kubernetes API group.
-			"k8s.io/client-go/kubernetes",
+			"k8s.io/client-go/kubernetes/fake",
 		},
 	},
 	// The agent runs on every proxy machine, so it links neither gRPC nor Envoy's generated types.

@@ -1,0 +1,209 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/klog/v2"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+	gatewayvalidation "sigs.k8s.io/gateway-api/apis/v1/util/validation"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/cmd/build"
+	"github.com/org/envoy-control-plane/cmd/internal/controller"
+)
+
+// controllerFlags are the settings of gateway-controller.
+type controllerFlags struct {
+	server, tenant, tokenFile, ca, kubeconfig string
+	name, serviceType, reach                  string
+	lease, healthAddress, logLevel            string
+}
+
+func gatewayControllerCommand() *cobra.Command {
+	var f controllerFlags
+	cmd := &cobra.Command{
+		Use:   "gateway-controller --server URL --tenant TENANT",
+		Short: "Serve the Gateway API objects of a Kubernetes cluster",
+		Long: `Serve the Gateway API objects of a Kubernetes cluster. Each Gateway whose class has
+this controller's name becomes the fleet NAMESPACE.NAME, and gets a Service. The
+controller does not run Envoy.
+
+Give it a tenant of its own, and a token with the operator role there. Replicas
+elect a leader. The Helm chart runs it if gatewayController.enabled is true; see
+docs/kubernetes.md.`,
+		Example: `  envoy-control-plane gateway-controller --server https://ecp.example.com:8080 --tenant kubernetes --token-file token`,
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), cmd.ErrOrStderr()) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.server, "server", "", "URLs of control plane nodes, separated by commas (required)")
+	flags.StringVar(&f.tenant, "tenant", "", "tenant for the fleets, endpoints and secrets; it must exist (required)")
+	flags.StringVar(&f.tokenFile, "token-file", "", "file with the token for the REST API; it is read for each request")
+	flags.StringVar(&f.ca, "ca", "", "file with the CA certificates that verify the nodes (default: the system's)")
+	flags.StringVar(&f.kubeconfig, "kubeconfig", "", "kubeconfig file (default: as for kubectl, or the pod's service account)")
+	flags.StringVar(&f.name, "controller-name", "ecp.internal/gateway", "controllerName of the GatewayClasses to serve")
+	flags.StringVar(&f.serviceType, "service-type", "LoadBalancer",
+		"type of each Gateway's Service: LoadBalancer, NodePort, ClusterIP, or none for proxies outside the cluster")
+	flags.StringVar(&f.reach, "reach", "pods", "how proxies reach backends: pods, or nodes for node ports")
+	flags.StringVar(&f.lease, "lease", "envoy-gateway-controller", "[NAMESPACE/]NAME of the Lease for leader election")
+	flags.StringVar(&f.healthAddress, "health-address", "", "HOST:PORT for /healthz, /readyz and /metrics (default: none)")
+	flags.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
+	return cmd
+}
+
+func (f *controllerFlags) run(ctx context.Context, stderr io.Writer) error {
+	var level slog.Level
+	if level.UnmarshalText([]byte(f.logLevel)) != nil {
+		return usageError{fmt.Errorf("--log-level must be debug, info, warn or error, not %q", f.logLevel)}
+	}
+	log, registry := slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{Level: level})), newRegistry()
+	config, err := f.config(ctx)
+	if err != nil {
+		return usageError{err}
+	}
+	defer config.API.Close()
+	config.Log, config.Registry = log, registry
+	klog.SetSlogLogger(log)
+	c, err := controller.New(config)
+	if err != nil {
+		return err
+	}
+	if f.healthAddress != "" {
+		listener, err := net.Listen("tcp", f.healthAddress)
+		if err != nil {
+			return fmt.Errorf("--health-address: %w", err)
+		}
+		server := controllerHealthServer(c, registry, log)
+		defer server.Close()
+		go server.Serve(listener) //nolint:errcheck // failing probes report it
+	}
+	return c.Run(ctx)
+}
+
+func controllerHealthServer(c *controller.Controller, registry *prometheus.Registry, log *slog.Logger) *http.Server {
+	server, mux := metricsServer(registry, log), http.NewServeMux()
+	mux.Handle("GET /metrics", server.Handler)
+	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if err := c.Ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	server.Handler = mux
+	return server
+}
+
+var leasePattern = regexp.MustCompile(`^(?:([a-z0-9][-a-z0-9]*)/)?([a-z0-9][-a-z0-9.]*)$`)
+
+// config checks the flags. It reads files, but connects to nothing.
+func (f *controllerFlags) config(ctx context.Context) (c controller.Config, err error) {
+	lease := leasePattern.FindStringSubmatch(f.lease)
+	switch {
+	case f.server == "" || f.tenant == "":
+		return c, errors.New("--server and --tenant are required")
+	case !gatewayvalidation.IsControllerNameValid(gatewayv1.GatewayController(f.name)):
+		return c, fmt.Errorf("--controller-name must have the form DOMAIN/PATH, not %q", f.name)
+	case !slices.Contains([]string{"LoadBalancer", "NodePort", "ClusterIP", "none"}, f.serviceType):
+		return c, fmt.Errorf("--service-type must be LoadBalancer, NodePort, ClusterIP or none, not %q", f.serviceType)
+	case f.reach != "pods" && f.reach != "nodes":
+		return c, fmt.Errorf("--reach must be pods or nodes, not %q", f.reach)
+	case lease == nil:
+		return c, fmt.Errorf("--lease must be NAME or NAMESPACE/NAME in lowercase, not %q", f.lease)
+	}
+	c = controller.Config{Name: f.name, ReachNodes: f.reach == "nodes", LeaseNamespace: lease[1], LeaseName: lease[2]}
+	if f.serviceType != "none" {
+		c.ServiceType = corev1.ServiceType(f.serviceType)
+	}
+	if c.API, err = f.client(ctx); err != nil {
+		return c, err
+	}
+	rules := clientcmd.NewDefaultClientConfigLoadingRules()
+	rules.ExplicitPath, rules.MigrationRules = f.kubeconfig, nil
+	loader := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{})
+	if c.Kubernetes, err = loader.ClientConfig(); clientcmd.IsEmptyConfig(err) {
+		return c, errors.New("no Kubernetes cluster is configured; outside a pod, pass --kubeconfig")
+	} else if err == nil && c.LeaseNamespace == "" {
+		c.LeaseNamespace, _, err = loader.Namespace()
+	}
+	if err != nil {
+		return c, fmt.Errorf("--kubeconfig: %w", err)
+	}
+	c.Kubernetes.UserAgent = controllerUserAgent()
+	return c, nil
+}
+
+func controllerUserAgent() string { return "envoy-gateway-controller/" + build.Version() }
+
+// client returns a client that rereads its token and CA files, which Kubernetes rotates in place.
+func (f *controllerFlags) client(ctx context.Context) (*client.Client, error) {
+	o := client.Options{Servers: strings.Split(f.server, ","), Tenant: f.tenant, UserAgent: controllerUserAgent()}
+	if f.tokenFile != "" {
+		o.TokenFunc = func(context.Context) (string, error) { return readSettingFile("token-file", f.tokenFile) }
+		if _, err := o.TokenFunc(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if f.ca != "" {
+		if _, err := f.tlsConfig(); err != nil {
+			return nil, err
+		}
+		o.Transport = &http.Transport{
+			MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute,
+			DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+				config, err := f.tlsConfig()
+				if err != nil {
+					return nil, err
+				}
+				dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: 5 * time.Second}, Config: config}
+				return dialer.DialContext(ctx, network, address)
+			},
+		}
+	}
+	c, err := client.New(o)
+	if err != nil {
+		return nil, fmt.Errorf("--server: %w", err)
+	}
+	return c, nil
+}
+
+func (f *controllerFlags) tlsConfig() (*tls.Config, error) {
+	bundle, err := readSettingFile("ca", f.ca)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM([]byte(bundle)) {
+		return nil, fmt.Errorf("--ca: %s contains no PEM certificate", f.ca)
+	}
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, nil
+}
+
+// readSettingFile returns the text in the file that a flag names, without a BOM or surrounding space.
+func readSettingFile(flag, path string) (string, error) {
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("--%s: %w", flag, err)
+	}
+	text := strings.TrimSpace(strings.TrimPrefix(string(raw), "\ufeff"))
+	if text == "" {
+		return "", fmt.Errorf("--%s: %s is empty", flag, path)
+	}
+	return text, nil
+}

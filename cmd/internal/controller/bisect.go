@@ -1,0 +1,199 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// A rollback takes away the good changes in a batch together with the bad one. The batch is
+// therefore split in halves, which are tried one after the other. A change is held only after it has
+// failed alone, on top of a revision that works.
+
+const (
+	// maxBatch is the number of changes in one revision, which keeps a request within its timeout.
+	maxBatch = 2000
+	// failureBackoff is the pause after a failure that holding a change cannot prevent.
+	failureBackoff = 30 * time.Second
+)
+
+// bisection is a fleet's search for the changes that make its rollouts fail.
+type bisection struct {
+	// last is the latest write.
+	last trial
+	// handled is the revision of the latest failed rollout that has been dealt with.
+	handled uint64
+	// groups holds the IDs of the changes to try next, one revision for each group.
+	groups [][]string
+	// suspectAll makes the next batch, whatever it contains, the subject of a search.
+	suspectAll bool
+	// late means that the failure came after all proxies had the revision, so a trial has passed
+	// only when it is stable.
+	late bool
+	// rolledBack means that removals may have been undone, and must be repeated first.
+	rolledBack bool
+	notBefore  time.Time
+	holds      holds
+}
+
+// trial describes a write.
+type trial struct {
+	revision uint64
+	changes  []string
+	// alone is the change, if the write contained nothing else.
+	alone       *object
+	fingerprint string
+	// onSpread and onStable say how far the previous revision had come.
+	onSpread, onStable bool
+	// immediate means that it went to all proxies at once.
+	immediate bool
+}
+
+func (f *fleet) newTrial(p progress, changes []string) trial {
+	// After a failure, the base is a revision that worked.
+	t := trial{changes: changes, onSpread: p.pending == "" || p.failed, onStable: p.stable}
+	if len(changes) == 1 && f.plan.documents.equal(f.base) {
+		t.alone = f.plan.postponed[changes[0]]
+		t.fingerprint = f.plan.view.fingerprint(t.alone)
+	}
+	return t
+}
+
+// started records a successful write.
+func (f *fleet) started(t trial, before progress) {
+	t.revision = f.revision
+	f.last, f.rolledBack = t, false
+	if len(t.changes) > 0 && len(f.groups) > 0 {
+		f.groups = f.groups[1:]
+	}
+	if before.State == wire.RolloutPaused {
+		f.handled = 0 // writing the rejected documents again creates no revision, but is a failure too
+	}
+}
+
+// nextChanges returns the changes for the next revision.
+func (f *fleet) nextChanges() []string {
+	isDone := func(id string) bool { return f.plan.postponed[id] == nil || f.holds.current[id].object != nil }
+	if f.suspectAll {
+		f.suspectAll, f.groups = false, halves(slices.DeleteFunc(f.plan.changes(), isDone))
+	}
+	for ; len(f.groups) > 0; f.groups = f.groups[1:] {
+		if group := slices.DeleteFunc(slices.Clone(f.groups[0]), isDone); len(group) > 0 {
+			return group
+		}
+	}
+	f.late = false
+	changes := slices.DeleteFunc(f.plan.changes(), isDone)
+	return changes[:min(len(changes), maxBatch)]
+}
+
+func halves(ids []string) [][]string { return [][]string{ids[:len(ids)/2], ids[len(ids)/2:]} }
+
+// awaitsStable reports whether a search must wait for the bake time of its last trial.
+func (f *fleet) awaitsStable(p progress) bool {
+	return f.late && !p.stable && p.pending == "" && p.connected
+}
+
+// recover decides how to continue after a failed rollout.
+func (f *fleet) recover(ctx context.Context, p progress) error {
+	base := f.stored
+	if p.State == wire.RolloutPaused { // the nodes have not rolled back
+		var err error
+		if base, err = f.load(ctx, p.From); err != nil {
+			return err
+		}
+	}
+	f.Log.Warn("a rollout failed", "fleet", f.name, "cause", p.cause())
+	t, late := f.last, !p.Spread.IsZero()
+	f.base, f.plan, f.handled, f.rolledBack, f.late = base, nil, p.To, len(base) > 0, f.late || late
+	switch idle := f.idleRoutes(); {
+	case len(idle) > 0:
+		f.base = maps.Clone(base)
+		maps.DeleteFunc(f.base, func(id string, _ *object) bool { return idle[id] })
+		f.suspectAll = true
+	case t.revision == p.To && t.immediate:
+		f.notBefore = time.Now().Add(failureBackoff)
+	case t.revision != p.To || !t.onSpread || late && !t.onStable:
+		f.suspectAll = true
+	default:
+		f.failed(t, hold{reasonRolloutFailed, p.cause()})
+	}
+	return nil
+}
+
+// idleRoutes returns the stored routes that are attached to no listener, if a Gateway, ListenerSet or
+// Namespace is about to change. Such a route has never been tried, so the change that attaches it
+// would get the blame. Removing it costs no traffic, and makes it a change of its own.
+func (f *fleet) idleRoutes() map[string]bool {
+	v, idle := newView(f.objects), map[string]bool{}
+	owners, _ := v.listenerOwners(f.gatewayOf(f.name), nil)
+	if !v.revokes(f.base) && !slices.ContainsFunc(owners, func(o *object) bool { return !same(o, f.base[o.id]) }) {
+		return nil
+	}
+	for id, o := range f.base {
+		isAccepted := func(p gatewayv1.RouteParentStatus) bool { return meta.IsStatusConditionTrue(p.Conditions, accepted) }
+		if isRoute(o.kind) && !slices.ContainsFunc(decode[gatewayv1.RouteStatus](o.status).Parents, isAccepted) {
+			idle[id] = true
+		}
+	}
+	return idle
+}
+
+// failed holds the change of a failed trial, or splits its changes.
+func (f *fleet) failed(t trial, h hold) {
+	if t.alone != nil {
+		f.hold(t.alone, t.fingerprint, h)
+	} else {
+		f.groups = append(halves(t.changes), f.groups...)
+	}
+}
+
+// refused handles a write that the nodes have refused. sent has the IDs of its documents, in order.
+func (f *fleet) refused(t trial, sent []string, err error) {
+	refusal, _ := errors.AsType[*client.Error](err)
+	located := false
+	for _, e := range refusal.Errors {
+		var i int
+		if _, err := fmt.Sscanf(e.Path, "documents[%d]", &i); err == nil && i < len(sent) && slices.Contains(t.changes, sent[i]) {
+			o := f.plan.postponed[sent[i]]
+			_, field, _ := strings.Cut(e.Path, "].")
+			message := strings.TrimPrefix(field+": "+strings.TrimPrefix(e.Detail, o.id+": "), ": ")
+			f.hold(o, f.plan.view.fingerprint(o), hold{reasonUnsupported, message})
+			located = true
+		}
+	}
+	if located {
+		return
+	}
+	if len(f.groups) > 0 {
+		f.groups = f.groups[1:]
+	}
+	f.failed(t, hold{reasonRefused, describe(refusal)})
+}
+
+// isRefusal reports whether the nodes have refused a write because of its content.
+func isRefusal(err error) bool {
+	return slices.Contains([]wire.Code{
+		wire.CodeInvalidDocument, wire.CodeInvalidResource, wire.CodeInvalid, wire.CodeInvalidName, wire.CodeAddressConflict,
+		wire.CodeGeneratedResource, wire.CodeInUse, wire.CodeBodyTooLarge, wire.CodeQuotaExceeded, wire.CodeSecretsDisabled,
+		wire.CodeSecretTaken,
+	}, client.CodeOf(err))
+}
+
+// describe returns a refusal as one line.
+func describe(refusal *client.Error) string {
+	if len(refusal.Errors) > 0 {
+		return refusal.Errors[0].Detail
+	}
+	return refusal.Detail
+}

@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Condition types that several kinds share.
+const accepted, programmed = "Accepted", "Programmed"
+
+// maxMessage is the length of a condition's message, well below the API server's limit.
+const maxMessage = 4096
+
+func falseCondition[Reason ~string](typ string, reason Reason, message string) metav1.Condition {
+	return metav1.Condition{Type: typ, Status: metav1.ConditionFalse, Reason: string(reason), Message: message}
+}
+
+func (h *hold) condition() metav1.Condition { return falseCondition(accepted, h.reason, h.message) }
+
+// unlessProgrammed replaces a true Programmed condition with a false one.
+func unlessProgrammed(conditions *[]metav1.Condition, replacement *metav1.Condition) {
+	if replacement != nil && meta.IsStatusConditionTrue(*conditions, programmed) {
+		meta.SetStatusCondition(conditions, *replacement)
+	}
+}
+
+// mergeConditions returns the conditions to write for a generation. It keeps the transition time of
+// those whose status is unchanged, and the conditions of other controllers, which have a prefix.
+func mergeConditions(existing, wanted []metav1.Condition, generation int64) []metav1.Condition {
+	merged := slices.DeleteFunc(slices.Clone(existing), func(c metav1.Condition) bool {
+		return !strings.Contains(c.Type, "/") && meta.FindStatusCondition(wanted, c.Type) == nil
+	})
+	for _, c := range wanted {
+		c.ObservedGeneration, c.LastTransitionTime = generation, metav1.Time{}
+		c.Message = truncate(rewordMessage(c.Message), maxMessage)
+		meta.SetStatusCondition(&merged, c)
+	}
+	return merged
+}
+
+var (
+	markedSecret   = regexp.MustCompile(`("/.*") is not a valid Secret name$`)
+	missingService = regexp.MustCompile(`Service/\S+ does not exist$`)
+	missingCA      = regexp.MustCompile(`(ConfigMap/\S+) is not in the fleet; .*$`)
+	rawCluster     = regexp.MustCompile(`, or a Cluster in group \S+, (not a \S+)$`)
+)
+
+// rewordMessage adapts a message from the nodes, which do not know what the controller has left out
+// of the documents.
+func rewordMessage(message string) string {
+	if m := markedSecret.FindStringSubmatch(message); m != nil {
+		if name, err := strconv.Unquote(m[1]); err == nil {
+			return strings.TrimSuffix(message, m[0]) + name[1:]
+		}
+	}
+	message = missingService.ReplaceAllString(message, "$0, has no ports, or is of type ExternalName, which is not allowed")
+	message = missingCA.ReplaceAllString(message, "$1 does not exist, or its key ca.crt is empty or contains a private key")
+	return strings.Replace(rawCluster.ReplaceAllString(message, ", $1"), forbiddenGroup, ownGroup, 1)
+}

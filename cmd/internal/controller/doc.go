@@ -1,0 +1,16 @@
+// Package controller serves the Gateway API objects of a Kubernetes cluster through the REST API.
+// Each Gateway becomes a fleet. The nodes translate the objects and compute their conditions; this
+// package decides which version of which object a fleet gets, and copies the conditions back.
+//
+// Every replica keeps the informers running (cache.go). The holder of the Lease also runs one work
+// queue for each kind of write (leader.go), so that none of them waits for another:
+//
+//   - fleets: select a Gateway's objects (selection.go), write them as documents (fleet.go), and
+//     isolate those that make a rollout fail (bisect.go);
+//   - endpoints and secrets, which the fleets of a tenant share;
+//   - reports: read the conditions of a revision (report.go);
+//   - statuses: write conditions (status.go) and each Gateway's Service (service.go).
+//
+// A new leader needs nothing from the previous one: it compares the cluster with the tenant, and
+// finds the held changes in the labels of the fleets.
+package controller

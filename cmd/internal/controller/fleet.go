@@ -1,0 +1,391 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// fleet reconciles one Gateway with its fleet. Other queues use only its atomic fields and its
+// reporter; the rest belongs to the worker of the fleet queue.
+type fleet struct {
+	*leader
+	bisection
+	reporter reporter
+
+	name string
+	// exists means that the tenant has the fleet, with the controller's label.
+	exists atomic.Bool
+	// dirty means that something that the fleet depends on has changed since plan was made.
+	dirty atomic.Bool
+	// dependencies has the IDs that plan was made from. It is nil while a plan is being made.
+	dependencies atomic.Pointer[documents]
+	// needs is nil until the first plan. Until then, the fleet keeps all endpoints and secrets.
+	needs atomic.Pointer[needs]
+
+	// stored has the documents of the fleet's latest revision, as of the log index.
+	stored          documents
+	index, revision uint64
+	// base is the starting point for the next change. It is stored, except after a failure.
+	base documents
+	plan *plan
+	// retranslated means that this term has tried to roll out the output of an upgraded translator.
+	retranslated bool
+}
+
+// needs holds the names of the tenant's resources that a fleet uses, or is about to use.
+type needs struct{ endpoints, secrets map[string]bool }
+
+// plan compares the cluster with the fleet's base.
+type plan struct {
+	// selection has every change postponed.
+	*selection
+
+	gateway *object // nil if the fleet must be removed
+	// revokes means that the selection may take access away, and must be written immediately.
+	revokes bool
+}
+
+func (f *fleet) wake() {
+	f.dirty.Store(true)
+	f.fleetQueue.Add(f.name)
+}
+
+func (f *fleet) dependsOn(ids []string) bool {
+	all := f.dependencies.Load()
+	return all == nil || slices.ContainsFunc(ids, func(id string) bool { _, ok := (*all)[id]; return ok })
+}
+
+func (l *leader) syncFleet(ctx context.Context, name string) error {
+	f := l.track(name)
+	remote, err := f.fetch(ctx)
+	if remote == nil {
+		return err
+	}
+	if remote.Index != f.index {
+		stored, err := f.load(ctx, remote.Revision)
+		if err != nil {
+			return err
+		}
+		f.setStored(stored, remote.Index, remote.Revision)
+	}
+	p, err := f.progress(ctx, remote)
+	if err != nil {
+		return err
+	}
+	if p.failed && p.To != f.handled {
+		if err := f.recover(ctx, p); err != nil {
+			return err
+		}
+	}
+	if f.dirty.Swap(false) || f.plan == nil {
+		if err := f.makePlan(ctx); err != nil {
+			f.plan = nil
+			return err
+		}
+	}
+	if err := f.updateHolds(ctx, remote); err != nil {
+		return err
+	}
+	return f.advance(ctx, remote, p)
+}
+
+// fetch returns the fleet, and creates it if necessary. It returns nil if there is nothing to manage.
+func (f *fleet) fetch(ctx context.Context) (*wire.Fleet, error) {
+	gateway := f.gatewayOf(f.name)
+	remote, err := f.API.GetFleet(ctx, f.name)
+	if client.CodeOf(err) == wire.CodeFleetNotFound {
+		if gateway == nil {
+			f.forget()
+			return nil, nil
+		}
+		f.bisection = bisection{}
+		if _, err = f.API.PutFleet(ctx, f.name, wire.FleetPut{Labels: map[string]string{labelManagedBy: f.Name}}); err != nil {
+			return nil, fmt.Errorf("create the fleet: %w", err)
+		}
+		f.Log.Info("created a fleet", "fleet", f.name, "gateway", gateway.id)
+		remote, err = f.API.GetFleet(ctx, f.name)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the fleet: %w", err)
+	}
+	if f.exists.Store(remote.Labels[labelManagedBy] == f.Name); f.exists.Load() {
+		return remote, nil
+	}
+	if gateway == nil {
+		f.forget()
+		return nil, nil
+	}
+	f.index = 0
+	f.dependencies.Store(&documents{})
+	f.needs.Store(&needs{})
+	f.publish(&outcome{holds: map[string]heldObject{gateway.id: {gateway, hold{reasonFleetNotManaged, fmt.Sprintf(
+		"tenant %s already has a fleet %s, which this controller does not manage; delete it, or give it the label %s=%s",
+		f.API.Tenant(), f.name, labelManagedBy, f.Name)}}}})
+	return nil, nil
+}
+
+// forget stops tracking a fleet that is gone.
+func (f *fleet) forget() {
+	f.mu.Lock()
+	delete(f.fleets, f.name)
+	f.mu.Unlock()
+	f.metrics.held.DeleteLabelValues(f.name)
+	for id := range f.reporter.latest().statuses {
+		f.statusQueue.Add(id)
+	}
+	if f.gatewayOf(f.name) != nil { // it has been created again meanwhile
+		f.fleetQueue.Add(f.name)
+	}
+}
+
+// load reads the documents of a revision.
+func (f *fleet) load(ctx context.Context, revision uint64) (documents, error) {
+	loaded := documents{}
+	if revision == 0 {
+		return loaded, nil
+	}
+	for text, err := range f.API.Documents(ctx, f.name, revision) {
+		if err != nil {
+			return nil, fmt.Errorf("read revision %d: %w", revision, err)
+		}
+		o, err := parseDocument(text)
+		if err != nil {
+			return nil, err
+		}
+		// Without the kind, its objects would seem to have been deleted.
+		if i := f.objects[o.kind]; i == nil || !i.HasSynced() {
+			return nil, fmt.Errorf("the fleet has the document %s, but the controller cannot list that kind; "+
+				"install its CRD, or remove the document with `ecpctl delete document`", o.id)
+		}
+		loaded[o.id] = o
+	}
+	return loaded, nil
+}
+
+func (f *fleet) setStored(stored documents, index, revision uint64) {
+	if f.index == 0 || revision != f.revision || f.base.equal(f.stored) {
+		f.base = stored
+	}
+	f.stored, f.index, f.revision, f.plan = stored, index, revision, nil
+}
+
+// makePlan writes the fleet's secrets, and compares its documents.
+func (f *fleet) makePlan(ctx context.Context) error {
+	f.dependencies.Store(nil)
+	v, gateway := newView(f.objects), f.gatewayOf(f.name)
+	owners, versions := v.listenerOwners(gateway, f.base)
+	secrets := map[string]bool{}
+	for _, o := range versions {
+		for name := range v.permittedSecrets(o) {
+			secrets[name] = true
+		}
+	}
+	old := f.needs.Load()
+	if old != nil {
+		f.need(old.endpoints, secrets)
+	} else {
+		f.need(selectDocuments(v, gateway, f.base, acceptNone).endpoints, secrets)
+	}
+	if err := f.secrets.syncAll(ctx, slices.Collect(maps.Keys(secrets))); err != nil {
+		return err
+	}
+	for _, o := range owners {
+		problems := map[string]string{}
+		for _, ref := range v.permittedSecrets(o) {
+			problems[ref.id] = f.secretProblem(ref)
+		}
+		v.marked[o.id] = markSecrets(o, problems)
+	}
+	f.plan = &plan{selection: selectDocuments(v, gateway, f.base, acceptNone), gateway: gateway}
+	f.plan.revokes = gateway == nil || v.revokes(f.base)
+	f.need(f.plan.endpoints, secrets)
+	f.dependencies.Store(new(maps.Clone(v.seen)))
+	return nil
+}
+
+func acceptNone(string) bool { return false }
+
+// need records what the fleet uses, and queues whatever it has started or stopped using.
+func (f *fleet) need(endpoints, secrets map[string]bool) {
+	old := f.needs.Swap(&needs{endpoints, secrets})
+	if old == nil {
+		old = &needs{}
+	}
+	for q, sets := range map[*queue][2]map[string]bool{
+		f.endpoints.queue: {old.endpoints, endpoints}, f.secrets.queue: {old.secrets, secrets},
+	} {
+		for i, set := range sets {
+			for name := range set {
+				if !sets[1-i][name] {
+					q.Add(name)
+				}
+			}
+		}
+	}
+}
+
+// advance makes the next write, if one is due.
+func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) error {
+	// Each revision restarts the rollout, so changes are batched until the previous one is over.
+	busy := p.running || f.awaitsStable(p)
+	if !p.running {
+		f.publish(f.outcome(p))
+	}
+	if wait := time.Until(f.notBefore); wait > 0 {
+		f.fleetQueue.AddAfter(f.name, wait)
+		return nil
+	}
+	removals := !f.plan.documents.equal(f.base) || f.rolledBack && !f.base.equal(f.stored)
+	switch {
+	case removals && (f.plan.revokes || !busy && (f.rolledBack || len(f.groups) > 0)):
+		return f.write(ctx, p, nil)
+	case busy:
+		f.fleetQueue.AddAfter(f.name, p.pollAfter())
+		return nil
+	case f.plan.gateway == nil && len(f.stored) == 0:
+		return f.remove(ctx)
+	case remote.NeedsRetranslation && !f.retranslated && f.plan.gateway != nil:
+		return f.retranslate(ctx)
+	}
+	f.rolledBack = false
+	if changes := f.nextChanges(); len(changes) > 0 || !f.plan.documents.equal(f.stored) {
+		return f.write(ctx, p, changes)
+	}
+	return nil
+}
+
+// write creates a revision with some of the postponed changes, and with all removals.
+func (f *fleet) write(ctx context.Context, p progress, changes []string) error {
+	target, err := f.prepare(ctx, changes)
+	if err != nil {
+		return err
+	}
+	set := wire.ChangeSet{
+		ExpectRevision: new(f.revision), Semantics: wire.SemanticsKubernetes,
+		// Endpoints and secrets are written separately, and retried if that fails.
+		With: &wire.LiveNames{Secrets: f.usableSecrets()},
+	}
+	var upserted []string
+	for id, o := range target.documents {
+		if !same(o, f.stored[id]) {
+			upserted, set.Documents = append(upserted, id), append(set.Documents, o.document)
+		}
+	}
+	for id := range f.stored {
+		if target.documents[id] == nil {
+			set.DeleteDocuments = append(set.DeleteDocuments, id)
+		}
+	}
+	set.Message = summarize(slices.Concat(upserted, set.DeleteDocuments))
+	t := f.newTrial(p, changes)
+	if t.immediate = len(changes) == 0 && (f.rolledBack || f.plan.gateway == nil); t.immediate {
+		set.Strategy = &wire.Strategy{Preset: "now"}
+	}
+	changed, err := f.API.Change(ctx, f.name, set, client.ChangeOptions{Force: true})
+	if isRefusal(err) && len(changes) > 0 {
+		f.refused(t, upserted, err)
+		f.fleetQueue.Add(f.name)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("change the documents: %w", err)
+	}
+	f.Log.Debug("changed a fleet", "fleet", f.name, "revision", changed.Revision, "documents", set.Message)
+	index := changed.Index
+	if changed.Revision == f.revision { // the documents differed only in their defaults
+		index = f.index
+	}
+	f.base = f.stored
+	f.setStored(target.documents, index, changed.Revision)
+	f.started(t, p)
+	f.fleetQueue.Add(f.name)
+	return nil
+}
+
+// prepare selects the documents for a write, and writes the endpoints that they add.
+func (f *fleet) prepare(ctx context.Context, changes []string) (*selection, error) {
+	if len(changes) == 0 {
+		return f.plan.selection, nil
+	}
+	accepted := map[string]bool{}
+	for _, id := range changes {
+		accepted[id] = true
+	}
+	// A new Service or policy that only a change leads to is part of that change.
+	target := selectDocuments(f.plan.view, f.plan.gateway, f.base, func(id string) bool {
+		return accepted[id] || f.plan.postponed[id] == nil
+	})
+	// The target has more dependencies, and one of them may have changed since it was read.
+	f.dependencies.Store(nil)
+	f.dirty.Store(true)
+	endpoints := maps.Clone(f.plan.endpoints)
+	var added []string
+	for name := range target.endpoints {
+		if !endpoints[name] {
+			endpoints[name], added = true, append(added, name)
+		}
+	}
+	f.need(endpoints, f.needs.Load().secrets)
+	return target, f.endpoints.syncAll(ctx, added)
+}
+
+func (f *fleet) usableSecrets() (names []string) {
+	for name := range f.needs.Load().secrets {
+		if f.secrets.get(name).allows(f.name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// summarize returns the message of a revision.
+func summarize(ids []string) string {
+	const named = 5
+	slices.Sort(ids)
+	if len(ids) <= named {
+		return strings.Join(ids, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(ids[:named], ", "), len(ids)-named)
+}
+
+// retranslate rolls out the effect of an upgrade on its own, so that no route is blamed for it.
+func (f *fleet) retranslate(ctx context.Context) error {
+	set := wire.ChangeSet{ExpectRevision: new(f.revision), Retranslate: true, Message: "retranslate after an upgrade"}
+	changed, err := f.API.Change(ctx, f.name, set, client.ChangeOptions{Force: true})
+	if f.retranslated = err == nil || isRefusal(err); err != nil {
+		return fmt.Errorf("retranslate the documents: %w", err)
+	}
+	f.recorder.Eventf(f.plan.gateway.reference(), corev1.EventTypeNormal, "Retranslated",
+		"The upgraded control plane generates different Envoy configuration, which revision %d rolls out", changed.Revision)
+	f.fleetQueue.Add(f.name)
+	return nil
+}
+
+// remove deletes an empty fleet. It stays while it has raw resources, connected proxies or agents.
+func (f *fleet) remove(ctx context.Context) error {
+	for _, err := range f.API.Resources(ctx, f.name, client.ResourceQuery{}) {
+		if client.CodeOf(err) != wire.CodeRevisionNotFound {
+			return err
+		}
+	}
+	_, err := f.API.DeleteFleet(ctx, f.name, false)
+	if client.CodeOf(err) == wire.CodeFleetHasProxies {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("delete the fleet: %w", err)
+	}
+	f.Log.Info("deleted a fleet", "fleet", f.name)
+	f.exists.Store(false)
+	f.forget()
+	return nil
+}

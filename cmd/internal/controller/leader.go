@@ -1,0 +1,248 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/tools/record"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// auditEvery is how often the tenant is compared with the cluster. Audits undo manual changes to
+// endpoints and secrets, and delete those that were still in use at the last attempt.
+const auditEvery = time.Minute
+
+// leader holds the state of one term as leader.
+type leader struct {
+	*Controller
+
+	recorder record.EventRecorder
+	// The items of fleetQueue and reportQueue are names of fleets. Those of statusQueue are IDs.
+	fleetQueue, reportQueue, statusQueue *queue
+	endpoints                            *mirror[string]
+	secrets                              *mirror[storedSecret]
+
+	mu     sync.RWMutex
+	fleets map[string]*fleet
+}
+
+func newLeader(c *Controller, recorder record.EventRecorder) *leader {
+	l := &leader{Controller: c, recorder: recorder, fleets: map[string]*fleet{}}
+	l.fleetQueue = c.newQueue("fleets", l.syncFleet)
+	l.reportQueue = c.newQueue("reports", l.syncReport)
+	l.statusQueue = c.newQueue("statuses", l.syncStatus)
+	l.endpoints = newMirror(c, "endpoints", l.syncEndpoints)
+	l.secrets = newMirror(c, "secrets", l.syncSecret)
+	return l
+}
+
+func (l *leader) run(ctx context.Context) error {
+	l.Log.Info("leading", "tenant", l.API.Tenant(), "controller_name", l.Name)
+	l.metrics.leader.Set(1)
+	var running sync.WaitGroup
+	defer func() {
+		running.Wait()
+		l.metrics.leader.Set(0)
+		l.metrics.held.Reset()
+		l.Log.Info("no longer leading")
+	}()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	// Nothing is written before the first audit has shown what the tenant contains.
+	audited := make(chan struct{})
+	open := sync.OnceFunc(func() { close(audited) })
+	var audits *queue
+	audits = l.newQueue("audits", func(ctx context.Context, tenant string) error {
+		if err := l.audit(ctx); err != nil {
+			return err
+		}
+		open()
+		audits.AddAfter(tenant, auditEvery)
+		return nil
+	})
+	audits.Add(l.API.Tenant())
+	running.Go(func() { audits.run(ctx) })
+	select {
+	case <-audited:
+	case <-ctx.Done():
+	}
+
+	// A new handler is called for every cached object, so it also starts the work of the term.
+	for _, i := range l.objects {
+		handler, err := i.AddEventHandler(cache.ResourceEventHandlerFuncs{
+			AddFunc:    func(x any) { l.changed(nil, asObject(x)) },
+			UpdateFunc: func(old, x any) { l.changed(asObject(old), asObject(x)) },
+			DeleteFunc: func(x any) { l.changed(asObject(x), nil) },
+		})
+		if err != nil && ctx.Err() == nil {
+			return fmt.Errorf("add an event handler: %w", err)
+		}
+		defer i.RemoveEventHandler(handler) //nolint:errcheck // it fails only for a handler that was not added
+	}
+	for _, q := range []*queue{l.fleetQueue, l.reportQueue, l.statusQueue, l.endpoints.queue, l.secrets.queue} {
+		running.Go(func() { q.run(ctx) })
+	}
+	wait.UntilWithContext(ctx, l.watchTenant, time.Second)
+	return nil
+}
+
+// changed queues the work that a change in the cluster causes. One of old and now may be nil.
+func (l *leader) changed(old, now *object) {
+	versions := slices.DeleteFunc([]*object{old, now}, func(o *object) bool { return o == nil })
+	o, edited := versions[0], !same(old, now)
+	switch o.kind {
+	case kindSlice:
+		for _, version := range versions {
+			l.queueEndpoints(version.parents[0])
+		}
+		return
+	case kindNode:
+		if !reflect.DeepEqual(typed[any](old), typed[any](now)) {
+			l.endpoints.addAll()
+		}
+		return
+	case kindService:
+		for _, version := range versions {
+			l.serviceChanged(version)
+		}
+	case kindSecret:
+		edited = true
+	case kindClass:
+		if edited {
+			l.classChanged()
+		}
+	case kindGateway:
+		if edited && (l.fleet(fleetName(o)) != nil || l.serves(now)) {
+			l.track(fleetName(o)).wake()
+		}
+	}
+	if kinds[o.kind].group == gatewayv1.GroupName && o.kind != kindGrant {
+		l.statusQueue.Add(o.id)
+	}
+	if !edited {
+		return
+	}
+	ids := []string{o.id}
+	for _, version := range versions {
+		ids = append(ids, version.parents...)
+	}
+	for _, f := range l.allFleets() {
+		if f.dependsOn(ids) {
+			f.wake()
+		}
+	}
+}
+
+func (l *leader) classChanged() {
+	for _, gateway := range l.objects.list(kindGateway) {
+		if l.fleet(fleetName(gateway)) != nil || l.serves(gateway) {
+			l.track(fleetName(gateway)).wake()
+		}
+	}
+}
+
+// serves reports whether a Gateway, which may be nil, belongs to this controller. A Gateway that has
+// a fleet keeps it while its class is missing or invalid: reinstalling a class must cause no outage.
+func (l *leader) serves(gateway *object) bool {
+	if gateway == nil {
+		return false
+	}
+	name := string(typed[*gatewayv1.Gateway](gateway).Spec.GatewayClassName)
+	class := typed[*gatewayv1.GatewayClass](l.objects.get(idOf(kindClass, "", name)))
+	switch {
+	case class != nil && string(class.Spec.ControllerName) != l.Name:
+		return false
+	case class != nil && class.Spec.ParametersRef == nil:
+		return true
+	}
+	f := l.fleet(fleetName(gateway))
+	return f != nil && f.exists.Load()
+}
+
+// gatewayOf returns the Gateway of a fleet, or nil if this controller serves none with that name.
+func (l *leader) gatewayOf(fleet string) *object {
+	if found := l.objects.indexed(kindGateway, byFleet, fleet); len(found) > 0 && l.serves(found[0]) {
+		return found[0]
+	}
+	return nil
+}
+
+// fleet returns a fleet that the controller tracks, or nil.
+func (l *leader) fleet(name string) *fleet {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.fleets[name]
+}
+
+func (l *leader) allFleets() []*fleet {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return slices.Collect(maps.Values(l.fleets))
+}
+
+// track returns a fleet, and starts tracking it if necessary.
+func (l *leader) track(name string) *fleet {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.fleets[name] == nil {
+		l.fleets[name] = &fleet{leader: l, name: name}
+	}
+	return l.fleets[name]
+}
+
+// audit reads the tenant, and queues everything that may differ from the cluster.
+func (l *leader) audit(ctx context.Context) error {
+	foreign := map[string]bool{}
+	for remote, err := range l.API.Fleets(ctx) {
+		if err != nil {
+			return fmt.Errorf("list the fleets: %w", err)
+		}
+		if remote.Labels[labelManagedBy] == l.Name {
+			l.track(remote.Name).exists.Store(true)
+		} else {
+			foreign[remote.Name] = true
+		}
+	}
+	if err := l.auditEndpoints(ctx); err != nil {
+		return err
+	}
+	// Other secrets, such as those of raw resources in other fleets, are left alone.
+	err := l.auditSecrets(ctx, func(fleet string) bool { return strings.ContainsAny(fleet, "._") && !foreign[fleet] })
+	for _, f := range l.allFleets() {
+		f.wake()
+	}
+	return err
+}
+
+// watchTenant queues each fleet in which something happens. Audits make up for missed events.
+func (l *leader) watchTenant(ctx context.Context) {
+	query := client.EventQuery{Kinds: []string{
+		"fleet_put", "fleet_deleted", "revision_created", "rollout_moved", "proxy_connected", "proxy_disconnected",
+	}}
+	for event, err := range l.API.Events(ctx, query) {
+		if err != nil {
+			if ctx.Err() == nil && client.CodeOf(err) != wire.CodeUnavailable {
+				l.Log.Debug("cannot watch the tenant's events; retrying", "error", err)
+			}
+			break
+		}
+		if l.fleet(event.Fleet) != nil {
+			l.fleetQueue.Add(event.Fleet)
+		}
+	}
+	for _, f := range l.allFleets() {
+		l.fleetQueue.Add(f.name)
+	}
+}

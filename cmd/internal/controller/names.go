@@ -1,0 +1,79 @@
+package controller
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+const (
+	// labelManagedBy marks the fleets and Services that a controller may change. Its value on a fleet
+	// is the controller's name.
+	labelManagedBy = ownGroup + "/managed-by"
+	// annotationFleet tells users which fleet the proxies behind a Service must join.
+	annotationFleet = ownGroup + "/fleet"
+
+	maxNameLength = validation.DNS1123LabelMaxLength // of fleets, Services and label values
+	hashLength    = 16
+)
+
+func hash(parts ...[]byte) string {
+	h := sha256.New()
+	for _, part := range parts {
+		h.Write(part)
+		h.Write([]byte{0})
+	}
+	return hex.EncodeToString(h.Sum(nil))[:hashLength]
+}
+
+// shorten cuts a name that is too long, and appends its hash. No Kubernetes name has an underscore,
+// so nobody can choose a name that equals the result for another one.
+func shorten(name string) string {
+	if len(name) <= maxNameLength {
+		return name
+	}
+	return name[:maxNameLength-hashLength-1] + "_" + hash([]byte(name))
+}
+
+func fleetName(gateway *object) string { return shorten(gateway.Namespace + "." + gateway.Name) }
+
+// serviceName returns the name of a Gateway's Service. Gateways may have names that Services may not.
+func serviceName(gateway string) string {
+	if name := gateway + "-envoy"; len(validation.IsDNS1035Label(name)) == 0 {
+		return name
+	}
+	name := "gateway-" + strings.ReplaceAll(gateway, ".", "-")
+	return name[:min(len(name), maxNameLength-hashLength-1)] + "-" + hash([]byte(gateway))
+}
+
+func endpointsName(namespace, service string, port int32) string {
+	return fmt.Sprintf("%s/%s:%d", namespace, service, port)
+}
+
+var endpointsPattern = regexp.MustCompile(`^([-a-z0-9]+/[-a-z0-9]+):([1-9][0-9]{0,4})$`)
+
+// parseEndpointsName returns the ID and port of a Service, or "" for endpoints of someone else.
+func parseEndpointsName(name string) (service string, port int32) {
+	m := endpointsPattern.FindStringSubmatch(name)
+	if m == nil {
+		return "", 0
+	}
+	number, _ := strconv.ParseInt(m[2], 10, 32)
+	return kindService + "/" + m[1], int32(number)
+}
+
+// secretID is the inverse of [wire.ScopedName].
+func secretID(name string) string {
+	if !strings.Contains(name, "/") {
+		return idOf(kindSecret, "", name)
+	}
+	return kindSecret + "/" + name
+}
+
+// truncate cuts a text to at most n bytes.
+func truncate(text string, n int) string { return strings.ToValidUTF8(text[:min(len(text), n)], "") }

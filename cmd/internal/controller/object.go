@@ -1,0 +1,236 @@
+package controller
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// The kinds that the code refers to by name.
+const (
+	kindClass       = "GatewayClass"
+	kindGateway     = "Gateway"
+	kindListenerSet = "ListenerSet"
+	kindPolicy      = "BackendTLSPolicy"
+	kindGrant       = "ReferenceGrant"
+	kindNamespace   = "Namespace"
+	kindService     = "Service"
+	kindConfigMap   = "ConfigMap"
+	kindSecret      = "Secret"
+	kindSlice       = "EndpointSlice"
+	kindNode        = "Node"
+)
+
+const (
+	gatewayVersion = gatewayv1.GroupName + "/v1"
+	ownGroup       = "ecp.internal"
+	// forbiddenGroup replaces the group in references to raw clusters, which would bypass the
+	// isolation of namespaces. The translator then treats them like any unknown kind.
+	forbiddenGroup = "forbidden." + ownGroup
+)
+
+// object is a Kubernetes object, or a document in a fleet. It is immutable.
+type object struct {
+	metav1.ObjectMeta
+
+	kind, id string
+	// document is what a fleet stores, encoded as the nodes return it. It is nil for an object that
+	// fleets must treat as missing.
+	document []byte
+	// source is the document before unavailable Secrets were marked in it.
+	source []byte
+	refs   []reference
+	// parents are the IDs of the objects that this one attaches to: the parents of a route or
+	// ListenerSet, the targets of a policy, the Namespace of a grant, the Service of an EndpointSlice.
+	parents []string
+	status  json.RawMessage
+	// typed holds the fields that the controller itself reads. Its type depends on the kind.
+	typed any
+}
+
+// reference names a Service, Secret or ConfigMap.
+type reference struct {
+	kind, namespace, name, id string
+	port                      int32
+}
+
+// fields is a JSON object.
+type fields = map[string]any
+
+func isRoute(kind string) bool { return strings.HasSuffix(kind, "Route") }
+
+func hasListeners(kind string) bool { return kind == kindGateway || kind == kindListenerSet }
+
+func kindOf(id string) string {
+	kind, _, _ := strings.Cut(id, "/")
+	return kind
+}
+
+// idOf extends [wire.DocumentID] to the other cluster-scoped kinds.
+func idOf(kind, namespace, name string) string {
+	if kind == kindClass || kind == kindNode {
+		return kind + "/" + name
+	}
+	return wire.DocumentID(kind, namespace, name)
+}
+
+// same reports whether two objects, which may be nil, give a fleet the same document.
+func same(a, b *object) bool {
+	return a == b || a != nil && b != nil && bytes.Equal(a.document, b.document)
+}
+
+func newObject(kind string, from metav1.Object) *object {
+	return &object{kind: kind, id: idOf(kind, from.GetNamespace(), from.GetName()), ObjectMeta: metav1.ObjectMeta{
+		Name: from.GetName(), Namespace: from.GetNamespace(), UID: from.GetUID(),
+		ResourceVersion: from.GetResourceVersion(), Generation: from.GetGeneration(),
+	}}
+}
+
+// setDocument completes and encodes the object's document.
+func (o *object) setDocument(apiVersion string, metadata, rest fields) {
+	metadata["name"] = o.Name
+	if o.Namespace != "" {
+		metadata["namespace"] = o.Namespace
+	}
+	rest["apiVersion"], rest["kind"], rest["metadata"] = apiVersion, o.kind, metadata
+	o.document = encode(rest)
+	o.source = o.document
+}
+
+// encode is for values that always have an encoding, such as those decoded from JSON.
+func encode(value any) []byte {
+	encoded, _ := json.Marshal(value)
+	return encoded
+}
+
+// decode reads an object's document or status. The API server has validated it, so an error could
+// only come from a field of a later version, which then stays empty.
+func decode[T any](text []byte) (value T) {
+	_ = json.Unmarshal(text, &value)
+	return value
+}
+
+// parseDocument reads a document that a fleet has stored.
+func parseDocument(text []byte) (*object, error) {
+	var u unstructured.Unstructured
+	if err := u.UnmarshalJSON(text); err != nil {
+		return nil, fmt.Errorf("decode a document: %w", err)
+	}
+	o := newObject(u.GetKind(), &u)
+	o.status = encode(u.Object["status"])
+	delete(u.Object, "status")
+	o.document = encode(u.Object)
+	o.readSpec(u.Object["spec"])
+	return o, nil
+}
+
+// fromGatewayAPI converts an object of the Gateway API. It modifies u.
+func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
+	o, spec := newObject(kind, u), u.Object["spec"]
+	o.status = encode(u.Object["status"])
+	eachReference(spec, func(_ string, ref fields) {
+		if ref["group"] == ownGroup && ref["kind"] == "Cluster" {
+			ref["group"] = forbiddenGroup
+		}
+	})
+	// Other metadata has no effect on proxies, and each change to it would create a revision.
+	metadata := fields{"creationTimestamp": u.GetCreationTimestamp()}
+	settings := u.GetAnnotations()
+	maps.DeleteFunc(settings, func(key, _ string) bool { return !strings.HasPrefix(key, ownGroup+"/") })
+	if kind == kindGateway && len(settings) > 0 {
+		metadata["annotations"] = settings
+	}
+	o.setDocument(gatewayVersion, metadata, fields{"spec": spec})
+	o.readSpec(spec)
+	return o
+}
+
+// readSpec fills in the fields that are derived from the spec. The document must be set.
+func (o *object) readSpec(spec any) {
+	switch o.kind {
+	case kindClass:
+		o.typed = new(decode[gatewayv1.GatewayClass](o.document))
+	case kindGateway:
+		o.typed = new(decode[gatewayv1.Gateway](o.document))
+	case kindGrant:
+		o.typed = new(decode[gatewayv1.ReferenceGrant](o.document))
+		o.parents = []string{idOf(kindNamespace, "", o.Namespace)}
+	}
+	eachReference(spec, func(field string, ref fields) {
+		switch to, isParent := o.resolve(field, ref); {
+		case to.id == "":
+		case isParent:
+			o.parents = append(o.parents, to.id)
+		default:
+			o.refs = append(o.refs, to)
+		}
+	})
+}
+
+// referenceKinds has the fields that hold references, with the default kind of each.
+var referenceKinds = map[string]string{
+	"parentRef": kindGateway, "parentRefs": kindGateway, "targetRefs": kindService,
+	"backendRef": kindService, "backendRefs": kindService, "caCertificateRefs": kindConfigMap,
+	"certificateRefs": kindSecret, "clientCertificateRef": kindSecret,
+}
+
+// eachReference visits the references in a spec, in no particular order.
+func eachReference(spec any, visit func(field string, ref fields)) {
+	var walk func(field string, value any)
+	walk = func(field string, value any) {
+		switch value := value.(type) {
+		case []any:
+			for _, item := range value {
+				walk(field, item)
+			}
+		case fields:
+			if referenceKinds[field] != "" {
+				visit(field, value)
+			}
+			for name, child := range value {
+				walk(name, child)
+			}
+		}
+	}
+	walk("", spec)
+}
+
+// resolve applies the defaults of a reference. The result is empty for an unsupported kind.
+func (o *object) resolve(field string, ref fields) (to reference, isParent bool) {
+	text := func(key, fallback string) string {
+		value, _ := ref[key].(string)
+		return cmp.Or(value, fallback)
+	}
+	usual := referenceKinds[field]
+	to = reference{kind: text("kind", usual), namespace: text("namespace", o.Namespace), name: text("name", "")}
+	supported := to.kind == usual && text("group", "") == ""
+	if usual == kindGateway {
+		group, set := ref["group"]
+		supported = (!set || group == gatewayv1.GroupName) && (to.kind == kindGateway || to.kind == kindListenerSet && isRoute(o.kind))
+	}
+	if !supported || strings.Contains(to.name, "/") {
+		return reference{}, false
+	}
+	port, _ := ref["port"].(int64)
+	to.id, to.port = idOf(to.kind, to.namespace, to.name), int32(port)
+	return to, usual == kindGateway || field == "targetRefs"
+}
+
+// reference returns the subject of an Event about the object.
+func (o *object) reference() *corev1.ObjectReference {
+	version := "v1"
+	if kinds[o.kind].group == gatewayv1.GroupName {
+		version = gatewayVersion
+	}
+	return &corev1.ObjectReference{APIVersion: version, Kind: o.kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}
+}

@@ -1,0 +1,111 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/org/envoy-control-plane/internal/kubebackend"
+)
+
+// convert reduces an object from the API server to what the controller needs.
+func convert(kind string, x any) any {
+	switch x := x.(type) {
+	case *unstructured.Unstructured:
+		return fromGatewayAPI(kind, x)
+	case *corev1.Service:
+		return fromService(x)
+	case *corev1.Namespace:
+		o, metadata := newObject(kind, x), fields{}
+		if len(x.Labels) > 0 {
+			metadata["labels"] = x.Labels
+		}
+		o.setDocument("v1", metadata, fields{})
+		return o
+	case *corev1.ConfigMap:
+		o := newObject(kind, x)
+		// Documents are not encrypted, so a key that was pasted in by accident must stay out.
+		if ca := x.Data["ca.crt"]; ca != "" && !strings.Contains(ca, "PRIVATE KEY") {
+			o.setDocument("v1", fields{}, fields{"data": fields{"ca.crt": ca}})
+		}
+		return o
+	case *corev1.Secret:
+		o, chain, key := newObject(kind, x), x.Data[corev1.TLSCertKey], x.Data[corev1.TLSPrivateKeyKey]
+		// Most Secrets are not for a Gateway, and are never parsed.
+		o.typed = sync.OnceValues(func() (*certificate, error) { return parseCertificate(chain, key) })
+		return o
+	case *discoveryv1.EndpointSlice:
+		o := newObject(kind, x)
+		o.parents = []string{idOf(kindService, x.Namespace, x.Labels[discoveryv1.LabelServiceName])}
+		o.typed = &discoveryv1.EndpointSlice{Ports: x.Ports, Endpoints: x.Endpoints}
+		return o
+	case *corev1.Node:
+		o := newObject(kind, x)
+		if kubebackend.IsReady(x) && !kubebackend.IsOutOfService(x) {
+			o.typed = kubebackend.InternalIPs(x)
+		}
+		return o
+	}
+	return x // converted already
+}
+
+// fromService converts a Service. Its document maps each port to the endpoints that the controller
+// writes, and has none of the user's annotations, which could name any endpoints or address. For
+// the same reason, a Service of type ExternalName has no document.
+func fromService(s *corev1.Service) *object {
+	o := newObject(kindService, s)
+	s.ManagedFields = nil
+	o.typed = s
+	if s.Spec.Type == corev1.ServiceTypeExternalName {
+		return o
+	}
+	var ports []fields
+	var endpoints []string
+	for _, p := range s.Spec.Ports {
+		// Endpoints are per port number, so a second protocol can only share those of the first.
+		first := servicePort(s, p.Port)
+		if p.TargetPort != first.TargetPort && p.TargetPort.Type == intstr.Int && first.TargetPort.Type == intstr.Int {
+			continue
+		}
+		port := fields{"port": p.Port, "protocol": p.Protocol}
+		if p.Name != "" {
+			port["name"] = p.Name
+		}
+		if p.AppProtocol != nil {
+			port["appProtocol"] = p.AppProtocol
+		}
+		if ports = append(ports, port); p.Protocol == first.Protocol {
+			endpoints = append(endpoints, fmt.Sprintf("%d=%s", p.Port, endpointsName(s.Namespace, s.Name, p.Port)))
+		}
+	}
+	if ports != nil {
+		annotations := fields{ownGroup + "/endpoints": strings.Join(endpoints, ",")}
+		o.setDocument("v1", fields{"annotations": annotations}, fields{"spec": fields{"ports": ports}})
+	}
+	return o
+}
+
+// servicePort returns the port with a number, preferring TCP, or nil.
+func servicePort(s *corev1.Service, number int32) *corev1.ServicePort {
+	for _, protocol := range []corev1.Protocol{corev1.ProtocolTCP, corev1.ProtocolUDP, corev1.ProtocolSCTP} {
+		matches := func(p corev1.ServicePort) bool { return p.Port == number && p.Protocol == protocol }
+		if i := slices.IndexFunc(s.Spec.Ports, matches); i >= 0 {
+			return &s.Spec.Ports[i]
+		}
+	}
+	return nil
+}
+
+// typed returns the typed field of an object, or the zero value if the object is nil or has none.
+func typed[T any](o *object) (value T) {
+	if o != nil {
+		value, _ = o.typed.(T)
+	}
+	return value
+}

@@ -1,0 +1,68 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// progress says how far a fleet's latest revision has come.
+type progress struct {
+	// Rollout is the latest one, or empty.
+	wire.Rollout
+
+	// running means that proxies are receiving the revision.
+	running bool
+	// failed means that the fleet has been rolled back, or that a NACK has paused the rollout.
+	failed bool
+	// pending says why the proxies have not acknowledged the revision, or is empty if they have.
+	pending string
+	stable  bool
+	// connected means that the fleet has proxies.
+	connected bool
+}
+
+// progress reads the rollout of the revision in remote.
+func (f *fleet) progress(ctx context.Context, remote *wire.Fleet) (progress, error) {
+	p := progress{connected: remote.Connected > 0, stable: remote.Stable == remote.Revision}
+	for rollout, err := range f.API.Rollouts(ctx, f.name) {
+		if err != nil {
+			return p, fmt.Errorf("read the rollout: %w", err)
+		}
+		p.Rollout = rollout
+		break
+	}
+	if p.To > remote.Revision || p.State == wire.RolloutDegraded && remote.State != p.State {
+		return p, &client.Error{Code: wire.CodeRevisionConflict, Detail: "the fleet changed while it was being read"}
+	}
+	switch {
+	case p.State == wire.RolloutDegraded:
+		p.failed = true
+	case p.State == wire.RolloutPaused:
+		p.failed, p.pending = p.Proxy != "", "the rollout is paused: "+p.Reason
+	case !p.Spread.IsZero():
+	case !p.connected:
+		p.pending = fmt.Sprintf("no proxy is connected to fleet %s of tenant %s", f.name, f.API.Tenant())
+	default:
+		p.running, p.pending = p.To > 0, "the proxies have not acknowledged the configuration yet"
+	}
+	return p, nil
+}
+
+// pollAfter returns when to look at the rollout again. No event marks the moment at which the last
+// proxy has a revision, and most rollouts take milliseconds, but some take hours.
+func (p progress) pollAfter() time.Duration {
+	return min(max(time.Since(p.Started)/8, 5*time.Millisecond), time.Second)
+}
+
+// cause describes why the rollout has failed.
+func (p progress) cause() string {
+	if p.Proxy != "" {
+		return fmt.Sprintf("proxy %s rejected revision %d: %s", p.Proxy, p.To, p.Reason)
+	}
+	return fmt.Sprintf("revision %d was rolled back: %s", p.To, cmp.Or(p.Reason, "no reason is known"))
+}

@@ -1,0 +1,182 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// certificate is the valid content of a TLS Secret.
+type certificate struct {
+	// secret is an Envoy Secret as JSON.
+	secret []byte
+	// fingerprints identifies the chain, and so the key, in a form that the nodes also report.
+	fingerprints string
+}
+
+func parseCertificate(chain, key []byte) (*certificate, error) {
+	chain, key = bytes.TrimPrefix(chain, []byte("\ufeff")), bytes.TrimPrefix(key, []byte("\ufeff"))
+	pair, err := tls.X509KeyPair(chain, key)
+	if err != nil {
+		return nil, errors.New(strings.TrimPrefix(err.Error(), "tls: "))
+	}
+	c := &certificate{secret: encode(fields{"tls_certificate": fields{
+		"certificate_chain": fields{"inline_string": string(chain)}, "private_key": fields{"inline_string": string(key)},
+	}})}
+	for _, der := range pair.Certificate {
+		sum := sha256.Sum256(der)
+		c.fingerprints += hex.EncodeToString(sum[:])
+	}
+	return c, nil
+}
+
+// storedSecret describes a secret in the tenant.
+type storedSecret struct {
+	fingerprints string
+	// fleets is sorted and separated by commas.
+	fleets string
+	// problem says why the Secret's current content is not stored, and refused is the resourceVersion
+	// of that content.
+	problem, refused string
+}
+
+func (s storedSecret) allows(fleet string) bool {
+	return slices.Contains(strings.Split(s.fleets, ","), fleet)
+}
+
+// syncSecret updates a secret and the fleets that may use it. If the Secret has become invalid,
+// those fleets keep the previous certificate.
+func (l *leader) syncSecret(ctx context.Context, name string, stored *storedSecret) error {
+	var fleets []string
+	for _, f := range l.allFleets() {
+		if n := f.needs.Load(); n == nil && stored.allows(f.name) || n != nil && n.secrets[name] {
+			fleets = append(fleets, f.name)
+		}
+	}
+	slices.Sort(fleets)
+	o := l.objects.get(secretID(name))
+	if o == nil || fleets == nil { // to the nodes, no fleets would mean all fleets
+		if stored.fleets == "" {
+			return errUnused
+		}
+		_, err := l.API.DeleteSecret(ctx, name, false)
+		if code := client.CodeOf(err); code != wire.CodeInUse {
+			return deleted(err, code == wire.CodeSecretNotFound, stored, storedSecret{fingerprints: unknownContent, fleets: stored.fleets})
+		}
+		return nil
+	}
+	if stored.refused == o.ResourceVersion {
+		return nil
+	}
+	c, err := typed[func() (*certificate, error)](o)()
+	if err != nil {
+		l.refuseSecret(o, stored, err.Error())
+		return nil
+	}
+	current := storedSecret{fingerprints: c.fingerprints, fleets: strings.Join(fleets, ",")}
+	if stored.fingerprints == current.fingerprints && stored.fleets == current.fleets {
+		*stored = current
+		return nil
+	}
+	// A certificate that Envoy would reject is only a notice while no listener uses it.
+	tried, err := l.API.TrySecret(ctx, name, c.secret, fleets...)
+	if err == nil && len(tried.Notices) > 0 {
+		l.refuseSecret(o, stored, tried.Notices[0].Detail)
+		return nil
+	}
+	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == wire.CodeInvalidResource {
+		l.refuseSecret(o, stored, describe(refusal))
+		return nil
+	}
+	if err == nil {
+		_, err = l.API.PutSecret(ctx, name, c.secret, fleets...)
+	}
+	if err != nil {
+		stored.fingerprints, stored.problem = unknownContent, err.Error()
+		return fmt.Errorf("write the secret: %w", err)
+	}
+	for _, fleet := range fleets {
+		if f := l.fleet(fleet); f != nil && !stored.allows(fleet) {
+			f.wake()
+		}
+	}
+	*stored = current
+	return nil
+}
+
+func (l *leader) refuseSecret(o *object, stored *storedSecret, problem string) {
+	stored.problem, stored.refused = problem, o.ResourceVersion
+	if stored.fleets != "" {
+		problem += "; proxies keep the previous certificate"
+	}
+	l.Log.Warn("a Secret is invalid", "secret", o.id, "problem", problem)
+	l.recorder.Event(o.reference(), corev1.EventTypeWarning, "InvalidCertificate", problem)
+}
+
+// auditSecrets compares the certificates that are restricted to the controller's fleets.
+func (l *leader) auditSecrets(ctx context.Context, isOwn func(fleet string) bool) error {
+	began, listed := time.Now(), map[string]storedSecret{}
+	for s, err := range l.API.Secrets(ctx) {
+		if client.CodeOf(err) == wire.CodeSecretsDisabled {
+			break
+		} else if err != nil {
+			return fmt.Errorf("list the secrets: %w", err)
+		}
+		if s.Kind != "tls_certificate" || len(s.Fleets) == 0 || slices.ContainsFunc(s.Fleets, func(f string) bool { return !isOwn(f) }) {
+			continue
+		}
+		stored := storedSecret{fleets: strings.Join(s.Fleets, ",")}
+		for _, c := range s.Certificates {
+			stored.fingerprints += c.Fingerprint
+		}
+		listed[s.Name] = stored
+	}
+	l.secrets.audit(began, listed)
+	return nil
+}
+
+// secretProblem says why a fleet cannot use a Secret that it may refer to, or returns "".
+func (f *fleet) secretProblem(ref reference) string {
+	if f.objects.get(ref.id) == nil {
+		return fmt.Sprintf("%s does not exist, or is not of type %s", ref.id, corev1.SecretTypeTLS)
+	}
+	if stored := f.secrets.get(wire.ScopedName(ref.namespace, ref.name)); !stored.allows(f.name) {
+		return fmt.Sprintf("%s cannot be used: %s", ref.id, stored.problem)
+	}
+	return ""
+}
+
+// markSecrets returns a Gateway or ListenerSet in which the references to unusable Secrets are
+// invalid, so that the nodes omit those listeners. They could not tell on their own: a secret stays
+// in the tenant for as long as a listener uses it. The invalid name carries the reason, which
+// [rewordMessage] unwraps.
+func markSecrets(o *object, problems map[string]string) *object {
+	if !slices.ContainsFunc(o.refs, func(ref reference) bool { return problems[ref.id] != "" }) {
+		return o
+	}
+	const maxReferenceName = 253
+	var u unstructured.Unstructured
+	_ = u.UnmarshalJSON(o.document) // it was encoded from such an object
+	eachReference(u.Object["spec"], func(field string, ref fields) {
+		if to, _ := o.resolve(field, ref); problems[to.id] != "" {
+			ref["name"] = truncate("/"+problems[to.id], maxReferenceName)
+			delete(ref, "namespace")
+		}
+	})
+	marked := *o
+	marked.document = encode(u.Object)
+	return &marked
+}

@@ -1,0 +1,224 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+const (
+	// annotationApplied holds the hash of what the controller last applied to a Service. It reveals
+	// labels and annotations that have been removed from the Gateway since.
+	annotationApplied = ownGroup + "/applied"
+	// maxAddresses is the API server's limit on the addresses in a Gateway's status.
+	maxAddresses = 16
+)
+
+// syncService maintains the Service in front of a Gateway's proxies. It returns the Gateway's
+// addresses, and a false Programmed condition if clients cannot reach it as it has requested.
+func (l *leader) syncService(
+	ctx context.Context, o *object, r *report,
+) ([]gatewayv1.GatewayStatusAddress, *metav1.Condition, error) {
+	gateway := typed[*gatewayv1.Gateway](cmp.Or(r.documents[o.id], o))
+	if l.ServiceType == "" {
+		return requestedAddresses(gateway), nil, nil
+	}
+	notAssigned := func(format string, args ...any) *metav1.Condition {
+		return new(falseCondition(programmed, gatewayv1.GatewayReasonAddressNotAssigned, fmt.Sprintf(format, args...)))
+	}
+	wanted, existing := l.newService(o, gateway, r), l.serviceOf(o)
+	if existing != nil && !l.owns(existing, o) {
+		return nil, notAssigned("Service %s exists, but does not belong to this Gateway; delete it, or rename the Gateway", wanted.Name), nil
+	}
+	var err error
+	if len(wanted.Spec.Ports) > 0 && !isApplied(wanted, existing) {
+		options := metav1.PatchOptions{FieldManager: component, Force: new(true)}
+		var applied *corev1.Service
+		if applied, err = l.kube.core.Services(o.Namespace).Patch(ctx, wanted.Name, types.ApplyPatchType, encode(wanted), options); err == nil {
+			existing = applied
+		} else {
+			err = fmt.Errorf("write Service %s: %w", wanted.Name, err)
+		}
+	}
+	addresses := assignedAddresses(existing)
+	if apierrors.IsInvalid(err) || apierrors.IsForbidden(err) {
+		return addresses, notAssigned("%v", err), err
+	}
+	for _, a := range requestedAddresses(gateway) {
+		if !slices.ContainsFunc(addresses, func(b gatewayv1.GatewayStatusAddress) bool { return a.Value == b.Value }) {
+			return addresses, new(falseCondition(programmed, gatewayv1.GatewayReasonAddressNotUsable,
+				fmt.Sprintf("the address %s has not been assigned to Service %s", a.Value, wanted.Name))), err
+		}
+	}
+	if len(addresses) == 0 {
+		return nil, notAssigned("Service %s has no address yet; one of type LoadBalancer needs a load balancer controller", wanted.Name), err
+	}
+	return addresses, nil, err
+}
+
+// serviceOf returns the Service with the name that a Gateway's has, or nil.
+func (l *leader) serviceOf(gateway *object) *corev1.Service {
+	return typed[*corev1.Service](l.objects.get(idOf(kindService, gateway.Namespace, serviceName(gateway.Name))))
+}
+
+// owns compares owners by name, so that a Gateway that is created again keeps its address.
+func (l *leader) owns(s *corev1.Service, gateway *object) bool {
+	owner := metav1.GetControllerOf(s)
+	return owner != nil && owner.Kind == kindGateway && owner.Name == gateway.Name && s.Annotations[labelManagedBy] == l.Name
+}
+
+// newService returns the Service for the accepted listeners in a report.
+func (l *leader) newService(o *object, gateway *gatewayv1.Gateway, r *report) *corev1.Service {
+	selector := map[string]string{gatewayv1.GatewayNameLabelKey: shorten(o.Name)}
+	s := &corev1.Service{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: kindService},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: o.Namespace, Name: serviceName(o.Name), Labels: map[string]string{}, Annotations: map[string]string{},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: gatewayVersion, Kind: kindGateway, Name: o.Name, UID: o.UID, Controller: new(true)}},
+		},
+		Spec: corev1.ServiceSpec{Type: l.ServiceType, Selector: selector, Ports: servicePorts(o.id, gateway, r)},
+	}
+	infrastructure := ptr.Deref(gateway.Spec.Infrastructure, gatewayv1.GatewayInfrastructure{})
+	for key, value := range infrastructure.Labels {
+		s.Labels[string(key)] = string(value)
+	}
+	for key, value := range infrastructure.Annotations {
+		s.Annotations[string(key)] = string(value)
+	}
+	maps.Copy(s.Labels, selector)
+	s.Annotations[labelManagedBy], s.Annotations[annotationFleet] = l.Name, fleetName(o)
+	// Unlike externalIPs, this lets the load balancer decide, so a Gateway cannot capture any address.
+	for _, a := range requestedAddresses(gateway) {
+		if *a.Type == gatewayv1.IPAddressType && l.ServiceType == corev1.ServiceTypeLoadBalancer {
+			s.Spec.LoadBalancerIP = cmp.Or(s.Spec.LoadBalancerIP, a.Value)
+		}
+	}
+	s.Annotations[annotationApplied] = hash(encode(s))
+	return s
+}
+
+func servicePorts(id string, gateway *gatewayv1.Gateway, r *report) (ports []corev1.ServicePort) {
+	if !meta.IsStatusConditionTrue(decode[gatewayv1.GatewayStatus](r.statuses[id]).Conditions, accepted) {
+		return nil
+	}
+	offset, _ := strconv.ParseInt(strings.TrimSpace(gateway.Annotations[ownGroup+"/port-offset"]), 10, 32)
+	for _, o := range r.documents {
+		if !hasListeners(o.kind) {
+			continue
+		}
+		// A ListenerSet has the same fields.
+		statuses := decode[gatewayv1.GatewayStatus](r.statuses[o.id]).Listeners
+		for _, listener := range decode[gatewayv1.Gateway](o.document).Spec.Listeners {
+			isAccepted := func(s gatewayv1.ListenerStatus) bool {
+				return s.Name == listener.Name && meta.IsStatusConditionTrue(s.Conditions, accepted)
+			}
+			protocol := corev1.ProtocolTCP
+			if listener.Protocol == gatewayv1.UDPProtocolType {
+				protocol = corev1.ProtocolUDP
+			}
+			if slices.ContainsFunc(statuses, isAccepted) {
+				ports = append(ports, corev1.ServicePort{
+					Name: fmt.Sprintf("%s-%d", strings.ToLower(string(protocol)), listener.Port), Protocol: protocol,
+					Port: listener.Port, TargetPort: intstr.FromInt32(listener.Port + int32(offset)),
+				})
+			}
+		}
+	}
+	slices.SortFunc(ports, func(a, b corev1.ServicePort) int { return strings.Compare(a.Name, b.Name) })
+	return slices.Compact(ports)
+}
+
+// isApplied reports whether a Service, which may be nil, has every field that the controller sets.
+// Other fields, such as externalTrafficPolicy, belong to the user.
+func isApplied(wanted, existing *corev1.Service) bool {
+	contains := func(all, some map[string]string) bool {
+		merged := maps.Clone(all)
+		if merged != nil {
+			maps.Copy(merged, some)
+		}
+		return merged != nil && maps.Equal(merged, all)
+	}
+	lacksPort := func(p corev1.ServicePort) bool {
+		return !slices.ContainsFunc(existing.Spec.Ports, func(q corev1.ServicePort) bool {
+			return p.Port == q.Port && p.Protocol == q.Protocol && p.TargetPort == q.TargetPort
+		})
+	}
+	return existing != nil && contains(existing.Labels, wanted.Labels) && contains(existing.Annotations, wanted.Annotations) &&
+		existing.Spec.Type == wanted.Spec.Type && maps.Equal(existing.Spec.Selector, wanted.Spec.Selector) &&
+		!slices.ContainsFunc(wanted.Spec.Ports, lacksPort)
+}
+
+func requestedAddresses(gateway *gatewayv1.Gateway) (addresses []gatewayv1.GatewayStatusAddress) {
+	for _, a := range gateway.Spec.Addresses {
+		typ := ptr.Deref(a.Type, gatewayv1.IPAddressType)
+		if a.Value != "" && (typ == gatewayv1.IPAddressType || typ == gatewayv1.HostnameAddressType) {
+			addresses = append(addresses, gatewayv1.GatewayStatusAddress{Type: &typ, Value: a.Value})
+		}
+	}
+	return addresses
+}
+
+// assignedAddresses returns the addresses of a Service, which may be nil.
+func assignedAddresses(s *corev1.Service) (addresses []gatewayv1.GatewayStatusAddress) {
+	add := func(typ gatewayv1.AddressType, value string) {
+		if value != "" && len(addresses) < maxAddresses {
+			addresses = append(addresses, gatewayv1.GatewayStatusAddress{Type: &typ, Value: value})
+		}
+	}
+	switch {
+	case s == nil:
+	case s.Spec.Type == corev1.ServiceTypeLoadBalancer:
+		for _, ingress := range s.Status.LoadBalancer.Ingress {
+			add(gatewayv1.IPAddressType, ingress.IP)
+			add(gatewayv1.HostnameAddressType, ingress.Hostname)
+		}
+	default:
+		for _, ip := range s.Spec.ClusterIPs {
+			add(gatewayv1.IPAddressType, ip)
+		}
+	}
+	return addresses
+}
+
+// deleteService removes the Service of a Gateway that has moved to another controller. That of a
+// deleted Gateway is left to the garbage collector.
+func (l *leader) deleteService(ctx context.Context, gateway *object) error {
+	if gateway == nil || l.ServiceType == "" {
+		return nil
+	}
+	s := l.serviceOf(gateway)
+	if s == nil || !l.owns(s, gateway) {
+		return nil
+	}
+	err := l.kube.core.Services(s.Namespace).Delete(ctx, s.Name, *metav1.NewPreconditionDeleteOptions(string(s.UID)))
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("delete Service %s: %w", s.Name, err)
+	}
+	return nil
+}
+
+// serviceChanged queues the endpoints of a Service, and the Gateway whose addresses it has.
+func (l *leader) serviceChanged(o *object) {
+	s := typed[*corev1.Service](o)
+	l.queuePorts(s)
+	name := strings.TrimSuffix(s.Name, "-envoy")
+	if owner := metav1.GetControllerOf(s); owner != nil && owner.Kind == kindGateway {
+		name = owner.Name
+	}
+	if id := idOf(kindGateway, s.Namespace, name); l.objects.get(id) != nil {
+		l.statusQueue.Add(id)
+	}
+}

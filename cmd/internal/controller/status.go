@@ -1,0 +1,197 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+	"sigs.k8s.io/gateway-api/pkg/features"
+)
+
+// maxAncestors is the API server's limit on the entries in a policy's status.
+const maxAncestors = 16
+
+// syncStatus writes the status of an object of the Gateway API, if it has changed.
+func (l *leader) syncStatus(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, maxRequest)
+	defer cancel()
+	o := l.objects.get(id)
+	switch kind := kindOf(id); {
+	case kind == kindGateway:
+		return l.syncGateway(ctx, id, o)
+	case o == nil:
+		return nil
+	case kind == kindClass:
+		return updateStatus(ctx, l, o, l.classStatus)
+	case kind == kindListenerSet:
+		return updateStatus(ctx, l, o, l.listenerSetStatus)
+	case kind == kindPolicy:
+		return updateStatus(ctx, l, o, l.policyStatus)
+	case isRoute(kind):
+		return updateStatus(ctx, l, o, l.routeStatus)
+	}
+	return nil
+}
+
+// updateStatus writes the status of an object if update changes it.
+func updateStatus[Status any](ctx context.Context, l *leader, o *object, update func(*object, *Status)) error {
+	status := decode[Status](o.status)
+	before := encode(status)
+	if update(o, &status); bytes.Equal(before, encode(status)) {
+		return nil
+	}
+	// The resourceVersion protects the entries that other controllers have added since.
+	patch := encode([]fields{
+		{"op": "replace", "path": "/metadata/resourceVersion", "value": o.ResourceVersion},
+		{"op": "add", "path": "/status", "value": status},
+	})
+	_, err := l.kube.dynamic.Resource(l.objects[o.kind].served()).Namespace(o.Namespace).
+		Patch(ctx, o.Name, types.JSONPatchType, patch, metav1.PatchOptions{FieldManager: component}, "status")
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("write the status: %w", err)
+	}
+	return nil
+}
+
+func (l *leader) classStatus(o *object, status *gatewayv1.GatewayClassStatus) {
+	spec := typed[*gatewayv1.GatewayClass](o).Spec
+	if string(spec.ControllerName) != l.Name {
+		return
+	}
+	c := metav1.Condition{Type: accepted, Status: metav1.ConditionTrue, Reason: accepted}
+	if spec.ParametersRef != nil {
+		c = falseCondition(accepted, gatewayv1.GatewayClassReasonInvalidParameters, "parametersRef is not supported")
+	}
+	status.Conditions = mergeConditions(status.Conditions, []metav1.Condition{c}, o.Generation)
+	// `make conformance` runs the tests of every feature that is listed here.
+	status.SupportedFeatures = nil
+	for feature := range features.AllFeatures {
+		if !strings.HasPrefix(string(feature.Name), string(features.SupportMesh)) {
+			status.SupportedFeatures = append(status.SupportedFeatures, gatewayv1.SupportedFeature{Name: gatewayv1.FeatureName(feature.Name)})
+		}
+	}
+	slices.SortFunc(status.SupportedFeatures, func(a, b gatewayv1.SupportedFeature) int { return strings.Compare(string(a.Name), string(b.Name)) })
+}
+
+// parentID returns the ID of the object that a parentRef names, or "" if it is in another group.
+func parentID(namespace string, ref gatewayv1.ParentReference) string {
+	if ptr.Deref(ref.Group, gatewayv1.GroupName) != gatewayv1.GroupName {
+		return ""
+	}
+	return idOf(string(ptr.Deref(ref.Kind, kindGateway)), string(ptr.Deref(ref.Namespace, gatewayv1.Namespace(namespace))), string(ref.Name))
+}
+
+// reportOn returns the latest report of the fleet that serves a Gateway or ListenerSet. It returns
+// nil if this controller does not serve it.
+func (l *leader) reportOn(id string) *report {
+	o := l.objects.get(id)
+	if o != nil && o.kind == kindListenerSet && len(o.parents) > 0 {
+		o = l.objects.get(o.parents[0])
+	}
+	if o == nil || o.kind != kindGateway || !l.serves(o) {
+		return nil
+	}
+	if f := l.fleet(fleetName(o)); f != nil {
+		return f.reporter.latest()
+	}
+	return &report{}
+}
+
+// routeStatus updates this controller's entries in place, so that their order is stable.
+func (l *leader) routeStatus(o *object, status *gatewayv1.RouteStatus) {
+	refs := decode[struct{ Spec gatewayv1.CommonRouteSpec }](o.document).Spec.ParentRefs
+	ownEntryFor := func(ref gatewayv1.ParentReference) func(gatewayv1.RouteParentStatus) bool {
+		return func(p gatewayv1.RouteParentStatus) bool {
+			return string(p.ControllerName) == l.Name && reflect.DeepEqual(p.ParentRef, ref)
+		}
+	}
+	refs = slices.DeleteFunc(refs, func(ref gatewayv1.ParentReference) bool { return l.reportOn(parentID(o.Namespace, ref)) == nil })
+	status.Parents = slices.DeleteFunc(status.Parents, func(p gatewayv1.RouteParentStatus) bool {
+		return string(p.ControllerName) == l.Name && !slices.ContainsFunc(refs, func(ref gatewayv1.ParentReference) bool { return ownEntryFor(ref)(p) })
+	})
+	for _, ref := range refs {
+		r := l.reportOn(parentID(o.Namespace, ref))
+		if r == nil {
+			continue
+		}
+		computed, held, ok := r.about(o)
+		var wanted []metav1.Condition
+		for _, p := range decode[gatewayv1.RouteStatus](computed).Parents {
+			if reflect.DeepEqual(p.ParentRef, ref) {
+				wanted = p.Conditions
+			}
+		}
+		if held != nil {
+			wanted = []metav1.Condition{held.condition()}
+		}
+		if !ok || wanted == nil {
+			continue
+		}
+		i := slices.IndexFunc(status.Parents, ownEntryFor(ref))
+		if i < 0 {
+			i = len(status.Parents)
+			status.Parents = append(status.Parents, gatewayv1.RouteParentStatus{ParentRef: ref, ControllerName: gatewayv1.GatewayController(l.Name)})
+		}
+		status.Parents[i].Conditions = mergeConditions(status.Parents[i].Conditions, wanted, o.Generation)
+	}
+}
+
+// policyStatus gives a policy one entry for each Gateway whose routes use one of its targets.
+func (l *leader) policyStatus(o *object, status *gatewayv1.PolicyStatus) {
+	// wanted has the conditions by the ID of the Gateway. They are nil if its report is out of date.
+	wanted := map[string][]metav1.Condition{}
+	for _, f := range l.allFleets() {
+		gateway, r := f.gatewayOf(f.name), f.reporter.report.Load()
+		if gateway == nil {
+			continue
+		}
+		if r == nil {
+			wanted[gateway.id] = nil
+			continue
+		}
+		computed, held, ok := r.about(o)
+		switch ancestors := decode[gatewayv1.PolicyStatus](computed).Ancestors; {
+		case held != nil:
+			wanted[gateway.id] = []metav1.Condition{held.condition()}
+		case len(ancestors) == 0:
+			continue
+		case ok:
+			wanted[gateway.id] = ancestors[0].Conditions
+		default:
+			wanted[gateway.id] = nil
+		}
+		isEntry := func(a gatewayv1.PolicyAncestorStatus) bool {
+			return string(a.ControllerName) == l.Name && parentID(o.Namespace, a.AncestorRef) == gateway.id
+		}
+		if wanted[gateway.id] != nil && !slices.ContainsFunc(status.Ancestors, isEntry) && len(status.Ancestors) < maxAncestors {
+			status.Ancestors = append(status.Ancestors, gatewayv1.PolicyAncestorStatus{
+				ControllerName: gatewayv1.GatewayController(l.Name),
+				AncestorRef: gatewayv1.ParentReference{
+					Group: new(gatewayv1.Group(gatewayv1.GroupName)), Kind: new(gatewayv1.Kind(kindGateway)),
+					Namespace: new(gatewayv1.Namespace(gateway.Namespace)), Name: gatewayv1.ObjectName(gateway.Name),
+				},
+			})
+		}
+	}
+	kept := status.Ancestors[:0]
+	for _, a := range status.Ancestors {
+		if string(a.ControllerName) == l.Name {
+			conditions, used := wanted[parentID(o.Namespace, a.AncestorRef)]
+			if !used {
+				continue
+			} else if conditions != nil {
+				a.Conditions = mergeConditions(a.Conditions, conditions, o.Generation)
+			}
+		}
+		kept = append(kept, a)
+	}
+	status.Ancestors = kept
+}

@@ -1,0 +1,82 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+// syncGateway writes the Service and the status of a Gateway. o is nil if it has been deleted.
+func (l *leader) syncGateway(ctx context.Context, id string, o *object) error {
+	r := l.reportOn(id)
+	if r == nil {
+		return l.deleteService(ctx, o)
+	}
+	computed, held, ok := r.about(o)
+	if !ok {
+		return nil
+	}
+	wanted := decode[gatewayv1.GatewayStatus](computed)
+	addresses, unreachable, serviceErr := l.syncService(ctx, o, r)
+	if held != nil {
+		meta.SetStatusCondition(&wanted.Conditions, held.condition())
+	}
+	if meta.FindStatusCondition(wanted.Conditions, programmed) == nil {
+		wanted.Conditions = append(wanted.Conditions, falseCondition(programmed, gatewayv1.GatewayReasonInvalid, "the Gateway is not accepted"))
+	}
+	// An address that cannot be assigned is the more lasting problem of the two.
+	unlessProgrammed(&wanted.Conditions, unreachable)
+	unlessProgrammed(&wanted.Conditions, r.notAcknowledged())
+	return errors.Join(serviceErr, updateStatus(ctx, l, o, func(o *object, status *gatewayv1.GatewayStatus) {
+		status.Addresses, status.AttachedListenerSets = addresses, wanted.AttachedListenerSets
+		status.Conditions = mergeConditions(status.Conditions, wanted.Conditions, o.Generation)
+		status.Listeners = mergeListeners(status.Listeners, wanted.Listeners, r, o.Generation)
+	}))
+}
+
+func (l *leader) listenerSetStatus(o *object, status *gatewayv1.ListenerSetStatus) {
+	r := l.reportOn(o.id)
+	if r == nil {
+		return
+	}
+	computed, held, ok := r.about(o)
+	if !ok {
+		return
+	}
+	wanted := decode[gatewayv1.ListenerSetStatus](computed)
+	if held != nil {
+		meta.SetStatusCondition(&wanted.Conditions, held.condition())
+		meta.SetStatusCondition(&wanted.Conditions, falseCondition(programmed, held.reason, held.message))
+	}
+	unlessProgrammed(&wanted.Conditions, r.notAcknowledged())
+	status.Conditions = mergeConditions(status.Conditions, wanted.Conditions, o.Generation)
+	status.Listeners = mergeListeners(status.Listeners, wanted.Listeners, r, o.Generation)
+}
+
+// notAcknowledged returns the Programmed condition for a revision that the proxies do not have, or nil.
+func (r *report) notAcknowledged() *metav1.Condition {
+	if r.pending == "" {
+		return nil
+	}
+	return new(falseCondition(programmed, gatewayv1.GatewayReasonPending, r.pending))
+}
+
+func mergeListeners[Status gatewayv1.ListenerStatus | gatewayv1.ListenerEntryStatus](
+	existing, wanted []Status, r *report, generation int64,
+) []Status {
+	for i := range wanted {
+		listener := gatewayv1.ListenerStatus(wanted[i])
+		var previous []metav1.Condition
+		if j := slices.IndexFunc(existing, func(s Status) bool { return gatewayv1.ListenerStatus(s).Name == listener.Name }); j >= 0 {
+			previous = gatewayv1.ListenerStatus(existing[j]).Conditions
+		}
+		unlessProgrammed(&listener.Conditions, r.notAcknowledged())
+		listener.Conditions = mergeConditions(previous, listener.Conditions, generation)
+		wanted[i] = Status(listener)
+	}
+	return wanted
+}
