@@ -24,7 +24,7 @@ rules:
     verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
     resources: [{{ join "/status, " $kinds }}/status]
-    verbs: [update]
+    verbs: [patch]
   # RBAC cannot limit this to TLS Secrets.
   - {apiGroups: [""], resources: [namespaces, services, secrets, configmaps], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
@@ -33,9 +33,8 @@ rules:
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
   {{- end }}
   {{- if ne $controller.serviceType "none" }}
-  # Each Gateway owns a Service. Some clusters require the second rule for the owner reference.
-  - {apiGroups: [""], resources: [services], verbs: [create, update, delete]}
-  - {apiGroups: [gateway.networking.k8s.io], resources: [gateways/finalizers], verbs: [update]}
+  # Each Gateway has a Service.
+  - {apiGroups: [""], resources: [services], verbs: [create, patch, delete]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
