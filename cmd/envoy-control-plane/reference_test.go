@@ -12,8 +12,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
+	"k8s.io/client-go/rest"
 
 	"github.com/org/envoy-control-plane/archive/rollup"
+	"github.com/org/envoy-control-plane/cmd/internal/controller"
 	"github.com/org/envoy-control-plane/deploy/released"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
@@ -50,9 +52,28 @@ func TestSettingsReference(t *testing.T) {
 	testkit.Generated(t, "../../docs/reference/settings.md", out.String())
 }
 
-// TestMetricsReference makes docs/reference/metrics.md of the registry of a node that has all parts.
+// TestMetricsReference generates docs/reference/metrics.md from the registries of a node that has all
+// parts and of the gateway controller.
 func TestMetricsReference(t *testing.T) {
-	registry := fullRegistry(t)
+	registry := prometheus.NewRegistry()
+	if _, err := controller.New(controller.Config{Kubernetes: &rest.Config{}, Registry: registry}); err != nil {
+		t.Fatal(err)
+	}
+	nodeTable, nodeFacts := describeMetrics(t, fullRegistry(t))
+	controllerTable, controllerFacts := describeMetrics(t, registry)
+	testkit.Generated(t, "../../docs/reference/metrics.md", "# Metrics of a node\n\n"+
+		"Each node serves these metrics at `/metrics` on its `--metrics-port`, along with Go runtime (`go_*`) and process (`process_*`) metrics.\n"+
+		"[Monitoring](../../deploy/monitoring/README.md) has alerts and dashboards that use them.\n\n"+nodeTable+
+		"\n## Metrics of the gateway controller\n\n"+
+		"The [controller](../kubernetes.md) serves these on its `--health-address`, along with `ecp_build_info` and the runtime metrics.\n\n"+
+		controllerTable)
+	released.Check(t, "../../deploy/released/interfaces/metrics.txt", append(nodeFacts, controllerFacts...))
+}
+
+// describeMetrics returns the metrics in a registry as a Markdown table, and as entries for the record
+// of released interfaces.
+func describeMetrics(t *testing.T, registry *prometheus.Registry) (table string, facts []string) {
+	t.Helper()
 	families, err := registry.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +86,7 @@ func TestMetricsReference(t *testing.T) {
 	registry.Describe(descs)
 	close(descs)
 	parts := regexp.MustCompile(`^Desc{fqName: "(.*?)", help: "(.*?)", .*variableLabels: {(.*)}}$`)
-	rows, facts := map[string]string{}, []string{}
+	rows := map[string]string{}
 	for d := range descs {
 		m := parts.FindStringSubmatch(d.String())
 		if m == nil {
@@ -82,15 +103,11 @@ func TestMetricsReference(t *testing.T) {
 		facts = append(facts, fmt.Sprintf("%s: %s {%s}", name, kinds[name], strings.Join(labels, ",")))
 	}
 	var out strings.Builder
-	out.WriteString("# Metrics of a node\n\n" +
-		"Each node serves these metrics at `/metrics` on its `--metrics-port`, along with Go runtime (`go_*`) and process (`process_*`) metrics.\n" +
-		"[Monitoring](../../deploy/monitoring/README.md) has alerts and dashboards that use them.\n\n" +
-		"| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n")
+	out.WriteString("| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n")
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		out.WriteString(rows[name])
 	}
-	testkit.Generated(t, "../../docs/reference/metrics.md", out.String())
-	released.Check(t, "../../deploy/released/interfaces/metrics.txt", facts)
+	return out.String(), facts
 }
 
 // fullRegistry returns the metrics of a node that has an archive and makes backups. The node is not started.

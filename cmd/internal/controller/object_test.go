@@ -1,0 +1,111 @@
+package controller
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+func TestDocumentsCannotBypassNamespaces(t *testing.T) {
+	for manifest, forbidden := range map[string]string{
+		"Service/shop/web metadata: {annotations: {ecp.internal/addresses: '10.0.0.1:22'}}," + httpPorts:                                "10.0.0.1",
+		"Service/shop/web metadata: {annotations: {ecp.internal/endpoints: 80=db/api}}," + httpPorts:                                    "db/api",
+		routeTo("group: ecp.internal, kind: Cluster, name: admin"):                                                                      `"ecp.internal"`,
+		"HTTPRoute/shop/web spec: {rules: [{filters: [{requestMirror: {backendRef: {group: ecp.internal, kind: Cluster, name: a}}}]}]}": `"ecp.internal"`,
+		"ConfigMap/shop/ca data: {ca.crt: '-----BEGIN PRIVATE KEY-----'}":                                                               "PRIVATE",
+		"ConfigMap/shop/ca data: {ca.crt: pem, password: hunter2}":                                                                      "hunter2",
+	} {
+		if document := put(t, newCache(t), manifest).document; bytes.Contains(document, []byte(forbidden)) {
+			t.Errorf("%s gives %s", manifest, document)
+		}
+	}
+}
+
+func TestAddresses(t *testing.T) {
+	slice := func(name, endpoints string) string {
+		return "EndpointSlice/shop/" + name + " metadata: {labels: {kubernetes.io/service-name: web}}, " +
+			"ports: [{name: metrics, port: 9090}, {name: http, port: 8080}], endpoints: [" + endpoints + "]"
+	}
+	node := func(name, ip, ready string) string {
+		return fmt.Sprintf("Node/%s status: {addresses: [{type: InternalIP, address: %s}], conditions: [{type: Ready, status: '%s'}]}", name, ip, ready)
+	}
+	const (
+		ready       = "{addresses: [10.0.0.1], nodeName: a}"
+		terminating = "{addresses: [10.0.0.2], conditions: {ready: false, serving: true, terminating: true}}"
+		starting    = "{addresses: [10.0.0.3], conditions: {ready: false}}"
+	)
+	for name, c := range map[string]struct {
+		slices       []string
+		policy, want string
+	}{
+		"ready pods only":            {[]string{slice("a", ready+","+terminating+","+starting)}, "", "[10.0.0.1:8080]"},
+		"terminating as last resort": {[]string{slice("a", terminating+","+starting)}, "", "[10.0.0.2:8080]"},
+		"a pod in two slices":        {[]string{slice("a", ready), slice("b", ready)}, "", "[10.0.0.1:8080]"},
+		"dual stack":                 {[]string{slice("a", ready), slice("b", "{addresses: ['fd00::1']}")}, "", "[10.0.0.1:8080]"},
+		"IPv6 and a hostname":        {[]string{slice("a", "{addresses: ['fd00::1']}, {addresses: [a.example]}")}, "", "[[fd00::1]:8080]"},
+		"ready nodes":                {[]string{slice("a", ready)}, "Cluster", "[10.1.0.1:30080 10.1.0.2:30080]"},
+		"nodes with a pod":           {[]string{slice("a", ready)}, "Local", "[10.1.0.1:30080]"},
+		"no nodes without pods":      {[]string{slice("a", starting)}, "Cluster", "[]"},
+	} {
+		all := newCache(t, append(c.slices, node("a", "10.1.0.1", "True"), node("b", "10.1.0.2", "True"), node("c", "10.1.0.3", "False"),
+			"Service/shop/web spec: {externalTrafficPolicy: '"+c.policy+"', ports: [{name: http, port: 80, protocol: TCP, nodePort: 30080}]}")...)
+		l := &leader{Controller: &Controller{Config: Config{ReachNodes: c.policy != ""}, objects: all}}
+		if got := fmt.Sprint(l.addresses(parseEndpointsName("shop/web:80"))); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// FuzzNames checks that every Gateway gets names that the nodes and the API server accept.
+func FuzzNames(f *testing.F) {
+	f.Add("shop", "edge", int32(80))
+	f.Add(strings.Repeat("n", 63), "0.example.com", int32(65535))
+	f.Add("a", strings.Repeat("long-", 50)+"x", int32(1))
+	validFleet := regexp.MustCompile(`^[a-z0-9]([-a-z0-9._]{0,61}[a-z0-9])?$`)
+	f.Fuzz(func(t *testing.T, namespace, name string, port int32) {
+		parseEndpointsName(name)
+		if validation.IsDNS1123Label(namespace) != nil || validation.IsDNS1123Subdomain(name) != nil {
+			return
+		}
+		gateway := &object{}
+		gateway.Namespace, gateway.Name = namespace, name
+		service := serviceName(name)
+		if !validFleet.MatchString(fleetName(gateway)) || validation.IsDNS1035Label(service) != nil || validation.IsValidLabelValue(shorten(name)) != nil {
+			t.Errorf("fleet %q, Service %q, label %q", fleetName(gateway), service, shorten(name))
+		}
+		id, parsed := parseEndpointsName(endpointsName(namespace, service, port))
+		if validation.IsValidPortNum(int(port)) == nil && (id != idOf(kindService, namespace, service) || parsed != port) {
+			t.Errorf("the endpoints of %s/%s:%d are read as %s:%d", namespace, service, port, id, parsed)
+		}
+	})
+}
+
+// FuzzDocument checks that a document which is read back from a fleet does not count as a change.
+func FuzzDocument(f *testing.F) {
+	f.Add(`{"parentRefs":[{"name":"edge"}],"rules":[{"backendRefs":[{"name":"web","port":80},{"group":"ecp.internal","kind":"Cluster"}]}]}`)
+	f.Add(`{"listeners":[{"tls":{"certificateRefs":[{"name":"<tls>","namespace":7},null]}}]}`)
+	f.Fuzz(func(t *testing.T, spec string) {
+		var u unstructured.Unstructured
+		if u.UnmarshalJSON([]byte(`{"kind":"Gateway","metadata":{"namespace":"a","name":"b"},"spec":`+spec+`}`)) != nil || strings.Contains(spec, "-0") {
+			return // the API server would store -0.0 as 0
+		}
+		o := fromGatewayAPI(kindGateway, &u)
+		stored, err := parseDocument(o.document)
+		if err != nil || !same(o, stored) || len(stored.refs) != len(o.refs) {
+			t.Fatalf("%s is read back as %+v, %v", o.document, stored, err)
+		}
+		problems := map[string]string{}
+		for _, ref := range o.refs {
+			problems[ref.id] = spec
+		}
+		if marked, err := parseDocument(markSecrets(o, problems).document); err != nil || len(marked.refs) > 0 {
+			t.Errorf("marking leaves %+v, %v", marked, err)
+		}
+		rewordMessage(spec)
+	})
+}
