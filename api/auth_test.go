@@ -94,7 +94,7 @@ func TestPermissions(t *testing.T) {
 		"getHealth": "", "getReady": "", "getConsole": "", "getConsoleFile": "",
 		"getLogin": "", "startLogin": "", "redeemLogin": "", "logout": "", "getConsoleCallback": "",
 		"putTenant": "admin", "patchTenant": "admin", "deleteTenant": "admin", "transferLeader": "admin", "removeNode": "admin", "drainNode": "admin", "undrainNode": "admin", "demoteNode": "admin", "undemoteNode": "admin",
-		"getSnapshot": "admin", "putSnapshot": "admin", "streamClusterEvents": "admin", "openEventSocket": "admin",
+		"getProfile": "admin", "getSnapshot": "admin", "putSnapshot": "admin", "streamClusterEvents": "admin", "openEventSocket": "admin",
 		"putFleet": "operator", "patchFleet": "operator", "deleteFleet": "operator", "changeFleet": "operator", "rollbackFleet": "operator",
 		"pauseRollout": "operator", "resumeRollout": "operator", "promoteRollout": "operator", "abortRollout": "operator", "retryRollout": "operator",
 		"putReadOnly": "admin", "finalizeCluster": "admin",

@@ -329,6 +329,7 @@ func clusterRoutes() []Route {
 			[]string{"dry_run", "from_cluster", "force"},
 			(*Server).putSnapshot,
 		},
+		{get, clusterPath + "/profiles/{profile}", "getProfile", admin, ScopeCluster, KindLong, []string{"node", "seconds"}, (*Server).getProfile},
 		{get, clusterPath + "/events", "streamClusterEvents", admin, ScopeCluster, KindStream, streaming(), (*Server).clusterEvents},
 		{get, clusterPath + "/archive", "getArchive", viewer, ScopeAny, KindPlain, reading, read(getArchive)},
 		{get, clusterPath + "/read-only", "getReadOnly", viewer, ScopeAny, KindPlain, reading, read(getReadOnly)},

@@ -92,6 +92,9 @@ type Server struct {
 	steps    *coalescer[target, wire.RolloutStep]
 	unused   *coalescer[unusedQuery, []wire.UnusedResource]
 
+	// profiles holds one element for each profile that is being recorded.
+	profiles chan struct{}
+
 	hub     *feed.Hub
 	streams *stream.Server
 
@@ -128,6 +131,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		bodies: decode.NewBudgets(), hub: hub, translations: translations, draining: make(chan struct{}), stopped: make(chan struct{}),
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
+		profiles: make(chan struct{}, maxProfiles),
 	}
 	s.linter = &lint.Linter{Resources: deps.Resources, Gather: s.gather}
 	s.streams = stream.NewServer(stream.Config{

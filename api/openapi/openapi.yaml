@@ -1896,6 +1896,28 @@ paths:
           headers: *headers
           content: {application/json: {schema: {$ref: '#/components/schemas/NodeRemoved'}}}
         default: *problem
+  /api/v1/cluster/profiles/{profile}:
+    parameters:
+      - {name: profile, in: path, required: true, schema: {type: string, enum: [cpu, heap, goroutine]}}
+    get:
+      operationId: getProfile
+      tags: [cluster]
+      summary: Record a runtime profile of a node
+      description: |
+        The node that receives the request profiles itself, even if the cluster has no leader. It records one profile at a time
+        (409 `profile_running`), and stops recording if the client disconnects or the node shuts down. A heap profile starts with a
+        garbage collection. Profiles contain code locations and counts, but no memory contents or command-line arguments.
+      parameters:
+        - {name: seconds, in: query, schema: {type: integer, minimum: 1, maximum: 60}, description: 'Duration of a CPU profile, 10 by default; not allowed for other profiles'}
+        - {name: node, in: query, schema: {type: string}, description: 'ID of the node to profile. Any other node responds with 421 `wrong_node` and closes the connection, so that a retry through a load balancer can reach a different node'}
+      responses:
+        '200':
+          description: The profile, as a gzip-compressed protobuf message for `go tool pprof`
+          headers:
+            <<: *headers
+            Ecp-Node: {description: ID of the node that recorded the profile, required: true, schema: {type: string}}
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        default: *problem
   /api/v1/cluster/nodes/{node}/drain:
     parameters:
       - {name: node, in: path, required: true, schema: {$ref: '#/components/schemas/FreeName'}}
@@ -2333,9 +2355,10 @@ components:
         | 401, 403 | `unauthenticated`, `forbidden` |
         | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `document_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found`, `agent_not_found` |
         | 405, 408, 426 | `method_not_allowed`; `request_timeout`, `too_slow` (ends a stream; never an HTTP status); `upgrade_required` |
-        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `address_conflict`, `generated_resource`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled` |
+        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `address_conflict`, `generated_resource`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
         | 410 | `epoch_changed`, `events_gone` |
         | 413, 415, 422 | `body_too_large`, `unsupported_media_type`, `idempotency_mismatch` or `apply_failed` |
+        | 421 | `wrong_node` |
         | 429 | `too_many_requests` |
         | 500 | `internal` |
         | 503 | `no_leader`, `not_leader`, `unavailable`, `timeout`, `outbox_full`, `read_only`, `secrets_disabled`, `archive_unavailable`, `archive_disabled`, `too_many_streams`, `provider_unavailable` |
@@ -2383,6 +2406,8 @@ components:
         - secret_taken
         - key_missing
         - node_not_found
+        - wrong_node
+        - profile_running
         - method_not_allowed
         - request_timeout
         - too_slow

@@ -70,6 +70,8 @@ const (
 	CodeKeyMissing          Code = "key_missing"           // none of the node's keys can decrypt this version of the secret
 	CodeProxyConnected      Code = "proxy_connected"       // a connected proxy cannot be deleted
 	CodeNodeNotFound        Code = "node_not_found"        // the node is not a member of the cluster
+	CodeWrongNode           Code = "wrong_node"            // the request for a profile reached a different node than the one it names
+	CodeProfileRunning      Code = "profile_running"       // the node is already recording a profile
 	CodeWouldLoseQuorum     Code = "would_lose_quorum"     // the remaining live voters would not form a quorum
 	CodeLevelUnsupported    Code = "level_unsupported"     // a node does not support the feature level or is unreachable
 	CodeNotFinalized        Code = "not_finalized"         // the cluster's feature level is too low; finalize the upgrade
@@ -127,8 +129,10 @@ func (c Code) Status() int {
 		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout,
 		CodeAddressConflict, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
-		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled:
+		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning:
 		return http.StatusConflict
+	case CodeWrongNode:
+		return http.StatusMisdirectedRequest
 	case CodeTooManyRequests:
 		return http.StatusTooManyRequests
 	case CodeUpgradeRequired:

@@ -34,7 +34,11 @@ backup. An existing file is only overwritten with --force.`,
 		if _, err := os.Lstat(args[0]); err == nil && !force {
 			return fmt.Errorf("%s already exists; use --force to overwrite it", args[0])
 		}
-		b, err := saveBackup(cmd.Context(), c, minIndex, args[0])
+		var b *client.Backup
+		err := saveFile(args[0], func(f *os.File) (err error) {
+			b, err = c.Backup(cmd.Context(), minIndex, f)
+			return err
+		})
 		if err == nil && verify {
 			err = verifyBackup(cmd.Context(), c, b, args[0])
 		}
@@ -49,22 +53,21 @@ backup. An existing file is only overwritten with --force.`,
 	return cmd
 }
 
-// saveBackup writes a backup to a temporary file, syncs it, and renames it.
-func saveBackup(ctx context.Context, c *client.Client, minIndex uint64, path string) (*client.Backup, error) {
+// saveFile calls write with a temporary file, syncs the file, and renames it to path.
+func saveFile(path string, write func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	b, err := c.Backup(ctx, minIndex, f)
-	if err != nil {
-		return nil, err
+	if err := write(f); err != nil {
+		return err
 	}
 	if err := f.Sync(); err != nil {
-		return nil, err
+		return err
 	}
-	return b, os.Rename(f.Name(), path)
+	return os.Rename(f.Name(), path)
 }
 
 // verifyBackup lets a node read the file. That node may have other keys than the node that made the backup: only the

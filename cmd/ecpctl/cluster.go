@@ -46,6 +46,7 @@ func (a *app) clusterCommand() *cobra.Command {
 		a.clusterPromote(),
 		a.clusterReadOnly(),
 		a.clusterFinalize(),
+		a.clusterProfile(),
 	)
 	return cmd
 }

@@ -41,6 +41,7 @@ func (a *app) flagCompleters() map[string]completer {
 		},
 
 		"--output":                   oneOf("table json yaml"),
+		"cluster profile --node":     a.remote(nodeIDs),
 		"--strategy":                 oneOf("prove canary zones now"),
 		"--role":                     oneOf("viewer operator admin"),
 		"--kind":                     oneOf(eventKinds),
@@ -110,6 +111,7 @@ func (a *app) argumentCompleters() map[string]completer {
 	first(a.remote(certificateNames), "certificates put", "certificates renew", "certificates delete")
 	first(a.remote(bindingNames), "bindings put", "bindings delete")
 	first(a.remote(tokenNames), "token revoke")
+	first(oneOf("cpu heap goroutine"), "cluster profile")
 	first(a.remote(nodeIDs), "cluster transfer", "cluster remove", "cluster drain", "cluster undrain", "cluster promote")
 	return all
 }

@@ -72,6 +72,7 @@ var limitSections = []struct {
 		"api/internal/explain.maxBackends", "api/internal/explain.maxEndpoints", "api/internal/explain.maxSkipped",
 		"api/internal/explain.maxMappedRoutes", "api.maxMapTerms",
 	}},
+	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
 	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane.maxFleetSeries", "cmd/envoy-control-plane.maxRenewedSeries"}},
 }
 
