@@ -37,6 +37,8 @@ type bisection struct {
 	groups [][]string
 	// suspectAll makes the next batch, whatever it contains, the subject of a search.
 	suspectAll bool
+	// searching lasts from a failed rollout until its last group has been tried.
+	searching bool
 	// late means that the failure came after all proxies had the revision, so a trial has passed
 	// only when it is stable.
 	late bool
@@ -92,33 +94,39 @@ func (f *fleet) nextChanges() []string {
 			return group
 		}
 	}
-	f.late = false
+	f.searching, f.late = false, false
 	changes := slices.DeleteFunc(f.plan.changes(), isDone)
 	return changes[:min(len(changes), maxBatch)]
 }
 
 func halves(ids []string) [][]string { return [][]string{ids[:len(ids)/2], ids[len(ids)/2:]} }
 
-// awaitsStable reports whether a search must wait for the bake time of its last trial.
-func (f *fleet) awaitsStable(p progress) bool {
-	return f.late && !p.stable && p.pending == "" && p.connected
+// awaitsVerdict reports whether the last trial of a search has neither passed nor failed. If the next
+// group were added to it, a failure could be blamed on neither, and the search would never end.
+func (f *fleet) awaitsVerdict(p progress) bool {
+	return f.searching && !p.failed && (p.pending != "" || f.late && !p.stable)
 }
 
 // recover decides how to continue after a failed rollout.
 func (f *fleet) recover(ctx context.Context, p progress) error {
-	base := f.stored
+	revision := f.revision
 	if p.State == wire.RolloutPaused { // the nodes have not rolled back
-		var err error
-		if base, err = f.load(ctx, p.From); err != nil {
-			return err
-		}
+		revision = p.From
+	}
+	base, err := f.load(ctx, revision)
+	if err != nil {
+		return err
+	}
+	idle, err := f.idleRoutes(ctx, base, revision, p.To)
+	if err != nil {
+		return err
 	}
 	f.Log.Warn("a rollout failed", "fleet", f.name, "cause", p.cause())
 	t, late := f.last, !p.Spread.IsZero()
-	f.base, f.plan, f.handled, f.rolledBack, f.late = base, nil, p.To, len(base) > 0, f.late || late
-	switch idle := f.idleRoutes(); {
+	f.base, f.plan, f.handled, f.rolledBack = base, nil, p.To, len(base) > 0
+	f.searching, f.late = true, f.late || late
+	switch {
 	case len(idle) > 0:
-		f.base = maps.Clone(base)
 		maps.DeleteFunc(f.base, func(id string, _ *object) bool { return idle[id] })
 		f.suspectAll = true
 	case t.revision == p.To && t.immediate:
@@ -131,22 +139,32 @@ func (f *fleet) recover(ctx context.Context, p progress) error {
 	return nil
 }
 
-// idleRoutes returns the stored routes that are attached to no listener, if a Gateway, ListenerSet or
-// Namespace is about to change. Such a route has never been tried, so the change that attaches it
-// would get the blame. Removing it costs no traffic, and makes it a change of its own.
-func (f *fleet) idleRoutes() map[string]bool {
-	v, idle := newView(f.objects), map[string]bool{}
-	owners, _ := v.listenerOwners(f.gatewayOf(f.name), nil)
-	if !v.revokes(f.base) && !slices.ContainsFunc(owners, func(o *object) bool { return !same(o, f.base[o.id]) }) {
-		return nil
-	}
-	for id, o := range f.base {
+// idleRoutes returns the routes in base that are attached to no listener, if the failed revision has
+// changed a Gateway, ListenerSet or Namespace. Such a route has never been tried, so the change that
+// attaches it would get the blame. Removing it costs no traffic, and makes it a change of its own.
+func (f *fleet) idleRoutes(ctx context.Context, base documents, revision, failed uint64) (map[string]bool, error) {
+	idle := map[string]bool{}
+	for id, o := range base {
 		isAccepted := func(p gatewayv1.RouteParentStatus) bool { return meta.IsStatusConditionTrue(p.Conditions, accepted) }
 		if isRoute(o.kind) && !slices.ContainsFunc(decode[gatewayv1.RouteStatus](o.status).Parents, isAccepted) {
 			idle[id] = true
 		}
 	}
-	return idle
+	if len(idle) == 0 {
+		return nil, nil
+	}
+	diff, err := f.API.Diff(ctx, f.name, failed, client.DiffQuery{From: &revision})
+	if client.CodeOf(err) == wire.CodeRevisionNotFound { // the fleet keeps too little history to tell
+		return nil, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("read the changes in revision %d: %w", failed, err)
+	}
+	for _, c := range diff.Documents {
+		if kind := kindOf(c.Name); hasListeners(kind) && c.Op != wire.OpRemoved || kind == kindNamespace && c.Op == wire.OpUpdated {
+			return idle, nil
+		}
+	}
+	return nil, nil
 }
 
 // failed holds the change of a failed trial, or splits its changes.

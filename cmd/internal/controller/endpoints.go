@@ -171,6 +171,6 @@ func (l *leader) auditEndpoints(ctx context.Context) error {
 			listed[e.Service] = hash(encode(decode[assignment](e.Resource)))
 		}
 	}
-	l.endpoints.audit(began, listed)
+	l.endpoints.audit(began, listed, func(stored *string, listed string) { *stored = listed })
 	return nil
 }

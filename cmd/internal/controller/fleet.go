@@ -51,8 +51,8 @@ type plan struct {
 	*selection
 
 	gateway *object // nil if the fleet must be removed
-	// revokes means that the selection may take access away, and must be written immediately.
-	revokes bool
+	// urgent means that the selection deletes something or may revoke access, which must not wait.
+	urgent bool
 }
 
 func (f *fleet) wake() {
@@ -95,6 +95,9 @@ func (l *leader) syncFleet(ctx context.Context, name string) error {
 	}
 	if err := f.updateHolds(ctx, remote); err != nil {
 		return err
+	}
+	if f.dependencies.Load() == nil { // only now does the view include those of the held changes
+		f.dependencies.Store(new(maps.Clone(f.plan.view.seen)))
 	}
 	return f.advance(ctx, remote, p)
 }
@@ -140,6 +143,7 @@ func (f *fleet) forget() {
 	delete(f.fleets, f.name)
 	f.mu.Unlock()
 	f.metrics.held.DeleteLabelValues(f.name)
+	f.collectGarbage()
 	for id := range f.reporter.latest().statuses {
 		f.statusQueue.Add(id)
 	}
@@ -199,17 +203,18 @@ func (f *fleet) makePlan(ctx context.Context) error {
 	if err := f.secrets.syncAll(ctx, slices.Collect(maps.Keys(secrets))); err != nil {
 		return err
 	}
+	previous := maps.Clone(f.base)
 	for _, o := range owners {
-		problems := map[string]string{}
-		for _, ref := range v.permittedSecrets(o) {
-			problems[ref.id] = f.secretProblem(ref)
+		v.marked[o.id] = markSecrets(o, f.secretProblems(v, o))
+		if old := previous[o.id]; old != nil { // a deleted Secret must leave a held Gateway too
+			previous[o.id] = markSecrets(old, f.secretProblems(v, old))
 		}
-		v.marked[o.id] = markSecrets(o, problems)
 	}
-	f.plan = &plan{selection: selectDocuments(v, gateway, f.base, acceptNone), gateway: gateway}
-	f.plan.revokes = gateway == nil || v.revokes(f.base)
+	f.plan = &plan{selection: selectDocuments(v, gateway, previous, acceptNone), gateway: gateway}
+	for id, o := range f.base {
+		f.plan.urgent = f.plan.urgent || !same(o, f.plan.documents[id])
+	}
 	f.need(f.plan.endpoints, secrets)
-	f.dependencies.Store(new(maps.Clone(v.seen)))
 	return nil
 }
 
@@ -220,6 +225,7 @@ func (f *fleet) need(endpoints, secrets map[string]bool) {
 	old := f.needs.Swap(&needs{endpoints, secrets})
 	if old == nil {
 		old = &needs{}
+		f.collectGarbage()
 	}
 	for q, sets := range map[*queue][2]map[string]bool{
 		f.endpoints.queue: {old.endpoints, endpoints}, f.secrets.queue: {old.secrets, secrets},
@@ -237,7 +243,7 @@ func (f *fleet) need(endpoints, secrets map[string]bool) {
 // advance makes the next write, if one is due.
 func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) error {
 	// Each revision restarts the rollout, so changes are batched until the previous one is over.
-	busy := p.running || f.awaitsStable(p)
+	busy := p.running || f.awaitsVerdict(p)
 	if !p.running {
 		f.publish(f.outcome(p))
 	}
@@ -247,8 +253,10 @@ func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) err
 	}
 	removals := !f.plan.documents.equal(f.base) || f.rolledBack && !f.base.equal(f.stored)
 	switch {
-	case removals && (f.plan.revokes || !busy && (f.rolledBack || len(f.groups) > 0)):
+	case removals && (f.plan.urgent || !busy) && (f.rolledBack || f.suspectAll || len(f.groups) > 0):
 		return f.write(ctx, p, nil)
+	case f.plan.urgent:
+		// The waiting changes go along, because one of them may replace what is removed.
 	case busy:
 		f.fleetQueue.AddAfter(f.name, p.pollAfter())
 		return nil
@@ -322,7 +330,7 @@ func (f *fleet) prepare(ctx context.Context, changes []string) (*selection, erro
 		accepted[id] = true
 	}
 	// A new Service or policy that only a change leads to is part of that change.
-	target := selectDocuments(f.plan.view, f.plan.gateway, f.base, func(id string) bool {
+	target := selectDocuments(f.plan.view, f.plan.gateway, f.plan.previous, func(id string) bool {
 		return accepted[id] || f.plan.postponed[id] == nil
 	})
 	// The target has more dependencies, and one of them may have changed since it was read.

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -65,7 +66,10 @@ func (f *fleet) hold(o *object, fingerprint string, h hold) {
 	h.message = truncate(strings.Join(strings.Fields(h.message), " "), maxLabelValue-len(o.id)-1)
 	f.holds.byFingerprint[fingerprint] = heldChange{id: o.id, hold: h, since: time.Now()}
 	f.Log.Warn("holding back a change", "fleet", f.name, "object", o.id, "reason", h.reason, "message", h.message)
-	f.recorder.Eventf(o.reference(), corev1.EventTypeWarning, h.reason, "This version is not served by fleet %s: %s", f.name, h.message)
+	// A refused change is tried again after a restart, when its status already has the message.
+	if !bytes.Contains(o.status, bytes.Trim(encode(h.message), `"`)) {
+		f.recorder.Eventf(o.reference(), corev1.EventTypeWarning, h.reason, "This version is not served by fleet %s: %s", f.name, h.message)
+	}
 }
 
 // updateHolds releases the holds of objects that have changed, and keeps the fleet's labels in step.

@@ -202,6 +202,14 @@ func (l *leader) track(name string) *fleet {
 	return l.fleets[name]
 }
 
+// collectGarbage queues all endpoints and secrets, once every fleet knows which of them it needs.
+func (l *leader) collectGarbage() {
+	if !slices.ContainsFunc(l.allFleets(), func(f *fleet) bool { return f.needs.Load() == nil }) {
+		l.endpoints.addAll()
+		l.secrets.addAll()
+	}
+}
+
 // audit reads the tenant, and queues everything that may differ from the cluster.
 func (l *leader) audit(ctx context.Context) error {
 	foreign := map[string]bool{}
@@ -226,11 +234,14 @@ func (l *leader) audit(ctx context.Context) error {
 	return err
 }
 
-// watchTenant queues each fleet in which something happens. Audits make up for missed events.
+// watchTenant queues every fleet, and then each one in which something happens.
 func (l *leader) watchTenant(ctx context.Context) {
-	query := client.EventQuery{Kinds: []string{
+	query := client.EventQuery{SinceIndex: l.API.Index(), Kinds: []string{
 		"fleet_put", "fleet_deleted", "revision_created", "rollout_moved", "proxy_connected", "proxy_disconnected",
 	}}
+	for _, f := range l.allFleets() {
+		l.fleetQueue.Add(f.name)
+	}
 	for event, err := range l.API.Events(ctx, query) {
 		if err != nil {
 			if ctx.Err() == nil && client.CodeOf(err) != wire.CodeUnavailable {
@@ -241,8 +252,5 @@ func (l *leader) watchTenant(ctx context.Context) {
 		if l.fleet(event.Fleet) != nil {
 			l.fleetQueue.Add(event.Fleet)
 		}
-	}
-	for _, f := range l.allFleets() {
-		l.fleetQueue.Add(f.name)
 	}
 }

@@ -121,11 +121,11 @@ func (m *mirror[T]) addAll() {
 
 // audit replaces what the mirror knows with a listing of the tenant, and queues every resource. It
 // ignores the listing for resources that have been written since it began.
-func (m *mirror[T]) audit(began time.Time, listed map[string]T) {
+func (m *mirror[T]) audit(began time.Time, listed map[string]T, replace func(stored *T, listed T)) {
 	for _, name := range slices.AppendSeq(m.names(), maps.Keys(listed)) {
 		e := m.lock(name)
 		if e.written.Before(began) {
-			e.stored = listed[name]
+			replace(&e.stored, listed[name])
 		}
 		e.mu.Unlock()
 		m.queue.Add(name)

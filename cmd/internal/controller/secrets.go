@@ -144,19 +144,24 @@ func (l *leader) auditSecrets(ctx context.Context, isOwn func(fleet string) bool
 		}
 		listed[s.Name] = stored
 	}
-	l.secrets.audit(began, listed)
+	// A refusal is kept, or each audit would report it again.
+	l.secrets.audit(began, listed, func(stored *storedSecret, listed storedSecret) {
+		stored.fingerprints, stored.fleets = listed.fingerprints, listed.fleets
+	})
 	return nil
 }
 
-// secretProblem says why a fleet cannot use a Secret that it may refer to, or returns "".
-func (f *fleet) secretProblem(ref reference) string {
-	if f.objects.get(ref.id) == nil {
-		return fmt.Sprintf("%s does not exist, or is not of type %s", ref.id, corev1.SecretTypeTLS)
+// secretProblems says, by ID, why the fleet cannot use Secrets that an object may refer to.
+func (f *fleet) secretProblems(v *view, o *object) map[string]string {
+	problems := map[string]string{}
+	for name, ref := range v.permittedSecrets(o) {
+		if f.objects.get(ref.id) == nil {
+			problems[ref.id] = fmt.Sprintf("%s does not exist, or is not of type %s", ref.id, corev1.SecretTypeTLS)
+		} else if stored := f.secrets.get(name); !stored.allows(f.name) {
+			problems[ref.id] = fmt.Sprintf("%s cannot be used: %s", ref.id, stored.problem)
+		}
 	}
-	if stored := f.secrets.get(wire.ScopedName(ref.namespace, ref.name)); !stored.allows(f.name) {
-		return fmt.Sprintf("%s cannot be used: %s", ref.id, stored.problem)
-	}
-	return ""
+	return problems
 }
 
 // markSecrets returns a Gateway or ListenerSet in which the references to unusable Secrets are

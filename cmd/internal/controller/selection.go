@@ -61,9 +61,9 @@ func (v *view) attached(kind, id string) []*object {
 	return found
 }
 
-// grant reports whether a reference is permitted, and returns the ReferenceGrant if it needs one. The
+// grants reports whether a reference is permitted, and returns the ReferenceGrants that permit it. The
 // nodes make the same check; this one keeps other teams' Secrets and endpoints out of the fleet.
-func (v *view) grant(from *object, to reference) (grant *object, permitted bool) {
+func (v *view) grants(from *object, to reference) (grants []*object, permitted bool) {
 	if from.Namespace == to.namespace {
 		return nil, true
 	}
@@ -75,11 +75,11 @@ func (v *view) grant(from *object, to reference) (grant *object, permitted bool)
 		toMatches := slices.ContainsFunc(spec.To, func(x gatewayv1.ReferenceGrantTo) bool {
 			return x.Group == "" && string(x.Kind) == to.kind && cmp.Or(string(ptr.Deref(x.Name, "")), to.name) == to.name
 		})
-		if fromMatches && toMatches && (grant == nil || g.id < grant.id) {
-			grant = g
+		if fromMatches && toMatches {
+			grants = append(grants, g)
 		}
 	}
-	return grant, grant != nil
+	return grants, grants != nil
 }
 
 // fingerprint identifies the current version of an object together with that of its dependencies. A
@@ -120,6 +120,8 @@ type selection struct {
 	view     *view
 	previous documents
 	accept   func(id string) bool
+	// revokes means that a ReferenceGrant in previous has been changed or deleted.
+	revokes bool
 }
 
 // selectDocuments collects a Gateway, which may be nil, with everything that attaches to it and
@@ -127,11 +129,15 @@ type selection struct {
 // postponed unless accept returns true. References are followed from the version that is selected,
 // so a postponed route keeps its backends.
 //
-// Removals are never postponed. Neither are ReferenceGrants and Namespaces, which can revoke access.
+// Removals are never postponed. Neither are changes to Namespaces and ReferenceGrants, which can
+// revoke access. A new grant is an ordinary change, unless it may replace a revoked one.
 func selectDocuments(v *view, gateway *object, previous documents, accept func(id string) bool) *selection {
 	s := &selection{
 		documents: make(documents, len(previous)), postponed: documents{}, endpoints: map[string]bool{},
 		view: v, previous: previous, accept: accept,
+	}
+	for id, o := range previous {
+		s.revokes = s.revokes || o.kind == kindGrant && !same(o, v.get(id))
 	}
 	s.add(gateway)
 	return s
@@ -142,8 +148,8 @@ func (s *selection) add(current *object) {
 		return
 	}
 	current = cmp.Or(s.view.marked[current.id], current)
-	o := current
-	if previous := s.previous[o.id]; !same(previous, o) && o.kind != kindGrant && o.kind != kindNamespace && !s.accept(o.id) {
+	o, urgent := current, current.kind == kindNamespace || current.kind == kindGrant && s.revokes
+	if previous := s.previous[o.id]; !same(previous, o) && !urgent && !s.accept(o.id) {
 		s.postponed[o.id], o = current, previous
 	}
 	if o != nil {
@@ -170,11 +176,13 @@ func (s *selection) addDependencies(o *object) {
 		}
 	}
 	for _, ref := range o.refs {
-		grant, permitted := s.view.grant(o, ref)
+		grants, permitted := s.view.grants(o, ref)
 		if !permitted {
 			continue
 		}
-		s.add(grant)
+		for _, grant := range grants {
+			s.add(grant)
+		}
 		s.add(s.view.get(ref.id))
 		if ref.kind == kindService && s.documents[ref.id] != nil {
 			s.endpoints[endpointsName(ref.namespace, ref.name, ref.port)] = true
@@ -182,22 +190,13 @@ func (s *selection) addDependencies(o *object) {
 	}
 }
 
-// changes returns the IDs of the postponed objects, with parents before their routes.
+// changes returns the IDs of the postponed objects, with each kind before those that need it.
 func (s *selection) changes() []string {
-	rank := func(id string) int { return -slices.Index([]string{kindListenerSet, kindGateway}, kindOf(id)) }
+	lastFirst := []string{kindService, kindPolicy, kindListenerSet, kindGateway, kindConfigMap, kindGrant}
+	rank := func(id string) int { return -slices.Index(lastFirst, kindOf(id)) } // routes are not listed
 	return slices.SortedFunc(maps.Keys(s.postponed), func(a, b string) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a, b))
 	})
-}
-
-// revokes reports whether a ReferenceGrant or a Namespace among the documents has changed.
-func (v *view) revokes(stored documents) bool {
-	for id, o := range stored {
-		if (o.kind == kindGrant || o.kind == kindNamespace) && !same(o, v.get(id)) {
-			return true
-		}
-	}
-	return false
 }
 
 // listenerOwners returns the current and previous versions of a Gateway, which may be nil, and of
@@ -223,7 +222,7 @@ func (v *view) permittedSecrets(o *object) map[string]reference {
 			continue
 		}
 		v.get(ref.id) // records the dependency
-		if _, permitted := v.grant(o, ref); permitted {
+		if _, permitted := v.grants(o, ref); permitted {
 			found[wire.ScopedName(ref.namespace, ref.name)] = ref
 		}
 	}

@@ -132,7 +132,7 @@ func TestPostponedRouteKeepsItsBackendUntilTheGrantIsRevoked(t *testing.T) {
 	stored := selectFrom(all, nil, true).documents
 	put(t, all, routeTo("name: web"))
 	s := selectFrom(all, stored, false)
-	if !s.documents.equal(stored) || s.view.revokes(stored) {
+	if !s.documents.equal(stored) || s.revokes {
 		t.Errorf("a postponed change has altered the documents: %v", slices.Sorted(maps.Keys(s.documents)))
 	}
 	wantKeys(t, "postponed", s.postponed, "HTTPRoute/shop/web")
@@ -141,7 +141,7 @@ func TestPostponedRouteKeepsItsBackendUntilTheGrantIsRevoked(t *testing.T) {
 	if err := all[kindGrant].GetIndexer().Delete(stored["ReferenceGrant/db/shop"]); err != nil {
 		t.Fatal(err)
 	}
-	if s = selectFrom(all, stored, false); !s.view.revokes(stored) {
+	if s = selectFrom(all, stored, false); !s.revokes {
 		t.Error("removing the grant is not a revocation")
 	}
 	wantKeys(t, "documents without the grant", s.documents, "Gateway/infra/edge HTTPRoute/shop/web")
