@@ -25,6 +25,9 @@
 // adds a real Envoy, and compares a change to one HTTPRoute with a raw route configuration. With
 // --kubernetes, it compares the Kubernetes controller with Traefik, using a real API server.
 //
+// The isolation command measures one tenant's writes while another tenant loads the cluster. Its
+// ratios are relative to the same writes beside busy loops.
+//
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the
 // order. A server's CPU and memory usage come from /proc, and its network traffic from the sockets'
 // TCP_INFO. Servers and clients share the machine, so ratios are more meaningful than absolute

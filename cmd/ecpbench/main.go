@@ -65,6 +65,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
   ecpbench connect --streams 10000 -o json
   ecpbench write
   ecpbench failover --kills 200
+  ecpbench isolation
   ecpbench sources
   ecpbench routes
   ecpbench agents`,
@@ -73,11 +74,11 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(*cobra.Command, []string) error {
-			return misuse("specify a command: agents, connect, failover, fanout, routes, sources, write")
+			return misuse("specify a command: agents, connect, failover, fanout, isolation, routes, sources, write")
 		},
 	}
 	root.AddCommand(a.fanoutCommand(), a.connectCommand(), a.writeCommand(), a.failoverCommand(), a.sourcesCommand(), a.routesCommand(),
-		a.agentsCommand(), a.serverCommand(), a.newcomersCommand())
+		a.agentsCommand(), a.isolationCommand(), a.serverCommand(), a.newcomersCommand())
 	return root
 }
 
