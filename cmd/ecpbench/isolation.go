@@ -50,6 +50,7 @@ beside three equally busy neighbours:
 Ratios are relative to the busy loops. The loads are:
 
   small      64 clients write a few endpoints each
+  medium     24 clients replace a service's endpoints with a body of a tenth of --large bytes
   endpoints  6 clients replace a service's endpoints with a body of --large bytes
   resources  3 clients change every cluster of a fleet with a body of --large bytes
   documents  3 clients change every HTTPRoute of a fleet with a body of a twentieth of that size
@@ -97,6 +98,15 @@ type isolationSample struct {
 	accepted, rejected float64            // requests of the noisy tenant per second
 }
 
+func (s *isolationSample) progress() string {
+	var parts []string
+	for _, beside := range []string{besideLoops, besideCluster, besideTenant} {
+		p99 := quantiles("", "ms", time.Millisecond, []writes{s.quiet[beside]}, func(w writes) []time.Duration { return w.latencies })[1]
+		parts = append(parts, fmt.Sprintf("%s ms (%s)", short(p99.Value), beside))
+	}
+	return "p99 " + strings.Join(parts, ", ")
+}
+
 func (o *isolationOptions) measure(ctx context.Context, r *clusterRun) error {
 	samples, err := runRounds(r.app, r.rounds, o.loads, func(load string) (*isolationSample, error) {
 		return withCluster(ctx, r, threenodes.ECP, false, func(ctx context.Context, shared *threenodes.Cluster) (*isolationSample, error) {
@@ -104,7 +114,7 @@ func (o *isolationOptions) measure(ctx context.Context, r *clusterRun) error {
 				return o.measureLoad(ctx, r, load, shared, other)
 			})
 		})
-	}, func(s *isolationSample) string { return "the quiet tenant wrote " + s.quiet[besideTenant].progress() })
+	}, (*isolationSample).progress)
 	if err != nil {
 		return err
 	}

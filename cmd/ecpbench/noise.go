@@ -38,7 +38,7 @@ type noisyRequest struct {
 	body         []byte
 }
 
-func noiseNames() []string { return []string{"small", "endpoints", "resources", "documents", "reads"} }
+func noiseNames() []string { return []string{"small", "medium", "endpoints", "resources", "documents", "reads"} }
 
 // newNoise returns a load whose large requests or responses have about size bytes.
 func newNoise(name string, size int) noise {
@@ -62,6 +62,8 @@ func newNoise(name string, size int) noise {
 	switch name {
 	case "small":
 		return noise{clients: 64, request: endpoints(400)}
+	case "medium":
+		return noise{clients: 8 * threenodes.Members, request: endpoints(size / 10)}
 	case "endpoints":
 		return noise{clients: 2 * threenodes.Members, request: endpoints(size)}
 	case "resources":
