@@ -22,7 +22,8 @@ type builder struct {
 	env        recorder
 	// byKind has the documents of each kind in order of precedence.
 	byKind map[string][]*document.Document
-	byID   map[string]*document.Document
+	// byID has the Namespaces and ConfigMaps, which are only looked up.
+	byID map[string]*document.Document
 
 	grants    map[grant]bool
 	caBundles map[string]string // by ID of the ConfigMap; "" if it is invalid
@@ -41,21 +42,42 @@ type builder struct {
 func newBuilder(ctx context.Context, in Input) *builder {
 	b := &builder{
 		ctx: ctx, kubernetes: in.KubernetesSemantics, env: recorder{newAnswers(), in.Environment},
-		byKind: map[string][]*document.Document{}, byID: make(map[string]*document.Document, len(in.Documents)),
+		byKind: map[string][]*document.Document{}, byID: map[string]*document.Document{},
 		grants: map[grant]bool{}, caBundles: map[string]string{}, services: map[string]*service{},
 		parents: map[string]*parent{}, ports: map[portKey]*port{}, bound: map[portKey]*port{},
 		endpoints: map[string]Location{}, status: make(map[string]func() any, len(in.Documents)),
 	}
 	for _, doc := range in.Documents {
 		kind := kindOf(doc.ID)
-		b.byKind[kind], b.byID[doc.ID] = append(b.byKind[kind], doc), doc
+		if b.byKind[kind] = append(b.byKind[kind], doc); kind == "Namespace" || kind == "ConfigMap" {
+			b.byID[doc.ID] = doc
+		}
 	}
 	for _, docs := range b.byKind {
-		slices.SortFunc(docs, func(x, y *document.Document) int {
-			return cmp.Or(cmp.Compare(created(x), created(y)), cmp.Compare(x.ID, y.ID))
-		})
+		sortByPrecedence(docs)
 	}
 	return b
+}
+
+// sortByPrecedence reads each creation time only once, since that costs more than a comparison.
+func sortByPrecedence(docs []*document.Document) {
+	type dated struct {
+		created int64
+		doc     *document.Document
+	}
+	all := make([]dated, len(docs))
+	for i, doc := range docs {
+		all[i] = dated{created(doc), doc}
+	}
+	slices.SortFunc(all, func(x, y dated) int {
+		if x.created != y.created {
+			return cmp.Compare(x.created, y.created)
+		}
+		return strings.Compare(x.doc.ID, y.doc.ID)
+	})
+	for i, x := range all {
+		docs[i] = x.doc
+	}
 }
 
 // created returns a document's creation time. A document without one counts as the newest, as it

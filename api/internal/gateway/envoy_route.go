@@ -59,16 +59,16 @@ const million = 1_000_000
 
 // compileRoute returns the matches of an HTTPRoute or GRPCRoute.
 func (g *generator) compileRoute(t *routeTable, l *listener, r *route) []compiledMatch {
-	if matches, done := t.compiled[r]; done {
-		return matches
+	if r.table == t {
+		return r.matches
 	}
 	t.uses.documents = append(t.uses.documents, r.id)
 	branches := make([][]branch, len(r.rules))
 	for i, x := range r.rules {
 		branches[i] = g.branches(t, l, x)
 	}
-	t.compiled[r] = g.cache.lookUp(r, l, branches, func() []compiledMatch { return g.encodeRoute(l, r, branches) })
-	return t.compiled[r]
+	r.table, r.matches = t, g.cache.routes.lookUp(r, l, branches, func() []compiledMatch { return g.encodeRoute(l, r, branches) })
+	return r.matches
 }
 
 // encodeRoute has no side effects, and its result depends only on what [routeCache] compares.

@@ -25,14 +25,13 @@ type routeTable struct {
 	uses          *usage
 	rawFilters    map[string]bool
 	hasChallenges bool
-	// compiled has the matches of each route. They are the same for all listeners of a table.
-	compiled map[*route][]compiledMatch
 }
 
+// newRouteTable begins a table, which has the shared buffer until it is passed to addRouteTable.
 func (g *generator) newRouteTable(name string) *routeTable {
 	return &routeTable{
-		name: name, body: g.marshal(&routev3.RouteConfiguration{Name: name}),
-		uses: newUsage(), rawFilters: map[string]bool{}, compiled: map[*route][]compiledMatch{},
+		name: name, body: append(g.cache.buffer[:0], g.marshal(&routev3.RouteConfiguration{Name: name})...),
+		uses: newUsage(), rawFilters: map[string]bool{},
 	}
 }
 
@@ -140,7 +139,8 @@ func (g *generator) matchesFor(t *routeTable, l *listener, hostname string) (mat
 	if l == nil {
 		return nil
 	}
-	seen, pending := map[*route]bool{}, 0
+	pending := 0
+	g.virtualHosts++
 	for pattern := range covering(hostname) {
 		start := len(matches)
 		for _, r := range l.routes[pattern] {
@@ -148,10 +148,10 @@ func (g *generator) matchesFor(t *routeTable, l *listener, hostname string) (mat
 			if !g.charge(1) || g.size+pending > maxGeneratedBytes {
 				return matches
 			}
-			if seen[r] {
+			if r.virtualHost == g.virtualHosts {
 				continue
 			}
-			seen[r] = true
+			r.virtualHost = g.virtualHosts
 			for _, m := range g.compileRoute(t, l, r) {
 				matches, pending = append(matches, m), pending+len(m.routes)
 			}
@@ -163,6 +163,7 @@ func (g *generator) matchesFor(t *routeTable, l *listener, hostname string) (mat
 
 func (g *generator) addRouteTable(t *routeTable) *routeTable {
 	body := slices.Concat(t.body, g.marshal(&routev3.RouteConfiguration{IgnorePortInHostMatching: true}))
+	g.cache.buffer, t.body = t.body, nil
 	g.add(fsm.TypeRoute, t.name, body, t.uses)
 	return t
 }

@@ -33,9 +33,11 @@ type generator struct {
 	shadowed map[*route]bool
 	// defaultRetry and retryBuffer are encoded fields of VirtualHost.
 	defaultRetry, retryBuffer []byte
+	// virtualHosts counts the virtual hosts that have been begun.
+	virtualHosts int
 	// scratch is the buffer for the virtual host that is being encoded.
 	scratch []byte
-	cache   routeCache
+	cache   *Translator
 }
 
 type resourceKey struct{ typeURL, name string }
@@ -59,7 +61,7 @@ func (u *usage) refer(kind fsmpb.Reference_Kind, name string) {
 	u.references[reference{kind, name}] = true
 }
 
-func newGenerator(b *builder, cache routeCache) *generator {
+func newGenerator(b *builder, cache *Translator) *generator {
 	g := &generator{builder: b, sources: map[resourceKey][]string{}, shadowed: map[*route]bool{}, cache: cache}
 	retry := g.retryPolicy(connectionFailures, defaultRetries)
 	// Envoy keeps reading an upload while it waits to retry, and answers 507 if the buffer fills up.
@@ -93,7 +95,7 @@ func (g *generator) generate() error {
 func (l *listener) releaseRules() {
 	for _, routes := range l.routes {
 		for _, r := range routes {
-			r.rules, r.backends = nil, nil
+			r.rules, r.backends, r.table, r.matches = nil, nil, nil, nil
 		}
 	}
 	l.routes = nil

@@ -24,6 +24,12 @@ type route struct {
 	// conditions apply to all parents.
 	conditions conditions
 	parents    []routeParent
+
+	// The generator's notes: matches are those for table, and are the same for all of its listeners.
+	// virtualHost is the number of the last one that included the route.
+	table       *routeTable
+	matches     []compiledMatch
+	virtualHost int
 }
 
 // routeParent is a parentRef that names a document in the fleet.
@@ -180,7 +186,7 @@ func (b *builder) attachToListener(r *route, l *listener, hostnames []gatewayv1.
 // chain. Its own hostname is always one of them, so that traffic without a route does not reach a
 // less specific listener.
 func (l *listener) hostnames() []string {
-	out := []string{l.hostname}
+	out := append(make([]string, 0, 1+len(l.routes)), l.hostname)
 	for declared := range l.routes {
 		if h, _ := intersect(declared, l.hostname); l.port.listenerFor(h) == l {
 			out = append(out, h)

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"maps"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -9,7 +10,12 @@ import (
 
 // routeCache carries encoded routes from one translation to the next. References are always resolved
 // again, so only the encoding is saved, and only if they resolve as before.
-type routeCache struct{ previous, next map[routeKey]cachedRoute }
+type routeCache struct {
+	routes map[routeKey]*cachedRoute
+	// translation numbers the translations, and used counts the routes that the current one has used.
+	translation, used int
+	scratch           []resolution
+}
 
 // routeKey is a route with the properties of a listener that its redirects depend on.
 type routeKey struct {
@@ -21,6 +27,7 @@ type routeKey struct {
 type cachedRoute struct {
 	resolved []resolution
 	matches  []compiledMatch
+	lastUsed int // a translation
 }
 
 // resolution is the part of a branch that depends on more than the route's own document.
@@ -39,8 +46,8 @@ func (x resolution) equal(y resolution) bool {
 }
 
 // lookUp returns the encoded matches of a route whose rules have the given branches.
-func (c routeCache) lookUp(r *route, l *listener, branches [][]branch, encode func() []compiledMatch) []compiledMatch {
-	var resolved []resolution
+func (c *routeCache) lookUp(r *route, l *listener, branches [][]branch, encode func() []compiledMatch) []compiledMatch {
+	resolved := c.scratch[:0]
 	for i := range branches {
 		for _, br := range branches[i] {
 			x := resolution{
@@ -53,13 +60,32 @@ func (c routeCache) lookUp(r *route, l *listener, branches [][]branch, encode fu
 		}
 	}
 	key := routeKey{r.object, l.Protocol, l.port.number, l.port.boundPort()}
-	cached, ok := c.next[key]
-	if !ok {
-		cached, ok = c.previous[key]
+	cached := c.routes[key]
+	if cached == nil {
+		cached = &cachedRoute{}
+		c.routes[key] = cached
 	}
-	if !ok || !slices.EqualFunc(cached.resolved, resolved, resolution.equal) {
-		cached = cachedRoute{resolved, encode()}
+	if cached.lastUsed == 0 || !slices.EqualFunc(cached.resolved, resolved, resolution.equal) {
+		cached.resolved, cached.matches = slices.Clone(resolved), encode()
 	}
-	c.next[key] = cached
+	if c.scratch = resolved; cached.lastUsed != c.translation {
+		cached.lastUsed = c.translation
+		c.used++
+	}
 	return cached.matches
+}
+
+// begin starts a translation.
+func (c *routeCache) begin() {
+	if c.routes == nil {
+		c.routes = map[routeKey]*cachedRoute{}
+	}
+	c.translation, c.used = c.translation+1, 0
+}
+
+// end forgets the routes that the translation has not used.
+func (c *routeCache) end() {
+	if c.used < len(c.routes) {
+		maps.DeleteFunc(c.routes, func(_ routeKey, r *cachedRoute) bool { return r.lastUsed != c.translation })
+	}
 }

@@ -94,7 +94,9 @@ func (r *Result) Sources(typeURL, name string) []string {
 // object, so callers should reuse unchanged documents. The zero value is ready to use. It is not safe
 // for concurrent use.
 type Translator struct {
-	routes map[routeKey]cachedRoute
+	routes routeCache
+	// buffer is reused to encode route configurations.
+	buffer []byte
 }
 
 // Translate generates Envoy resources from documents. Invalid documents produce problems rather than
@@ -105,11 +107,13 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	if err := b.build(); err != nil {
 		return nil, err
 	}
-	g := newGenerator(b, routeCache{previous: t.routes, next: make(map[routeKey]cachedRoute, len(t.routes))})
+	g := newGenerator(b, t)
+	t.routes.begin()
 	if err := g.generate(); err != nil {
+		*t = Translator{} // routes that were encoded after the error are incomplete
 		return nil, err
 	}
-	t.routes = g.cache.next
+	t.routes.end()
 	slices.SortStableFunc(b.problems, func(x, y Problem) int { return cmp.Compare(x.Document, y.Document) })
 	return &Result{
 		Resources: g.resources, Inputs: b.env.inputs(in.KubernetesSemantics), Problems: b.problems,
