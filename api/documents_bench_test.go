@@ -42,6 +42,23 @@ func BenchmarkDocuments(b *testing.B) {
 					post(b, changePath, directory)
 				}
 			})
+			b.Run("all conditions", func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					for query := ""; ; {
+						w := httptest.NewRecorder()
+						server.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost"+strings.TrimSuffix(changePath, "changes")+"documents"+query, nil))
+						if w.Code != http.StatusOK {
+							b.Fatal(w.Body)
+						}
+						_, next, more := strings.Cut(w.Body.String(), `],"next":"`)
+						if !more {
+							break
+						}
+						query = "?cursor=" + strings.TrimRight(next, "\"}\n")
+					}
+				}
+			})
 			n := 0
 			b.Run("one route", func(b *testing.B) {
 				b.ReportAllocs()

@@ -125,14 +125,14 @@ func sortKey(res *fsmpb.Resource) string { return res.GetTypeUrl() + "\x00" + re
 
 // resourcesAfter yields a revision's resources of the selected types, starting after a sort key.
 func resourcesAfter(rev *fsm.Revision, selected func(url string) bool, after string) iter.Seq[*fsmpb.Resource] {
-	afterURL, _, _ := strings.Cut(after, "\x00")
+	afterURL, afterName, _ := strings.Cut(after, "\x00")
 	return func(yield func(*fsmpb.Resource) bool) {
 		for _, t := range rev.Types() {
 			if !selected(t) || t < afterURL {
 				continue
 			}
 			for res := range rev.Resources(t) {
-				if sortKey(res) > after && !yield(res) {
+				if (t > afterURL || res.GetName() > afterName) && !yield(res) {
 					return
 				}
 			}

@@ -58,9 +58,10 @@ type fleet struct {
 	observe    func(time.Duration)
 	translator gateway.Translator
 	// current belongs to the latest revision. planned is the outcome of the last change or dry run,
-	// and becomes current if it is stored. past belongs to the last older revision that was read.
-	// Each may be nil.
-	current, planned, past *snapshot
+	// and becomes current if it is stored. previous is the one that current replaced: a client that
+	// reads the conditions of its change often does so after the next one. past belongs to the last
+	// older revision that was read. Each may be nil.
+	current, planned, previous, past *snapshot
 }
 
 // writers is the queue of requests that change one fleet.
@@ -146,8 +147,8 @@ func (c *Cache) open(ctx context.Context, key fleetKey) (*fleet, error) {
 func (c *Cache) close(key fleetKey, f *fleet) {
 	defer f.lock.release()
 	const overhead = 1 << 10
-	// The current and planned snapshots share most of their memory.
-	size := overhead + max(f.current.bytes(), f.planned.bytes()) + f.past.bytes()
+	// The current, planned and previous snapshots share most of their memory.
+	size := overhead + max(f.current.bytes(), f.planned.bytes(), f.previous.bytes()) + f.previous.bytes()/4 + f.past.bytes()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if cached, _ := c.fleets.Get(key); cached != f {

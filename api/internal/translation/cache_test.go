@@ -94,7 +94,16 @@ func TestChangeReusesWork(t *testing.T) {
 		}
 	}
 	f.write("edge", "z")
-	f.wantTranslations(4, "two dry runs, reads of two revisions and a change")
+	f.wantTranslations(3, "two dry runs, reads of the last two revisions and a change")
+	f.write("edge", "w")
+	f.write("edge", "v")
+	for range 2 {
+		rev, _ := f.st.Revision("default", "edge", 2)
+		if _, err := f.Statuses(t.Context(), f.st, rev); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.wantTranslations(3, "two changes and reads of an older revision")
 }
 
 func TestEviction(t *testing.T) {

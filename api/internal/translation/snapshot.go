@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"weak"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,6 +30,10 @@ type snapshot struct {
 	// result is nil if stored documents exceed a limit that an upgrade has introduced. They can still
 	// be read and deleted.
 	result *gateway.Result
+
+	// The fleet's lock guards these results of describes and bytes, which each page of a list needs.
+	described weak.Pointer[fsm.Revision]
+	size      int
 }
 
 // entry is a decoded document with the hash of its resource.
@@ -66,6 +71,10 @@ func (s *snapshot) describes(rev *fsm.Revision) bool {
 	if s == nil || len(s.entries) != rev.Len(fsm.TypeDocument) || !bytes.Equal(s.inputs.GetHash(), inputs.GetHash()) {
 		return false
 	}
+	id := weak.Make(rev)
+	if s.described == id {
+		return true
+	}
 	i := 0
 	for res := range rev.Resources(fsm.TypeDocument) {
 		if !bytes.Equal(s.entries[i].hash, res.GetHash()) {
@@ -73,21 +82,25 @@ func (s *snapshot) describes(rev *fsm.Revision) bool {
 		}
 		i++
 	}
+	s.described = id
 	return true
 }
 
 // bytes estimates the memory of the snapshot, which may be nil.
-func (s *snapshot) bytes() (n int) {
+func (s *snapshot) bytes() int {
 	if s == nil {
 		return 0
 	}
+	if s.size > 0 {
+		return s.size
+	}
 	for _, e := range s.entries {
-		n += 8 * len(e.doc.JSON) // the text, the decoded object, its status and its cached routes
+		s.size += 8 * len(e.doc.JSON) // the text, the decoded object, its status and its cached routes
 	}
 	for _, res := range s.resources() {
-		n += 2 * len(res.GetBody())
+		s.size += 2 * len(res.GetBody())
 	}
-	return n
+	return s.size
 }
 
 func (s *snapshot) resources() []*fsmpb.Resource {
@@ -196,19 +209,19 @@ func recordedInputs(rev *fsm.Revision) (*fsmpb.TranslationInputs, error) {
 // loadCurrent returns the snapshot of the fleet's latest revision, or nil if it has no documents.
 func (f *fleet) loadCurrent(ctx context.Context, rev *fsm.Revision) (*snapshot, error) {
 	if !rev.HasDocuments() {
-		f.current = nil
+		f.current, f.previous = nil, nil
 		return nil, nil
 	}
 	s, err := f.load(ctx, rev, &f.translator)
-	if err == nil {
-		f.current = s
+	if err == nil && s != f.current {
+		f.current, f.previous = s, f.current
 	}
 	return s, err
 }
 
 // load returns the snapshot of a revision. It decodes only the documents that are not cached.
 func (f *fleet) load(ctx context.Context, rev *fsm.Revision, t *gateway.Translator) (*snapshot, error) {
-	for _, s := range []*snapshot{f.current, f.planned, f.past} {
+	for _, s := range []*snapshot{f.current, f.planned, f.previous, f.past} {
 		if s.describes(rev) {
 			return s, nil
 		}
