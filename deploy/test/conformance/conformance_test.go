@@ -23,8 +23,8 @@ const projectURL = "https://github.com/org/envoy-control-plane"
 
 var selection = flag.String("tests", "", "run only the conformance tests whose names match this regular expression")
 
-// TestConformance runs the suite with its default timeouts. The suite reads the features to test
-// from the status of the GatewayClass, so the controller is tested for exactly what it claims.
+// TestConformance runs the suite, which reads the features to test from the status of the
+// GatewayClass. The controller is therefore tested for exactly what it claims.
 func TestConformance(t *testing.T) {
 	skipped := unselected(t)
 	t.Logf("the logs of all processes are in %s", paths.Run)
@@ -45,6 +45,10 @@ func TestConformance(t *testing.T) {
 	}
 	options.SkipTests = skipped
 	options.CleanupBaseResources = false // the whole cluster is discarded
+	// These limit single requests to the API server, which a busy machine can starve. The timeouts
+	// that measure the controller and the proxies keep their defaults.
+	timeouts := &options.TimeoutConfig
+	timeouts.CreateTimeout, timeouts.GetTimeout, timeouts.DeleteTimeout = testkit.Patience, testkit.Patience, testkit.Patience
 	options.UsableNetworkAddresses = ipAddress(staticAddress)
 	options.UnusableNetworkAddresses = ipAddress("192.0.2.1")
 	options.Mode = "emulated-kubelet-and-pod-network" // the report's only field for the environment

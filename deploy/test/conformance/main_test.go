@@ -89,11 +89,11 @@ func prepare(ctx context.Context) (err error) {
 	if paths.Envoy, err = local.FindEnvoy(); err != nil {
 		return err
 	}
-	tools, err := local.Make(ctx, "kubernetes")
+	tools, err := local.Make(ctx, "helm", "kubernetes")
 	if err != nil {
 		return err
 	}
-	paths.Servers = tools[0]
+	paths.Helm, paths.Servers = tools[0], tools[1]
 	_, err = local.FindDebian(ctx, "etcd", "etcd-server")
 	return err
 }

@@ -85,16 +85,23 @@ func (n *nodes) clientFlags() []string {
 	return []string{"--server", strings.Join(n.urls, ","), "--ca", filepath.Join(n.pki, "nodes.crt")}
 }
 
-// startController starts the shipped controller.
+// startController starts the shipped controller with the chart's ServiceAccount and permissions.
 func startController(t *testing.T, k *kube, n *nodes) *local.Process {
 	dir := filepath.Join(paths.Run, "controller")
-	const health = "127.0.0.1:8081"
+	const ns, account, health = "envoy-control", "envoy-control-gateway-controller", "127.0.0.1:8081"
+	rbac, err := output(t.Context(), paths.Helm, "template", "envoy-control", "deploy/helm/envoy-control", "--namespace", ns,
+		"--kube-version", "1.34", "--set", "gatewayController.enabled=true", "--show-only", "templates/gateway-controller-rbac.yaml")
+	require.NoError(t, err)
+	kubectl(t, "create", "namespace", ns)
+	kubectl(t, "create", "--filename", writeFile(t, filepath.Join(dir, "rbac.yaml"), rbac))
+	token := kubectl(t, "create", "token", account, "--namespace", ns, "--duration", validity.String())
+
 	process, err := local.StartProgram(t.Context(), local.ProgramOptions{
 		Path: filepath.Join(paths.Binaries, "envoy-control-plane"), Dir: dir, Ready: local.Answers("http://" + health + "/readyz"),
 		Args: append([]string{
 			"gateway-controller", "--tenant", tenant, "--token-file", n.tokenFile,
-			"--kubeconfig", writeFile(t, filepath.Join(dir, "kubeconfig"), k.server.Config(k.server.Token)),
-			"--health-address", health, "--log-level", "debug",
+			"--kubeconfig", writeFile(t, filepath.Join(dir, "kubeconfig"), k.server.Config(token)),
+			"--lease", ns + "/" + account, "--health-address", health, "--log-level", "debug",
 		}, n.clientFlags()...),
 	})
 	require.NoError(t, err)
