@@ -22,8 +22,9 @@ const (
 	// samplePause refills the rate limit of Traefik's Kubernetes client, which cannot be configured:
 	// it allows five requests per second, and a new route takes two status updates.
 	samplePause = 400 * time.Millisecond
-	// A gateway is idle once it has used at most idleCPU during idleWindow.
-	idleWindow, idleCPU = 100 * time.Millisecond, 2 * tick
+	// A gateway is idle once it has used at most idleCPU during idleWindow, which leaves room for
+	// heartbeats and the background requests. One that never is gets maxIdleWait.
+	idleWindow, idleCPU, maxIdleWait = 100 * time.Millisecond, 4 * tick, 5 * time.Second
 	// trafficInterval is the time between background requests.
 	trafficInterval = 10 * time.Millisecond
 	// serveTimeout is how long a gateway may take to serve a route, even after a restart.
@@ -231,7 +232,9 @@ func (c *creation) await(ctx context.Context, route int, failed func()) error {
 		if status != http.StatusNotFound {
 			failed()
 		}
-		if stopped := pause(ctx, probePause); stopped != nil {
+		if pause(ctx, probePause) != nil {
+			// The context is done, so this only describes the controller, with the end of its log.
+			stopped := c.gateway.controller.WaitUntil(ctx, func(context.Context) bool { return false })
 			return fmt.Errorf("wait for route %d, whose last status was %d: %w", route, status, errors.Join(stopped, err))
 		}
 	}
@@ -240,12 +243,13 @@ func (c *creation) await(ctx context.Context, route int, failed func()) error {
 // awaitIdle keeps the work for one route, such as status updates, out of the time of the next.
 func (c *creation) awaitIdle(ctx context.Context) error {
 	var previous time.Duration
+	began := time.Now()
 	for wait := samplePause - idleWindow; ; wait = idleWindow {
 		if err := pause(ctx, wait); err != nil {
 			return err
 		}
 		used, err := c.gateway.cpu()
-		if err != nil || wait == idleWindow && used[allComponents]-previous <= idleCPU {
+		if err != nil || wait == idleWindow && used[allComponents]-previous <= idleCPU || time.Since(began) > maxIdleWait {
 			return err
 		}
 		previous = used[allComponents]
