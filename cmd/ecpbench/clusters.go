@@ -122,12 +122,21 @@ type ClusterSetup struct {
 	// Of routes --kubernetes.
 	Routes  int `json:"routes,omitempty"`
 	Samples int `json:"samples,omitempty"`
+	// Of cluster, which also sets Proxies and Instances.
+	Nodes         int `json:"nodes,omitempty"`
+	FleetProxies  int `json:"fleet_proxies,omitempty"`
+	FleetClusters int `json:"fleet_clusters,omitempty"`
 	// SyncMicros is how long a write of 4 KiB with its fdatasync takes.
 	SyncMicros float64 `json:"sync_us"`
 }
 
 func (s *ClusterSetup) head(text *strings.Builder) {
-	text.WriteString(": three members on loopback")
+	if s.Nodes > 0 {
+		fmt.Fprintf(text, ": %d nodes on loopback with mTLS and Postgres, fleets of %d proxies with %d clusters of %d endpoints",
+			s.Nodes, s.FleetProxies, s.FleetClusters, s.Instances)
+	} else {
+		text.WriteString(": three members on loopback")
+	}
 	for _, part := range []struct {
 		there  bool
 		format string

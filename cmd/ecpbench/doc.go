@@ -28,6 +28,10 @@
 // The isolation command measures one tenant's writes while another tenant loads the cluster. Its
 // ratios are relative to the same writes beside busy loops.
 //
+// The cluster command measures five nodes with mTLS and the Postgres archive at two sizes, and
+// checks the results against fixed targets. Its proxies run in several child processes ("ecpbench
+// clients") and reconnect as Envoy does.
+//
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the
 // order. A server's CPU and memory usage come from /proc, and its network traffic from the sockets'
 // TCP_INFO. Servers and clients share the machine, so ratios are more meaningful than absolute

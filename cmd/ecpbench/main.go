@@ -63,6 +63,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
   ecpbench fanout --fleets 1000 --streams 10000 --clusters 10 --changes 500
   ecpbench fanout --rate 1000 --for 1m --servers ecp
   ecpbench connect --streams 10000 -o json
+  ecpbench cluster
   ecpbench write
   ecpbench failover --kills 200
   ecpbench isolation
@@ -74,11 +75,11 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(*cobra.Command, []string) error {
-			return misuse("specify a command: agents, connect, failover, fanout, isolation, routes, sources, write")
+			return misuse("specify a command: agents, cluster, connect, failover, fanout, isolation, routes, sources, write")
 		},
 	}
 	root.AddCommand(a.fanoutCommand(), a.connectCommand(), a.writeCommand(), a.failoverCommand(), a.sourcesCommand(), a.routesCommand(),
-		a.agentsCommand(), a.isolationCommand(), a.serverCommand(), a.newcomersCommand())
+		a.agentsCommand(), a.isolationCommand(), a.clusterCommand(), a.clientsCommand(), a.serverCommand(), a.newcomersCommand())
 	return root
 }
 

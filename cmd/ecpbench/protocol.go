@@ -164,6 +164,17 @@ func (p protocol) had(r *response) []byte {
 		return appendString(nil, stateVersion, r.version)
 	}
 	var b []byte
+	r.eachResource(func(name, version, _ []byte) { b = appendInitial(b, name, version) })
+	return b
+}
+
+// appendInitial adds a resource's version to the first request of a delta stream.
+func appendInitial[S string | []byte](b []byte, name, version S) []byte {
+	return appendString(b, deltaInitial, appendString(appendString(nil, entryKey, name), entryValue, version))
+}
+
+// eachResource calls f for each resource of a delta response that was kept.
+func (r *response) eachResource(f func(name, version, encoded []byte)) {
 	eachBytes(r.kept, func(field protowire.Number, resource []byte) {
 		if field != responseResources {
 			return
@@ -177,9 +188,8 @@ func (p protocol) had(r *response) []byte {
 				version = v
 			}
 		})
-		b = appendString(b, deltaInitial, appendString(appendString(nil, entryKey, name), entryValue, version))
+		f(name, version, resource)
 	})
-	return b
 }
 
 // eachBytes calls f with the length-delimited fields of a message, up to the

@@ -21,6 +21,8 @@ type result struct {
 	Go            string    `json:"go"`
 	Baseline      string    `json:"baseline,omitempty"` // of the ratios
 	Servers       []outcome `json:"servers"`
+	// Violations are the targets that the cluster benchmark has missed.
+	Violations []violation `json:"violations,omitempty"`
 }
 
 // XDSSetup tells how fanout or connect measured.
@@ -163,6 +165,9 @@ func (r *result) write(out io.Writer, format string) error {
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', tabwriter.AlignRight)
 	r.table(w)
 	_ = w.Flush() // a strings.Builder takes everything
+	for _, v := range r.Violations {
+		fmt.Fprintf(&text, "violation (%s): %s\n", v.Kind, v.Detail)
+	}
 	if _, err := io.WriteString(out, text.String()); err != nil {
 		return fmt.Errorf("write table: %w", err)
 	}

@@ -86,12 +86,15 @@ type (
 		Count  int    `json:"count,omitempty"` // of changes, beginning with Change, of applies, or of agents
 		Rate   int    `json:"rate,omitempty"`  // changes per second
 		Path   string `json:"path,omitempty"`  // of a profile; empty: end the CPU profile
+		// Markers are for the commands of a client process (clients.go).
+		Markers markers `json:"markers,omitzero"`
 	}
 	answer struct {
 		Address string          `json:"address,omitempty"`
 		Acks    uint64          `json:"acks,omitempty"`
 		Last    int64           `json:"last,omitempty"` // time of the last change, in nanoseconds since the Unix epoch
 		Applies []time.Duration `json:"applies,omitempty"`
+		Proxies proxyCounts     `json:"proxies,omitzero"`
 		Error   string          `json:"error,omitempty"`
 	}
 )
@@ -112,16 +115,15 @@ func serveBackend(b backend, in io.Reader, out io.Writer) error {
 	if r, ok := b.(interface{ run(context.Context) error }); ok {
 		wg.Go(func() { errRun = r.run(ctx) })
 	}
-	err = runCommands(b, g.Stop, listener.Addr().String(), in, out)
+	err = runCommands(listener.Addr().String(), in, out, func(c command) (answer, error) { return runCommand(b, g.Stop, c) })
 	g.Stop()
 	cancel()
 	wg.Wait()
 	return errors.Join(err, errServe, errRun)
 }
 
-// runCommands runs the commands of the input until it ends. stop ends all
-// streams.
-func runCommands(b backend, stop func(), address string, in io.Reader, out io.Writer) error {
+// runCommands runs the commands of the input until it ends.
+func runCommands(address string, in io.Reader, out io.Writer, do func(command) (answer, error)) error {
 	commands, answers := json.NewDecoder(in), json.NewEncoder(out)
 	if err := answers.Encode(answer{Address: address}); err != nil {
 		return fmt.Errorf("answer: %w", err)
@@ -135,7 +137,7 @@ func runCommands(b backend, stop func(), address string, in io.Reader, out io.Wr
 		if err != nil {
 			return fmt.Errorf("read command: %w", err)
 		}
-		a, err := runCommand(b, stop, c)
+		a, err := do(c)
 		if err != nil {
 			a.Error = err.Error()
 		}
@@ -145,6 +147,7 @@ func runCommands(b backend, stop func(), address string, in io.Reader, out io.Wr
 	}
 }
 
+// runCommand runs a command in a server process. stop ends all streams.
 func runCommand(b backend, stop func(), c command) (a answer, err error) {
 	switch c.Do {
 	case "change":
