@@ -61,3 +61,25 @@ func BenchmarkSnapshot(b *testing.B) {
 		}
 	})
 }
+
+// BenchmarkPutEndpoints applies entries of ten writes, which replace the endpoints of the same services.
+func BenchmarkPutEndpoints(b *testing.B) {
+	const services, perEntry = 64, 10
+	commands := make([]*fsmpb.Command, 2*services)
+	for i := range commands {
+		commands[i] = putEndpoints(fmt.Sprint("service-", i%services), fmt.Sprintf("%400d", i))
+	}
+	state, next := newMachine(b).state, 0
+	b.ReportAllocs()
+	for b.Loop() {
+		entry := &fsmpb.Entry{Stamp: state.Stamp() + 1e6}
+		for range perEntry {
+			entry.Commands = append(entry.Commands, commands[next%len(commands)])
+			next++
+		}
+		var events []*fsmpb.Event
+		if state, _, events = state.Apply(state.Index()+1, entry); len(events) != perEntry {
+			b.Fatalf("%d of %d writes changed the state", len(events), perEntry)
+		}
+	}
+}

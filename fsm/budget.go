@@ -117,6 +117,9 @@ func (b *budget) free(tenant string, u Usage) { b.replace(tenant, u, Usage{}) }
 
 // replace counts rows that take the place of others.
 func (b *budget) replace(tenant string, old, now Usage) {
+	if old == now {
+		return
+	}
 	have, _ := b.tenants.Get(key(tenant))
 	b.set(tenant, have.minus(old).plus(now))
 	b.used = b.used.minus(old).plus(now)

@@ -84,7 +84,10 @@ func (p past) newestFirst(under []byte) iter.Seq[*fsmpb.Past] {
 }
 
 // of returns the rows of a name, oldest first.
-func (p past) of(under []byte) []*fsmpb.Past { return slices.Collect(values(p.rows, under, "")) }
+func (p past) of(under []byte) []*fsmpb.Past {
+	// The usual case: the recent versions, an hourly one, and the one that keepPast appends.
+	return slices.AppendSeq(make([]*fsmpb.Past, 0, pastContents+2), values(p.rows, under, ""))
+}
 
 func endpointsPrefix(tenant, service string) []byte { return prefix(tenant, "endpoints", service) }
 
@@ -103,24 +106,34 @@ func hasContent(row *fsmpb.Past) bool {
 	return len(row.GetEndpoints().GetHash())+len(row.GetSecret().GetHash()) > 0
 }
 
-func (p *past) insert(row *fsmpb.Past) {
-	tenant, under := prefixOf(row)
-	at := append(under, numberKey(row.Number)...)
-	p.rows = p.rows.Insert(at, row)
-	if hasContent(row) {
-		p.byAge = p.byAge.Insert(ageKey(tenant, row.Until, at), row)
+func (p *past) insert(row *fsmpb.Past) { p.update(row) }
+
+func (p *past) delete(row *fsmpb.Past) { p.update(nil, row) }
+
+// update inserts added, unless it is nil, and then deletes the dropped rows. One transaction per
+// tree copies the nodes that the keys share only once.
+func (p *past) update(added *fsmpb.Past, dropped ...*fsmpb.Past) {
+	rows, byAge := p.rows.Txn(), p.byAge.Txn()
+	if added != nil {
+		at, age := pastKeys(added)
+		rows.Insert(at, added)
+		if hasContent(added) {
+			byAge.Insert(age, added)
+		}
 	}
+	for _, row := range dropped {
+		at, age := pastKeys(row)
+		rows.Delete(at)
+		byAge.Delete(age)
+	}
+	p.rows, p.byAge = rows.Commit(), byAge.Commit()
 }
 
-func (p *past) delete(row *fsmpb.Past) {
+// pastKeys returns the keys of a row in past.rows and past.byAge.
+func pastKeys(row *fsmpb.Past) (at, age []byte) {
 	tenant, under := prefixOf(row)
-	at := append(under, numberKey(row.Number)...)
-	p.rows = p.rows.Delete(at)
-	p.byAge = p.byAge.Delete(ageKey(tenant, row.Until, at))
-}
-
-func ageKey(tenant string, until int64, at []byte) []byte {
-	return append(append(prefix(tenant), numberKey(uint64(until))...), at...)
+	at = append(under, numberKey(row.Number)...)
+	return at, slices.Concat(prefix(tenant), numberKey(uint64(row.Until)), at)
 }
 
 // pastBytes counts no row that has lost its content: such a row cannot make room, and its name has a row
@@ -151,22 +164,28 @@ func (t *transition) keepPast(row *fsmpb.Past) {
 	if n := len(rows); n > 0 {
 		row.Number = rows[n-1].Number + 1
 	}
-	t.past.insert(row)
-	t.budget.countPast(tenant, 0, t.pastBytes(row))
-	for _, old := range t.passing(append(rows, row)) {
-		t.dropPast(old)
+	dropped, freed := t.passing(append(rows, row)), uint64(0)
+	for _, old := range dropped {
+		freed += t.pastBytes(old)
 	}
+	t.past.update(row, dropped...)
+	t.budget.countPast(tenant, freed, t.pastBytes(row))
 	t.trimHistory(tenant, pastFleet)
 }
 
 // passing returns the rows of a name that need not stay.
 func (t *transition) passing(rows []*fsmpb.Past) []*fsmpb.Past {
 	stays := make([]bool, len(rows))
-	for i := range rows {
-		stays[i] = hasContent(rows[i]) && i >= len(rows)-pastContents
+	earliest := t.stamp
+	for i, row := range rows {
+		stays[i] = hasContent(row) && i >= len(rows)-pastContents
+		earliest = min(earliest, writtenAt(row))
 	}
 	if len(rows) > pastContents {
 		for h := t.stamp/hour - pastHours + 1; h <= t.stamp/hour; h++ {
+			if (h+1)*hour <= earliest {
+				continue // no row existed yet
+			}
 			if i := longestIn(h, rows); i >= 0 {
 				stays[i] = true
 			}
@@ -185,13 +204,15 @@ func (t *transition) passing(rows []*fsmpb.Past) []*fsmpb.Past {
 func longestIn(h int64, rows []*fsmpb.Past) int {
 	longest, found := int64(0), -1
 	for i, row := range rows {
-		from := row.GetEndpoints().GetAt() + row.GetSecret().GetAt() // it has one of them
-		if took := min(row.Until, (h+1)*hour) - max(from, h*hour); took > 0 && took >= longest && hasContent(row) {
+		if took := min(row.Until, (h+1)*hour) - max(writtenAt(row), h*hour); took > 0 && took >= longest && hasContent(row) {
 			longest, found = took, i
 		}
 	}
 	return found
 }
+
+// writtenAt returns when the content of a row was written. A row has either endpoints or a secret.
+func writtenAt(row *fsmpb.Past) int64 { return row.GetEndpoints().GetAt() + row.GetSecret().GetAt() }
 
 func (t *transition) dropPast(row *fsmpb.Past) {
 	tenant, _ := prefixOf(row)
