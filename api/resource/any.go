@@ -149,7 +149,9 @@ func (r *reader) lookInto(m protoreflect.Message, v value, depth int) {
 	if !known || !there || inner.kind() != '{' {
 		return
 	}
-	look := &reader{types: r.types, ps: &problems{material: r.ps.material}, at: path{top: join(r.at.String(), keyValue)}}
+	look := &reader{
+		types: r.types, suspects: r.suspects, ps: &problems{material: r.ps.material}, at: path{top: join(r.at.String(), keyValue)},
+	}
 	look.content(mt.New(), inner, depth)
 	if look.ps.ended {
 		r.ps.list, r.ps.ended = look.ps.list, true

@@ -18,11 +18,14 @@ import (
 // Decoder checks and converts resources. The zero value is not ready; use
 // New.
 type Decoder struct {
-	types resolver
+	types    resolver
+	suspects *suspects
 }
 
 // New returns a Decoder of all the types that this build knows.
-func New() *Decoder { return &Decoder{types: resolver{protoregistry.GlobalTypes}} }
+func New() *Decoder {
+	return &Decoder{types: resolver{protoregistry.GlobalTypes}, suspects: &suspects{}}
+}
 
 // Decode reads one item of a change set: a message with its @type, the Resource form of the xDS
 // protocol (name, aliases, ttl, resource), or a virtual host with a route_config beside its fields.
@@ -60,7 +63,7 @@ func (d *Decoder) read(ctx context.Context, m proto.Message, raw []byte, ps *pro
 			return false
 		}
 	}
-	r := &reader{types: d.types, ps: ps}
+	r := d.reader("", ps)
 	r.fields(m.ProtoReflect(), v, 0, keyType)
 	complete()
 	r.rules(m.ProtoReflect())
@@ -105,7 +108,8 @@ func (d *Decoder) resource(it *item, ps *problems) *fsmpb.Resource {
 			`this is an extension's configuration, not a resource: put it in the typed_config field of a named resource whose @type is %s`, fsm.TypeExtension)
 		return nil
 	}
-	m, r := mt.New(), &reader{types: d.types, ps: ps, at: path{top: it.body}, inCluster: it.typeURL == fsm.TypeCluster}
+	m, r := mt.New(), d.reader(it.body, ps)
+	r.inCluster = it.typeURL == fsm.TypeCluster
 	r.fields(m, it.value, 0, it.apart...)
 	r.rules(m)
 	it.complete(m, ps)

@@ -16,6 +16,9 @@ import (
 // invalid_resource. Envoy has the same limit for messages.
 const maxDepth = 100
 
+// usualDepth is the initial capacity of the stacks that grow with the nesting depth.
+const usualDepth = 12
+
 // text is parsed JSON: the spans of all values and keys, in the order in which they begin. So the input is
 // parsed once, and each value takes 24 bytes.
 type text struct {
@@ -62,16 +65,16 @@ type value struct {
 
 // parse parses a JSON object.
 func (ps *problems) parse(ctx context.Context, path string, raw []byte) (v value, ok bool) {
-	var all json.RawMessage // the input must be one value
-	if err := json.Unmarshal(raw, &all); err != nil {
-		ps.add(path, wire.CodeMalformedJSON, "%v", err)
+	if !json.Valid(raw) {
+		// Unmarshal gives the reason, but would read valid input twice and copy it.
+		ps.add(path, wire.CodeMalformedJSON, "%v", json.Unmarshal(raw, new(json.RawMessage)))
 		return value{}, false
 	}
 	if !utf8.Valid(raw) {
 		ps.add(path, wire.CodeMalformedJSON, "the input is not valid UTF-8")
 		return value{}, false
 	}
-	t := &text{ctx: ctx, raw: raw, spans: make([]span, 0, len(raw)/12+1)}
+	t := &text{ctx: ctx, raw: raw, spans: make([]span, 0, len(raw)/12+usualDepth)}
 	if !t.split() {
 		ps.add(path, wire.CodeInvalidResource, "nested deeper than %d levels", maxDepth)
 		return value{}, false
@@ -85,7 +88,7 @@ func (ps *problems) parse(ctx context.Context, path string, raw []byte) (v value
 
 // split finds the spans of valid JSON. It returns false when it is nested too deep.
 func (t *text) split() bool {
-	var open []int
+	open := make([]int, 0, usualDepth)
 	for i := 0; i < len(t.raw); {
 		switch c := t.raw[i]; c {
 		case ' ', '\t', '\r', '\n', ',', ':':

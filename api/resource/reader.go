@@ -27,9 +27,10 @@ const (
 // In fields of free form (metadata) numbers with a fraction are text if the body was YAML, as in Envoy. A
 // client that needs them as numbers sends JSON.
 type reader struct {
-	types resolver
-	ps    *problems
-	at    path
+	types    resolver
+	suspects *suspects
+	ps       *problems
+	at       path
 	// out has the paths of values that were left out because of a mistake, and of oneofs that
 	// are empty because of it. That they are missing is not another mistake.
 	out []string
@@ -37,6 +38,14 @@ type reader struct {
 	chosen []choice
 	// inCluster: the resource is a cluster. Some of its extensions have other types than those of listeners.
 	inCluster bool
+}
+
+// reader returns a reader whose paths begin with top.
+func (d *Decoder) reader(top string, ps *problems) *reader {
+	return &reader{
+		types: d.types, suspects: d.suspects, ps: ps,
+		at: path{top: top, steps: make([]step, 0, usualDepth)}, chosen: make([]choice, 0, usualDepth),
+	}
 }
 
 // choice is a field or oneof that is set, and the key that has set it.
@@ -290,9 +299,11 @@ func (r *reader) single(empty func() protoreflect.Value, f protoreflect.FieldDes
 		return value, r.message(value.Message(), v, depth+1)
 	}
 	value, ok := scalar(f, v)
+	if ok {
+		return value, true
+	}
 	text, _ := v.text()
 	switch {
-	case ok:
 	case !r.ps.material && envoyfile.Template(text) != "":
 		r.fail(wire.CodeInvalidResource, "%s", envoyfile.Template(text))
 	case f.Kind() == protoreflect.StringKind && v.kind() != '{' && v.kind() != '[' && v.kind() != 'n':
@@ -300,7 +311,7 @@ func (r *reader) single(empty func() protoreflect.Value, f protoreflect.FieldDes
 	default:
 		r.fail(wire.CodeInvalidResource, "%s is not a valid value for %s", r.ps.shown(v), kindName(f))
 	}
-	return value, ok
+	return value, false
 }
 
 // free reads a value of any form.

@@ -3,6 +3,7 @@ package resource
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/cncf/xds/go/udpa/annotations"
 	"google.golang.org/protobuf/proto"
@@ -34,17 +35,43 @@ func (r *reader) secrets(m protoreflect.Message) {
 		}
 		return
 	}
-	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if f.Message() == nil || sensitive(f) {
+	for _, f := range r.suspects.of(m.Descriptor()) {
+		if m.Has(f.FieldDescriptor) {
 			r.at.enter(step{f.TextName(), aField})
-			r.secret(f, v)
+			r.secret(f.FieldDescriptor, f.sensitive, m.Get(f.FieldDescriptor))
 			r.at.leave()
 		}
-		return true
-	})
+	}
 }
 
-func (r *reader) secret(f protoreflect.FieldDescriptor, v protoreflect.Value) {
+// suspect is a field that can hold a secret: it is sensitive, or contains strings or bytes.
+type suspect struct {
+	protoreflect.FieldDescriptor
+
+	sensitive bool
+}
+
+// suspects caches the suspect fields of each message type, because reading a field's options is
+// slow. The number of types in the binary limits its size.
+type suspects struct{ byType sync.Map }
+
+func (s *suspects) of(md protoreflect.MessageDescriptor) []suspect {
+	cached, _ := s.byType.Load(md)
+	fields, ok := cached.([]suspect)
+	if ok {
+		return fields
+	}
+	for i := range md.Fields().Len() {
+		f := md.Fields().Get(i)
+		if is := sensitive(f); is || f.Kind() == protoreflect.StringKind || f.Kind() == protoreflect.BytesKind {
+			fields = append(fields, suspect{f, is})
+		}
+	}
+	s.byType.Store(md, fields)
+	return fields
+}
+
+func (r *reader) secret(f protoreflect.FieldDescriptor, isSensitive bool, v protoreflect.Value) {
 	switch {
 	case f.IsMap() && f.MapValue().Message() == nil:
 	case f.IsMap():
@@ -53,7 +80,7 @@ func (r *reader) secret(f protoreflect.FieldDescriptor, v protoreflect.Value) {
 			r.sensitive(v.Map().Get(k).Message())
 			r.at.leave()
 		}
-	case f.Message() == nil && sensitive(f):
+	case f.Message() == nil && isSensitive:
 		r.warn(wire.CodeInlineSecret, inlineWarning)
 	case f.Message() == nil:
 		if holds(f, v, isPrivateKey) {
