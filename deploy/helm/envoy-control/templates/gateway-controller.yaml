@@ -78,7 +78,8 @@ spec:
       {{- if not $controller.tokenSecret }}
       # Only an admin can create the tenant. The last step overwrites the admin token, so the
       # controller's container gets neither that token nor the signing secret. Kubernetes does not
-      # repeat a completed step, so each token must outlast the steps after it.
+      # repeat a completed step, so each token must outlast the steps after it. The nodes accept no
+      # signed token that lasts longer than a year.
       initContainers:
         {{- if $authenticated }}
         - name: admin-token
@@ -94,7 +95,7 @@ spec:
             {{- toYaml $mounts | nindent 12 }}
         {{- if $authenticated }}
         - name: token
-          command: [/ecpctl, token, create, --subject=gateway-controller, --role=operator, --ttl=3650d, --to=/run/token/token]
+          command: [/ecpctl, token, create, --subject=gateway-controller, --role=operator, --ttl=365d, --to=/run/token/token]
           args: [--tenant={{ $controller.tenant }}]
           {{- include "ec.tokenSigner" . | nindent 10 }}
         {{- end }}
