@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/dynamic"
 	coordinationclient "k8s.io/client-go/kubernetes/typed/coordination/v1"
 	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -112,10 +113,11 @@ func (c *Controller) Ready() error { return c.objects.synced() }
 // Run runs the replica until the context ends. It outlasts outages of the API server and the nodes.
 func (c *Controller) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var informers sync.WaitGroup
-	defer informers.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	defer cancel()
-	informers.Go(func() { c.objects.run(ctx) })
+	background.Go(func() { c.objects.run(ctx) })
+	background.Go(func() { wait.UntilWithContext(ctx, c.observeToken, auditEvery) })
 
 	events := record.NewBroadcaster(record.WithContext(ctx))
 	defer events.Shutdown()

@@ -1,14 +1,16 @@
 package controller
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 type metrics struct {
-	leader             prometheus.Gauge
-	held               *prometheus.GaugeVec
-	reconciles, errors *prometheus.CounterVec
+	leader, tokenExpiry prometheus.Gauge
+	held                *prometheus.GaugeVec
+	reconciles, errors  *prometheus.CounterVec
 }
 
 func newMetrics(registry prometheus.Registerer) *metrics {
@@ -16,6 +18,9 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 	return &metrics{
 		leader: with.NewGauge(prometheus.GaugeOpts{
 			Name: "ecp_controller_leader", Help: "1 if this replica holds the Lease, otherwise 0.",
+		}),
+		tokenExpiry: with.NewGauge(prometheus.GaugeOpts{
+			Name: "ecp_controller_token_expiry_timestamp_seconds", Help: "When this replica's API token expires; 0 if it never does, or if that is not known yet.",
 		}),
 		held: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "ecp_controller_held_objects", Help: "Objects whose current version is not served, because it was refused or its rollout failed.",
@@ -26,5 +31,16 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 		errors: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "ecp_controller_errors_total", Help: "Items that a work queue failed to process, and will retry.",
 		}, []string{"queue"}),
+	}
+}
+
+// observeToken updates the token's expiry. Standbys do this too, since each replica has its own token.
+func (c *Controller) observeToken(ctx context.Context) {
+	switch caller, err := c.API.Whoami(ctx); {
+	case err != nil: // the last value stays, and the leader's queues report the error
+	case caller.Expires == nil:
+		c.metrics.tokenExpiry.Set(0)
+	default:
+		c.metrics.tokenExpiry.Set(float64(caller.Expires.Unix()))
 	}
 }
