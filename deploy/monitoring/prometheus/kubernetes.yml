@@ -48,6 +48,23 @@ scrape_configs:
       - source_labels: [__meta_kubernetes_namespace]
         target_label: namespace
 
+  - job_name: ecp-gateway-controller
+    kubernetes_sd_configs:
+      - role: pod
+        namespaces:
+          names: [envoy-control]
+    relabel_configs:
+      - source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_component, __meta_kubernetes_pod_container_port_name]
+        action: keep
+        regex: gateway-controller;health
+      - source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance]
+        target_label: job
+        replacement: ecp-gateway-controller-$1
+      - source_labels: [__meta_kubernetes_pod_name]
+        target_label: instance
+      - source_labels: [__meta_kubernetes_namespace]
+        target_label: namespace
+
   # Kubelet certificates are self-signed unless serverTLSBootstrap is enabled. If it is, use the
   # cluster CA instead: ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
   - job_name: kubelet

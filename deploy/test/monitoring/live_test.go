@@ -187,7 +187,8 @@ func liveConfig(t *testing.T, c *local.Cluster) object {
 	foreign(jobOf(t, config, "node"), "node.prom")
 	foreign(jobOf(t, config, "postgres"), "postgres.prom")
 	config["scrape_configs"] = append(config["scrape_configs"].([]any),
-		foreign(object{"job_name": "kubelet"}, "kubelet.prom"), foreign(object{"job_name": "cadvisor"}, "cadvisor.prom"))
+		foreign(object{"job_name": "kubelet"}, "kubelet.prom"), foreign(object{"job_name": "cadvisor"}, "cadvisor.prom"),
+		foreign(object{"job_name": "ecp-gateway-controller"}, "controller.prom"))
 	return config
 }
 

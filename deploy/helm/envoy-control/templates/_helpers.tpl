@@ -228,11 +228,16 @@ by the job label only. Arguments: list ROOT EXPRESSION. */}}
 {{- $namespace := printf `namespace="%s"` $root.Release.Namespace -}}
 {{- $job := printf `job="envoy-control-plane-%s"` $name -}}
 {{- $expr := index . 1 -}}
+{{- $jobs := `job=~"envoy-control.*"` -}}
+{{- if contains "ecp_controller_" $expr -}}
+  {{- $jobs = `job=~"ecp-gateway-controller.*"` -}}
+  {{- $job = printf `job="ecp-gateway-controller-%s"` $name -}}
+{{- end -}}
 {{- $expr = $expr | replace `persistentvolumeclaim=~"data-.*"` (printf `%s, persistentvolumeclaim=~"data-%s-[0-9]+"` $namespace $name) -}}
 {{- $expr = $expr | replace `container="api"` (printf `%s, pod=~"%s-[0-9]+", container="api"` $namespace $name) -}}
 {{- $restricted := dict `pg_[a-z0-9_]+` $namespace -}}
 {{- if $root.Values.monitoring.serviceMonitor.enabled -}}
-  {{- $expr = $expr | replace `job=~"envoy-control.*"` (printf "%s, %s" $namespace $job) -}}
+  {{- $expr = $expr | replace $jobs (printf "%s, %s" $namespace $job) -}}
   {{- $_ := set $restricted `[a-z_]+:[a-z0-9_]+:[a-z0-9_]+` $job -}}
   {{- $_ := set $restricted `(?:ecp|http)_[a-z0-9_]+` (printf "%s, %s" $namespace $job) -}}
 {{- end -}}

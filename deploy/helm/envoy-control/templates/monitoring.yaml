@@ -29,6 +29,7 @@ spec:
 {{- with .Values.monitoring.prometheusRule }}
 {{- if .enabled }}
 {{- range $path, $_ := $.Files.Glob "files/rules/*.yaml" }}
+{{- if or (ne (base $path) "controller.yaml") ($.Values.gatewayController).enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -53,6 +54,7 @@ spec:
         {{- end }}
         {{- end }}
     {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,34 @@
+# For the Kubernetes controller. Scrape its replicas in one job whose name starts with ecp-gateway-controller.
+groups:
+  - name: envoy-control-gateway-controller
+    rules:
+      - alert: GatewayControllerStalled
+        # No replica leads, or most attempts in a work queue fail. The other queues are left out,
+        # because one team's invalid object can make them fail.
+        expr: |
+          max by (job) (up{job=~"ecp-gateway-controller.*"}) unless max by (job) (ecp_controller_leader) == 1
+          or max by (job) (
+            rate(ecp_controller_errors_total{queue=~"audits|fleets|endpoints"}[5m]) > 0.5 * rate(ecp_controller_reconciles_total[5m])
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} is not applying changes from Kubernetes"
+          description: No replica is the leader, or most of the attempts in a work queue fail. Proxies may have stale endpoints.
+          runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/GatewayControllerStalled.md
+      - alert: GatewayControllerTokenExpires
+        expr: (ecp_controller_token_expiry_timestamp_seconds > 0) - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The API token of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: The controller cannot update routes or endpoints after its token has expired.
+          runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/GatewayControllerTokenExpires.md
+      - alert: GatewayObjectHeld
+        expr: max by (job, fleet) (ecp_controller_held_objects) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Fleet {{ $labels.fleet }} does not serve the current version of {{ $value }} Kubernetes objects"
+          description: The nodes refused these objects, or their rollout failed. Their previous versions are still served.
+          runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/GatewayObjectHeld.md
