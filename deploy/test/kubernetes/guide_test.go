@@ -47,6 +47,7 @@ func TestGatewayGuide(t *testing.T) {
 	g.wantOutput("Route a request", greeting)
 	g.wantOutput("Use ecpctl", "envoy-control.public", "HTTPRoute/default/hello")
 	g.checkToken()
+	g.checkMetrics()
 
 	stop := sendRequests(t)
 	old := append(g.started("public-envoy-"), g.started("hello-")...)
@@ -56,6 +57,7 @@ func TestGatewayGuide(t *testing.T) {
 		must(t, "kubectl", "-n", pod.Namespace, "wait", "--for=delete", "pod/"+pod.Name, "--timeout=3m")
 	}
 	stop()
+	g.checkPermissions()
 
 	g.follow("Uninstall")
 	testkit.Until(t, "the Gateway's Service is deleted", func() bool {
@@ -97,7 +99,7 @@ type guide struct {
 func openGuide(t *testing.T) *guide {
 	bin, binErr := local.Binaries(t.Context())
 	envoy, envoyErr := local.FindEnvoy()
-	if !namespace.Enter(t, func() error { return errors.Join(binErr, envoyErr) }, "ECP_BUILT=1") {
+	if !namespace.Enter(t, func() error { return errors.Join(binErr, envoyErr) }, "ECP_BUILT=1", isolated+"=1") {
 		return nil
 	}
 	text, textErr := os.ReadFile("../../../docs/kubernetes.md")
@@ -121,7 +123,7 @@ func openGuide(t *testing.T) *guide {
 	node.runtime = g.podRuntime
 	node.mu.Unlock()
 	go func() { g.fail(network.run(t.Context())) }()
-	t.Cleanup(g.checkLogs)
+	t.Cleanup(g.printLogs)
 	return g
 }
 
@@ -143,16 +145,18 @@ func scratchMount(t *testing.T) string {
 	return dir
 }
 
-func (g *guide) checkLogs() {
+func (g *guide) checkPermissions() {
 	for _, pod := range g.started(release + "-gateway-controller-") {
-		if strings.Contains(pod.log(), "forbidden") {
-			g.t.Errorf("%s lacks a permission", pod.Name)
+		if denied := regexp.MustCompile(`.*is forbidden: User.*`).FindString(pod.log()); denied != "" {
+			g.t.Errorf("the controller lacks a permission: %s", denied)
 		}
 	}
+}
+
+func (g *guide) printLogs() {
 	if g.t.Failed() {
 		for _, pod := range g.started("") {
-			log := pod.log()
-			g.t.Logf("%s:\n%s", pod.Name, log[max(0, len(log)-4000):])
+			g.t.Logf("%s:\n%s", pod.Name, pod.logTail())
 		}
 	}
 }
@@ -198,6 +202,23 @@ func (g *guide) checkToken() {
 	tenants, err := client.Collect(c.Tenants(t.Context()))
 	if err != nil || len(tenants) != 1 || tenants[0].Name != "kubernetes" {
 		t.Errorf("the controller can see the tenants %v: %v", tenants, err)
+	}
+}
+
+// checkMetrics checks that the controller has the series of the sample that the alerts are tested with.
+func (g *guide) checkMetrics() {
+	sample, err := os.ReadFile("../../monitoring/samples/controller.prom")
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	var metrics strings.Builder
+	for _, pod := range g.started(release + "-gateway-controller-") {
+		metrics.WriteString(must(g.t, "curl", "--silent", "--fail", "http://"+pod.ip+":8081/metrics"))
+	}
+	for line := range strings.Lines(string(sample)) {
+		if series, _, _ := strings.Cut(line, " "); series != "#" && !strings.Contains(metrics.String(), "\n"+series+" ") {
+			g.t.Errorf("the controller has no series %s", series)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/namespace"
 )
 
 // All tests share one cluster, and each has its own namespace.
@@ -23,8 +24,15 @@ var (
 	tools  programs
 )
 
+// isolated is set in the environment of a test that runs in its own namespaces.
+const isolated = "ECP_KUBERNETES_ISOLATED"
+
 func TestMain(m *testing.M) {
-	if err := build(); err != nil {
+	err := build()
+	if err == nil && os.Getenv(isolated) != "" {
+		err = namespace.Settle() // the API server needs loopback before the test starts
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

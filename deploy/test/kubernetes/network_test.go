@@ -82,6 +82,9 @@ func (n *network) refresh(ctx context.Context) error {
 		for _, ingress := range s.Status.LoadBalancer.Ingress {
 			fronts = append(fronts, ingress.IP)
 		}
+		if err := claim(fronts); err != nil {
+			return err
+		}
 		for _, slice := range slices.Items {
 			if slice.Namespace != s.Namespace || slice.Labels[discoveryv1.LabelServiceName] != s.Name {
 				continue
@@ -108,6 +111,18 @@ func (n *network) refresh(ctx context.Context) error {
 	return nil
 }
 
+// claim makes IP addresses local, so that connections are refused until there is a ready pod.
+func claim(addresses []string) error {
+	lo, err := netlink.LinkByName("lo")
+	if err != nil {
+		return err
+	}
+	for _, ip := range addresses {
+		err = errors.Join(err, netlink.AddrReplace(lo, &netlink.Addr{IPNet: netlink.NewIPNet(net.ParseIP(ip))}))
+	}
+	return err
+}
+
 // addBackend adds a pod to each port of a Service's IP addresses.
 func addBackend(to map[string][]string, fronts []string, ports []corev1.ServicePort, pod string, targets []discoveryv1.EndpointPort) {
 	for _, port := range ports {
@@ -129,14 +144,6 @@ func (n *network) listen(front string) error {
 		return nil
 	}
 	n.listening[front] = true
-	ip, _, _ := net.SplitHostPort(front)
-	lo, err := netlink.LinkByName("lo")
-	if err != nil {
-		return err
-	}
-	if err := netlink.AddrReplace(lo, &netlink.Addr{IPNet: netlink.NewIPNet(net.ParseIP(ip))}); err != nil {
-		return err
-	}
 	listener, err := net.Listen("tcp", front)
 	if err != nil {
 		return err

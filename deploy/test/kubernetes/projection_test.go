@@ -28,7 +28,7 @@ func (s *sandbox) createVolumes(ctx context.Context) error {
 	for _, v := range s.Spec.Volumes {
 		files, err := s.volumeFiles(ctx, &v)
 		if err == nil {
-			err = project(s.volume(v.Name), files)
+			err = project(s.volume(v.Name), files, int(*s.Spec.SecurityContext.RunAsGroup))
 		}
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
@@ -120,14 +120,17 @@ func (s *sandbox) issue(attributes map[string]string) (map[string]string, error)
 
 // project replaces all files of a volume at once, as a kubelet does: they are links into a directory
 // behind the link "..data".
-func project(dir string, files map[string]string) error {
+func project(dir string, files map[string]string, group int) error {
 	if err := errors.Join(os.MkdirAll(dir, 0o777), os.Chmod(dir, 0o777)); err != nil || len(files) == 0 {
 		return err
 	}
 	version := ".." + rand.Text()
 	err := os.Mkdir(filepath.Join(dir, version), 0o755)
 	for name, text := range files {
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, version, name), []byte(text), 0o644))
+		file := filepath.Join(dir, version, name)
+		if err = errors.Join(err, os.WriteFile(file, []byte(text), 0o640)); os.Geteuid() == 0 {
+			err = errors.Join(err, os.Chown(file, 0, group))
+		}
 		if linkErr := os.Symlink("..data/"+name, filepath.Join(dir, name)); !errors.Is(linkErr, os.ErrExist) {
 			err = errors.Join(err, linkErr)
 		}

@@ -34,7 +34,7 @@ type podRuntime struct {
 	programs map[string]string
 	// authorities is the directory with the CAs that stand in for cert-manager's issuers.
 	authorities string
-	// fail reports the error of a pod, such as a container that exited. Nothing is restarted.
+	// fail reports the error of a pod, such as a container that exited. Only init containers are retried.
 	fail func(error)
 
 	mu   sync.Mutex
@@ -69,7 +69,7 @@ func (r *podRuntime) sync(ctx context.Context, pod *corev1.Pod) error {
 		r.pods[pod.UID] = s
 		go func() {
 			if err := s.run(ctx, running); err != nil && ctx.Err() == nil {
-				r.fail(fmt.Errorf("pod %s: %w", pod.Name, err))
+				r.fail(fmt.Errorf("pod %s: %w\n%s", pod.Name, err, s.logTail()))
 			}
 			<-running.Done()
 			_ = removePod(ctx, pod) // fails if the test is over
@@ -91,8 +91,10 @@ func (s *sandbox) run(ctx, running context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := s.host.Do(c.command(ctx, c.argv).Run); err != nil {
-			return fmt.Errorf("%s: %w", c.Name, err)
+		for s.host.Do(c.command(running, c.argv).Run) != nil {
+			if time.Sleep(time.Second); running.Err() != nil {
+				return nil
+			}
 		}
 	}
 	c, err := s.newContainer(ctx, &s.Spec.Containers[0])
@@ -159,6 +161,11 @@ func (s *sandbox) report(ctx context.Context, ready bool) error {
 func (s *sandbox) log() string {
 	text, _ := os.ReadFile(filepath.Join(s.dir, "log")) // missing before the first container starts
 	return string(text)
+}
+
+func (s *sandbox) logTail() string {
+	log := s.log()
+	return log[max(0, len(log)-4000):]
 }
 
 // started returns all pods that were ever started and whose names have the prefix.

@@ -51,6 +51,8 @@ spec:
                 address: {socket_address: {address: 127.0.0.1, port_value: 9901}}
               # For "ecpctl top", and for rollouts that compare error rates.
               stats_flush_interval: 10s
+              stats_config: # probes are not traffic
+                stats_matcher: {exclusion_list: {patterns: [{prefix: http.ready.}, {prefix: listener.0.0.0.0_19001.}]}}
               stats_sinks:
                 - name: envoy.stat_sinks.metrics_service
                   typed_config:
