@@ -348,6 +348,11 @@ func TestEveryOperation(t *testing.T) {
 	if _, err := c.RemoveNode(ctx, "n9"); err != nil && client.CodeOf(err) != wire.CodeNodeNotFound {
 		t.Errorf("removing a node: %v", err)
 	}
+	profile, err := c.Profile(ctx, wire.ProfileGoroutine, client.ProfileOptions{})
+	must(t, err)
+	if profile.Node == "" || len(profile.Data) == 0 {
+		t.Errorf("profile: %+v", profile)
+	}
 	drained, err := c.DrainNode(ctx, "n1", time.Minute)
 	must(t, err)
 	undrained, err := c.UndrainNode(ctx, "n1")

@@ -27,6 +27,8 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"github.com/anishathalye/porcupine", "github.com/chromedp", "github.com/getkin", "github.com/vishvananda",
 			"github.com/stretchr", "golang.org/x/tools",
 			"k8s.io/client-go/kubernetes/fake",
+			// It serves the command line, which can hold passwords; see api/profile.go.
+			"net/http/pprof",
 		},
 	},
 	// The agent runs on every proxy machine, so it links neither gRPC nor Envoy's generated types.

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestClusterProfile(t *testing.T) {
+	t.Parallel()
+	server, _ := startAPI(t, "")
+	dir := t.TempDir()
+	file := filepath.Join(dir, "a.pprof")
+	saved := decode[savedProfile](ecpctl(t, server, "", "cluster", "profile", "goroutine", file, "-o", "json").exits(exitDone))
+	if info, err := os.Stat(file); err != nil || saved.Bytes == 0 || info.Size() != int64(saved.Bytes) || saved.Node == "" {
+		t.Fatalf("%+v, %v", saved, err)
+	}
+	ecpctl(t, server, "", "cluster", "profile", "heap", file).exits(exitFailed).complains("--force")
+	ecpctl(t, server, "", "cluster", "profile", "heap", file, "--force", "--node", saved.Node).exits(exitDone).
+		prints("heap profile of node " + saved.Node)
+
+	other := filepath.Join(dir, "b.pprof")
+	ecpctl(t, server, "", "cluster", "profile", "heap", other, "--node", "missing").exits(exitFailed).complains("wrong_node")
+	ecpctl(t, server, "", "cluster", "profile", "cpu", other, "--seconds", "61").exits(exitFailed).complains("--seconds is invalid")
+	ecpctl(t, server, "", "cluster", "profile", "cmdline", other).exits(exitFailed).complains("cpu, heap or goroutine")
+	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
+		t.Errorf("failed commands left files: %v, %v", left, err)
+	}
+}
