@@ -38,7 +38,9 @@ type noisyRequest struct {
 	body         []byte
 }
 
-func noiseNames() []string { return []string{"small", "medium", "endpoints", "resources", "documents", "reads"} }
+func noiseNames() []string {
+	return []string{"small", "medium", "endpoints", "resources", "documents", "reads"}
+}
 
 // newNoise returns a load whose large requests or responses have about size bytes.
 func newNoise(name string, size int) noise {

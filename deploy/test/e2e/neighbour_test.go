@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -36,23 +35,23 @@ const noisyProxies = 900
 
 // TestNoisyNeighbour: one tenant writes as much as it can, opens many streams of events and proxies,
 // and does not stop at its limits. No write of another tenant fails, and no node runs out of memory.
+// "ecpbench isolation" measures the latency of those writes.
 func TestNoisyNeighbour(t *testing.T) {
 	c := newCluster(t, 3, "")
 	for i := range c.options {
 		c.options[i].Env = append(c.options[i].Env, fmt.Sprintf("GOMEMLIMIT=%d", memoryLimit/10*9))
 	}
 	c.start()
-	leader := c.leader()
+	c.leader()
 	c.ecpctl(0, "", "create", "tenant", "noisy")
 
-	quiet := c.writeFor(t, 3*time.Second)
 	ctx, cancel := context.WithCancel(t.Context())
-	var refused, accepted atomic.Int64
+	var accepted atomic.Int64
 	var noise sync.WaitGroup
 	for i := range 4 {
-		noise.Go(func() { c.overwrite(ctx, i, &accepted, &refused) })
+		noise.Go(func() { c.overwrite(ctx, i, &accepted) })
 	}
-	noise.Go(func() { c.grow(ctx, &accepted, &refused) })
+	noise.Go(func() { c.grow(ctx, &accepted) })
 	noise.Go(func() { c.crowd(ctx) })
 	defer noise.Wait()
 	defer cancel()
@@ -67,15 +66,10 @@ func TestNoisyNeighbour(t *testing.T) {
 		}
 		return nil
 	})
-	noisy := c.writeFor(t, 15*time.Second*time.Duration(testkit.Scale(t)))
+	c.writeFor(t, 15*time.Second*time.Duration(testkit.Scale(t)))
 	cancel()
 	noise.Wait()
 
-	t.Logf("writes of the other tenant: p99 %s during %d large writes (%d more were refused), %s without them: ratio %.1f",
-		noisy, accepted.Load(), refused.Load(), quiet, noisy.Seconds()/quiet.Seconds())
-	if now := c.leader(); now != leader {
-		t.Logf("the leader was node-%d, now it is node-%d", leader, now)
-	}
 	for _, n := range c.nodes {
 		select {
 		case <-n.Done():
@@ -90,25 +84,19 @@ func TestNoisyNeighbour(t *testing.T) {
 	}
 }
 
-// writeFor makes small writes for the tenant default for a while, and returns the 99th percentile
-// of their durations. None of them may fail.
-func (c *cluster) writeFor(t *testing.T, d time.Duration) time.Duration {
+// writeFor makes small writes for the tenant default for a while. None of them may fail.
+func (c *cluster) writeFor(t *testing.T, d time.Duration) {
 	t.Helper()
 	api, err := client.New(client.Options{Servers: c.urls, RetryFor: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var took []time.Duration
 	for i, began := 0, time.Now(); time.Since(began) < d; i++ {
-		start := time.Now()
 		if _, err := api.PutEndpoints(t.Context(), "web", assignment("web", 1, 1+i%60000)); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
-		took = append(took, time.Since(start))
 		time.Sleep(10 * time.Millisecond)
 	}
-	slices.Sort(took)
-	return took[len(took)*99/100]
 }
 
 // assignment returns a ClusterLoadAssignment with the given number of endpoints.
@@ -126,7 +114,7 @@ func assignment(service string, endpoints, port int) json.RawMessage {
 }
 
 // overwrite writes 9 MB of endpoints for the same service, again and again.
-func (c *cluster) overwrite(ctx context.Context, who int, accepted, refused *atomic.Int64) {
+func (c *cluster) overwrite(ctx context.Context, who int, accepted *atomic.Int64) {
 	api, err := client.New(client.Options{Servers: c.urls, Tenant: "noisy", RetryFor: time.Second})
 	if err != nil {
 		return
@@ -135,14 +123,12 @@ func (c *cluster) overwrite(ctx context.Context, who int, accepted, refused *ato
 		service := fmt.Sprintf("large-%d", who)
 		if _, err := api.PutEndpoints(ctx, service, assignment(service, 90_000, i%60000)); err == nil {
 			accepted.Add(1)
-		} else if ctx.Err() == nil {
-			refused.Add(1)
 		}
 	}
 }
 
 // grow creates revisions of a fleet. Each has 9 MB that no other revision has.
-func (c *cluster) grow(ctx context.Context, accepted, refused *atomic.Int64) {
+func (c *cluster) grow(ctx context.Context, accepted *atomic.Int64) {
 	api, err := client.New(client.Options{Servers: c.urls, Tenant: "noisy", RetryFor: time.Second})
 	if err != nil {
 		return
@@ -155,8 +141,6 @@ func (c *cluster) grow(ctx context.Context, accepted, refused *atomic.Int64) {
 			i, strings.Repeat("x", 9<<20))
 		if _, err := api.Change(ctx, "edge", wire.ChangeSet{Upsert: []json.RawMessage{json.RawMessage(cluster)}}, client.ChangeOptions{}); err == nil {
 			accepted.Add(1)
-		} else if ctx.Err() == nil {
-			refused.Add(1)
 		}
 	}
 }
