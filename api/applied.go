@@ -165,6 +165,7 @@ func (s *Server) liveChanges(c *call, b *bundle, before *fsm.State, done *wire.A
 		change := wire.Change{Op: op[old != nil], Type: fsm.ShortType(fsm.TypeEndpoints), Name: e.Service}
 		if change.Omitted = size > wire.MaxPageBytes; content && !change.Omitted {
 			message := func(body []byte) ([]byte, error) {
+				c.chargeMessage(body)
 				return s.message(&fsmpb.Resource{TypeUrl: fsm.TypeEndpoints, Name: e.Service, Body: body})
 			}
 			if old != nil {

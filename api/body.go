@@ -6,7 +6,7 @@ import (
 )
 
 // body returns the request body as JSON, or nil if there is none.
-func (c *call) body() ([]byte, error) { return c.payload.Read(c.ctx) }
+func (c *call) body() ([]byte, error) { return c.payload.Read(c.ctx, c.chargeBody) }
 
 // locate adds line numbers to errors in a YAML body.
 func (c *call) locate(errs []wire.FieldError) []wire.FieldError { return c.payload.Locate(c.ctx, errs) }

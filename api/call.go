@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/turn"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -35,6 +36,7 @@ type call struct {
 	replayed  bool      // the answer is that of the first attempt
 	cancel    context.CancelFunc
 	payload   decode.Body
+	turn      turn.Request
 }
 
 // handler answers one call.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
@@ -209,7 +208,7 @@ func (s *Server) wouldChange(
 	if content {
 		from, _ := before.Revision(tenant, fleet, 0)
 		to, _ := after.Revision(tenant, fleet, 0)
-		if err := s.fill(c.ctx, from, to, body.Documents, body.Changed); err != nil {
+		if err := s.fill(c, from, to, body.Documents, body.Changed); err != nil {
 			return nil, err
 		}
 	}
@@ -260,7 +259,7 @@ func opJSON(op fsmpb.Change_Op) string {
 
 // fill adds the old and new content to lists of changes, up to a total of wire.MaxPageBytes. It
 // stops when the context is done.
-func (s *Server) fill(ctx context.Context, from, to *fsm.Revision, lists ...[]wire.Change) (err error) {
+func (s *Server) fill(c *call, from, to *fsm.Revision, lists ...[]wire.Change) (err error) {
 	size := 0
 	for _, changes := range lists {
 		for i := range changes {
@@ -268,11 +267,11 @@ func (s *Server) fill(ctx context.Context, from, to *fsm.Revision, lists ...[]wi
 			if change.Omitted = size > wire.MaxPageBytes; change.Omitted {
 				continue
 			}
-			if change.Before, err = s.content(from, change); err != nil {
+			if change.Before, err = s.content(c, from, change); err != nil {
 				return err
 			}
-			if change.After, err = s.content(to, change); err != nil || ctx.Err() != nil {
-				return cmp.Or(err, ctx.Err())
+			if change.After, err = s.content(c, to, change); err != nil || c.ctx.Err() != nil {
+				return cmp.Or(err, c.ctx.Err())
 			}
 			size += len(change.Before) + len(change.After)
 		}
@@ -281,7 +280,7 @@ func (s *Server) fill(ctx context.Context, from, to *fsm.Revision, lists ...[]wi
 }
 
 // content returns the subject of a change as JSON, or nil if the revision does not have it.
-func (s *Server) content(rev *fsm.Revision, change *wire.Change) ([]byte, error) {
+func (s *Server) content(c *call, rev *fsm.Revision, change *wire.Change) ([]byte, error) {
 	url, encode := fsm.TypeURL(change.Type), s.message
 	if change.Type == wire.TypeDocument {
 		url, encode = fsm.TypeDocument, translation.Object
@@ -290,6 +289,7 @@ func (s *Server) content(rev *fsm.Revision, change *wire.Change) ([]byte, error)
 	if !ok {
 		return nil, nil
 	}
+	c.chargeMessage(res.GetBody())
 	return encode(res)
 }
 

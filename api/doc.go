@@ -21,6 +21,9 @@
 // internal/translation). Apply rejects the command if the fleet has changed in the meantime, and the
 // node then translates it again.
 //
+// A handler announces expensive decoding or encoding with charge (cost.go), so that one tenant's
+// large requests cannot occupy every CPU (internal/turn).
+//
 // # Errors
 //
 // Every error has a stable code, which package wire maps to an HTTP status. A response lists all

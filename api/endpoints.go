@@ -11,8 +11,9 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-func (s *Server) endpointsJSON(e *fsmpb.Endpoints) (wire.Endpoints, error) {
+func (s *Server) endpointsJSON(c *call, e *fsmpb.Endpoints) (wire.Endpoints, error) {
 	body, _ := fsm.ServedEndpoints(e)
+	c.chargeMessage(body)
 	message, err := s.deps.Resources.JSON(fsm.TypeEndpoints, body)
 	if err != nil {
 		return wire.Endpoints{}, fmt.Errorf("encode the endpoints of %q as JSON: %w", e.GetService(), err)
@@ -45,7 +46,7 @@ func listEndpoints(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	rows, next := take(p, all, (*fsmpb.Endpoints).GetService, nil)
 	return encode(p, rows, next, (*fsmpb.Endpoints).GetService, func(e *fsmpb.Endpoints) (wire.Endpoints, error) {
-		out, err := s.endpointsJSON(e)
+		out, err := s.endpointsJSON(c, e)
 		out.UsedBy = uses[e.GetService()]
 		return out, err
 	})
@@ -60,9 +61,9 @@ func getEndpoints(s *Server, c *call, st *fsm.State) (any, error) {
 		return nil, refuse(wire.CodeEndpointsNotFound, "tenant %q has no endpoints for service %q",
 			c.param("tenant"), c.param("service"))
 	}
-	out, err := s.endpointsJSON(row)
-	out.Parts = servedParts(row)
-	out.UnhealthyHosts, out.Missing = s.unhealthyEndpoints(c, st, row)
+	unhealthy, missing := s.unhealthyEndpoints(c, st, row) // waits for other nodes, so it precedes the turn
+	out, err := s.endpointsJSON(c, row)
+	out.Parts, out.UnhealthyHosts, out.Missing = servedParts(row), unhealthy, missing
 	return out, err
 }
 

@@ -127,7 +127,7 @@ func listFleets(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, maxFleetListTime)
 	defer cancel()
-	p.ctx = ctx
+	p.call.ctx = ctx
 	counts, filter := headcounts(st, t.GetName()), c.fleetFilter()
 	keep := func(f *fsmpb.Fleet) bool { return c.has(f.GetName()) && filter.selects(st, f, counts[f.GetName()]) }
 	item := func(f *fsmpb.Fleet) wire.Fleet {

@@ -34,7 +34,7 @@ func proxyConfig(s *Server, c *call, st *fsm.State) (any, error) {
 	}}})
 	out.Missing = missing(failed)
 	// The nodes may be ahead of the state that the request began with.
-	shown := contents{ctx: c.ctx, s: s, state: s.deps.Cluster.State(), row: row, on: content}
+	shown := contents{call: c, s: s, state: s.deps.Cluster.State(), row: row, on: content}
 	for _, a := range answers {
 		for _, stream := range a.GetConfig().GetStreams() {
 			j, err := shown.stream(a.GetNode(), stream)
@@ -61,7 +61,7 @@ func (s *Server) gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, m
 // versions, and this node finds the messages in its own state. So nothing large travels between nodes, and no secret
 // does.
 type contents struct {
-	ctx   context.Context //nolint:containedctx // that of the request
+	call  *call
 	s     *Server
 	state *fsm.State
 	row   *fsmpb.Proxy
@@ -122,8 +122,8 @@ func (x *contents) show(j *wire.ResourceConfig, url, version string) (err error)
 	if !x.on || version == "" {
 		return nil
 	}
-	if x.ctx.Err() != nil {
-		return x.ctx.Err()
+	if x.call.ctx.Err() != nil {
+		return x.call.ctx.Err()
 	}
 	body, ok := x.state.Content(x.row.GetTenant(), x.row.GetFleet(), &fsmpb.ResourceKey{TypeUrl: url, Name: j.Name}, version)
 	switch {
@@ -133,6 +133,7 @@ func (x *contents) show(j *wire.ResourceConfig, url, version string) (err error)
 		j.Omitted = true
 		return nil
 	}
+	x.call.chargeMessage(body)
 	j.Resource, err = x.s.message(&fsmpb.Resource{TypeUrl: url, Name: j.Name, Body: body})
 	x.size += len(j.Resource)
 	return err

@@ -155,7 +155,7 @@ func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmp
 	if s.deps.RegisterAccount == nil {
 		return nil, nil
 	}
-	c.payload.EndTurn()
+	c.endTurn()
 	ctx, cancel := context.WithTimeout(c.ctx, s.cfg.RequestLimit/3) // leave time for the remaining steps
 	defer cancel()
 	account := &fsmpb.Account{Tenant: key.Tenant, Sealed: key.Sealed, KeyId: key.KeyId, Thumbprint: key.Thumbprint}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -18,13 +17,13 @@ type page struct {
 	limit int
 	// after is the key of the last item of the page before.
 	after string
-	ctx   context.Context //nolint:containedctx // that of the request
+	call  *call
 }
 
 // page reads limit and cursor. A cursor contains the kind of list that it is from, and
 // the last key.
 func (c *call) page(kind string) (page, error) {
-	p := page{kind: kind, limit: wire.DefaultLimit, ctx: c.ctx}
+	p := page{kind: kind, limit: wire.DefaultLimit, call: c}
 	if c.query.Has("limit") {
 		n, err := c.number("limit")
 		if err != nil {
@@ -82,10 +81,13 @@ func encode[Row, Item any](
 		if err != nil {
 			return nil, fmt.Errorf("encode a page: %w", err)
 		}
-		if i > 0 && (out.Len() > wire.MaxPageBytes || p.ctx.Err() != nil) {
+		if i > 0 && (out.Len() > wire.MaxPageBytes || p.call.ctx.Err() != nil) {
 			out.Truncate(end)
 			next = p.next(key(rows[i-1]))
 			break
+		}
+		if i+1 < len(rows) {
+			p.call.charge(out.Len() - end) // the next item is probably similar
 		}
 	}
 	out.WriteByte(']')

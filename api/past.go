@@ -43,7 +43,7 @@ func endpointsHistory(s *Server, c *call, st *fsm.State) (any, error) {
 			return nil, err
 		}
 		out := pastEndpointsJSON(p)
-		whole, err := s.endpointsJSON(p.GetEndpoints())
+		whole, err := s.endpointsJSON(c, p.GetEndpoints())
 		out.Resource = whole.Resource
 		return out, err
 	}

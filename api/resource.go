@@ -117,7 +117,10 @@ func resourcePage[Item any](
 		return fmt.Sprintf("%d\x00%s", rev.Info.GetRevision(), sortKey(res))
 	}
 	rows, next := take(p, resourcesAfter(rev, selected, p.after), key, nil)
-	return encode(p, rows, next, key, item)
+	return encode(p, rows, next, key, func(res *fsmpb.Resource) (Item, error) {
+		p.call.chargeMessage(res.GetBody())
+		return item(res)
+	})
 }
 
 // sortKey orders a revision's resources by type and name.
@@ -154,5 +157,6 @@ func getResource(s *Server, c *call, st *fsm.State) (any, error) {
 		return nil, refuse(wire.CodeResourceNotFound, "fleet %q has no %s %q",
 			c.param("fleet"), fsm.ShortType(url), c.param("name"))
 	}
+	c.chargeMessage(res.GetBody())
 	return s.resourceJSON(res)
 }

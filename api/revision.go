@@ -89,7 +89,7 @@ func diffRevisions(s *Server, c *call, st *fsm.State) (any, error) {
 	out := wire.Diff{From: n, To: to.Info.GetRevision()}
 	out.Changed, out.Documents = changesJSON(fsm.Diff(from, to))
 	if content {
-		if err := s.fill(c.ctx, from, to, out.Documents, out.Changed); err != nil {
+		if err := s.fill(c, from, to, out.Documents, out.Changed); err != nil {
 			return nil, err
 		}
 	}

@@ -36,6 +36,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	c.limitTime(s.cfg.RequestLimit)
 	defer c.release()
 	defer c.payload.Release()
+	defer c.turn.End()
 	if r.ContentLength != 0 {
 		// Even if no handler reads the body: net/http does, to find its end.
 		_ = http.NewResponseController(w).SetReadDeadline(c.deadline) // only test writers have no deadlines
@@ -101,6 +102,9 @@ func (s *Server) handle(c *call) (a *answer, err error) {
 	if err := c.authorize(); err != nil && !s.grantedSince(c) {
 		return nil, err
 	}
+	if tenant := c.param("tenant"); tenant != "" {
+		c.turn = s.turns.Request(tenant)
+	}
 	return c.route.handle(s, c)
 }
 
@@ -129,6 +133,7 @@ func (s *Server) write(c *call, a *answer, err error) int {
 		}
 		body = append(encoded, '\n')
 	}
+	c.turn.End() // the client may read slowly
 	header := c.w.Header()
 	s.stamp(c)
 	if c.replayed {

@@ -22,6 +22,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/login"
 	"github.com/org/envoy-control-plane/api/internal/stream"
 	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/api/internal/turn"
 	"github.com/org/envoy-control-plane/api/openapi"
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -83,6 +84,7 @@ type Server struct {
 	http      *http.Server
 
 	bodies       *decode.Budgets
+	turns        *turn.Scheduler
 	linter       *lint.Linter
 	translations *translation.Cache
 
@@ -131,7 +133,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		bodies: decode.NewBudgets(), hub: hub, translations: translations, draining: make(chan struct{}), stopped: make(chan struct{}),
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
-		profiles: make(chan struct{}, maxProfiles),
+		profiles: make(chan struct{}, maxProfiles), turns: newTurns(cfg),
 	}
 	s.linter = &lint.Linter{Resources: deps.Resources, Gather: s.gather}
 	s.streams = stream.NewServer(stream.Config{

@@ -36,6 +36,7 @@ type changeRequest struct {
 // translate rewrites a change's command for the fleet's latest revision in st.
 func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error) {
 	req, to := ch.request, ch.command
+	c.charge(documentCost * c.documents)
 	if ch.plan, err = s.translations.Plan(c.ctx, st, req); err != nil {
 		return cmp.Or(ch.checkFleet(c, st), err)
 	}
@@ -83,7 +84,7 @@ func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *
 	if command.Idempotency, err = c.idempotency(raw); err != nil {
 		return nil, err
 	}
-	c.payload.EndTurn()
+	c.endTurn()
 	done, err := s.translations.Serialize(c.ctx, ch.request.Tenant, ch.request.Fleet)
 	if err != nil {
 		return nil, err

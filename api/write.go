@@ -40,7 +40,7 @@ func (s *Server) send(c *call, command *fsmpb.Command) (*fsmpb.Result, error) {
 	if err := s.needLevel(c, command); err != nil {
 		return nil, err
 	}
-	c.payload.EndTurn()
+	c.endTurn()
 	result, err := s.deps.Cluster.Propose(c.ctx, command)
 	if err != nil {
 		return nil, s.outcomeUnknown(c, err)

@@ -37,8 +37,9 @@ func NewBody(w http.ResponseWriter, r *http.Request, budgets *Budgets) Body {
 	return Body{w: w, r: r, budgets: budgets}
 }
 
-// Read reads a JSON or YAML body and returns it as valid JSON, or nil if the body is empty.
-func (b *Body) Read(ctx context.Context) ([]byte, error) {
+// Read reads a JSON or YAML body and returns it as valid JSON, or nil if the body is empty. It calls
+// received with the text before decoding it.
+func (b *Body) Read(ctx context.Context, received func(text []byte)) ([]byte, error) {
 	yaml, err := b.isYAML()
 	if err != nil {
 		return nil, err
@@ -51,6 +52,7 @@ func (b *Body) Read(ctx context.Context) ([]byte, error) {
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return nil, nil
 	}
+	received(raw)
 	if err := b.awaitTurn(ctx, raw); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,111 @@
+// Package turn limits the number of CPUs that one tenant's expensive requests use on a node.
+//
+// Go's scheduler shares the CPUs equally among goroutines, in slices of 10 ms. A small write passes
+// through many goroutines, so it takes seconds if a dozen large requests are runnable. Expensive
+// requests therefore take turns. Each tenant has its own queue, and never waits for another tenant.
+//
+// No request is rejected: one that has waited long enough continues without a turn. The wait is
+// proportional to the request's own cost, so a slow request delays a cheaper one only briefly.
+//
+// A Scheduler is safe for concurrent use. A Request belongs to one goroutine.
+package turn
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Costs are in bytes of JSON. Decoding or encoding a byte takes up to 100 ns.
+const (
+	// minCost is about one time slice. Cheaper work needs no turn.
+	minCost = 128 << 10
+	// waitPerByte lets work wait for about twenty others of the same cost.
+	waitPerByte = 2 * time.Microsecond
+)
+
+// Scheduler holds the queues of one node.
+type Scheduler struct {
+	turns   int
+	maxWait time.Duration
+
+	mu sync.Mutex
+	// queues has an entry for each tenant with a request that holds or awaits a turn.
+	queues map[string]*queue
+}
+
+type queue struct {
+	turns chan struct{} // one element for each turn that is held
+	users int           // guarded by Scheduler.mu
+}
+
+// NewScheduler returns a Scheduler that gives each tenant a number of concurrent turns. A request
+// waits for at most maxWait in total.
+func NewScheduler(turns int, maxWait time.Duration) *Scheduler {
+	return &Scheduler{turns: turns, maxWait: maxWait, queues: map[string]*queue{}}
+}
+
+func (s *Scheduler) join(tenant string) *queue {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.queues[tenant]
+	if q == nil {
+		q = &queue{turns: make(chan struct{}, s.turns)}
+		s.queues[tenant] = q
+	}
+	q.users++
+	return q
+}
+
+func (s *Scheduler) leave(tenant string, q *queue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q.users--; q.users == 0 {
+		delete(s.queues, tenant)
+	}
+}
+
+// Request is the share of one request. The zero value never waits.
+type Request struct {
+	scheduler *Scheduler
+	tenant    string
+	cost      int // charged since the last wait
+	waited    time.Duration
+	held      *queue // nil without a turn
+}
+
+// Request returns the share of a new request. The caller must call End.
+func (s *Scheduler) Request(tenant string) Request { return Request{scheduler: s, tenant: tenant} }
+
+// Charge announces work. Once the request's work has become expensive, Charge waits for a turn, which
+// the request holds until End. It returns early if the context is done.
+func (r *Request) Charge(ctx context.Context, cost int) {
+	if r.scheduler == nil || r.held != nil {
+		return
+	}
+	if r.cost += cost; r.cost < minCost {
+		return
+	}
+	limit := min(time.Duration(r.cost)*waitPerByte, r.scheduler.maxWait-r.waited)
+	q, began := r.scheduler.join(r.tenant), time.Now()
+	select {
+	case q.turns <- struct{}{}:
+		r.held = q
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	r.cost, r.waited = 0, r.waited+time.Since(began)
+	if r.held == nil {
+		r.scheduler.leave(r.tenant, q)
+	}
+}
+
+// End gives up the turn, if the request has one. Call it before waiting for the network. A later
+// Charge takes a new turn.
+func (r *Request) End() {
+	if r.held != nil {
+		<-r.held.turns
+		r.scheduler.leave(r.tenant, r.held)
+		r.held = nil
+	}
+}
