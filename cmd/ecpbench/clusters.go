@@ -21,6 +21,7 @@ type clusterOptions struct {
 	servers []string
 	ecp     string // path of envoy-control-plane
 	etcd    string
+	release string // directory with the binaries of another version
 	dir     string
 	ecpArgs []string
 	rounds  int
@@ -42,6 +43,7 @@ func (o *clusterOptions) addFlags(f *pflag.FlagSet, rounds int) {
 	o.addCluster(f, rounds)
 	f.StringSliceVar(&o.servers, "servers", []string{threenodes.Etcd, threenodes.ECP}, "clusters to measure; ratios require etcd")
 	f.StringVar(&o.etcd, "etcd", "etcd", "path to the etcd binary")
+	f.StringVar(&o.release, "release", "", releaseUsage)
 	f.StringSliceVar(&o.ecpArgs, "serve-args", nil, "additional flags for envoy-control-plane serve")
 }
 
@@ -70,6 +72,9 @@ func (o *clusterOptions) check() error {
 	if err := checkNames(o.servers, []string{threenodes.Etcd, threenodes.ECP}); err != nil {
 		return err
 	}
+	if o.release != "" {
+		o.servers = []string{release, threenodes.ECP}
+	}
 	for _, n := range []struct {
 		flag         string
 		value, least int
@@ -95,8 +100,11 @@ func (o *clusterOptions) check() error {
 // program returns the path of the program that a kind of cluster runs.
 func (o *clusterOptions) program(kind string) (string, error) {
 	name := o.ecp
-	if kind == threenodes.Etcd {
+	switch kind {
+	case threenodes.Etcd:
 		name = o.etcd
+	case release:
+		name = filepath.Join(o.release, "envoy-control-plane")
 	}
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -199,6 +207,7 @@ func (a *app) measureClusters(
 		return err
 	}
 	r.result.compare(threenodes.Etcd)
+	r.result.compare(release)
 	return r.result.write(a.out, o.output)
 }
 
@@ -224,6 +233,9 @@ func withCluster[S any](
 		return s, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if kind == release {
+		kind = threenodes.ECP
+	}
 	c, err := threenodes.New(threenodes.Options{Kind: kind, Bin: bin, Dir: dir, Args: r.ecpArgs, CountSyncs: countSyncs})
 	if err != nil {
 		return s, err

@@ -152,3 +152,18 @@ func TestRoutes(t *testing.T) {
 		t.Errorf("%s: %+v", r.Servers[1].Server, f)
 	}
 }
+
+func TestRelease(t *testing.T) {
+	bin, err := local.Binaries(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range []*result{
+		measured(t, "fanout", "--release", bin, "--streams", "5", "--clusters", "2", "--changes", "2", "--rounds", "1", "-o", "json"),
+		measuredClusters(t, "failover", "--release", bin, "--clients", "1", "--kills", "1"),
+	} {
+		if r.Baseline != release || len(r.Servers) != 2 || r.Servers[1].Server != threenodes.ECP {
+			t.Errorf("%s compares %+v with %q", r.Benchmark, r.Servers, r.Baseline)
+		}
+	}
+}

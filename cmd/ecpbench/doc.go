@@ -32,6 +32,8 @@
 // checks the results against fixed targets. Its proxies run in several child processes ("ecpbench
 // clients") and reconnect as Envoy does.
 //
+// With --release, fanout, connect, write and failover compare this version with another one.
+//
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the
 // order. A server's CPU and memory usage come from /proc, and its network traffic from the sockets'
 // TCP_INFO. Servers and clients share the machine, so ratios are more meaningful than absolute

@@ -18,6 +18,12 @@ const profiledChanges = 300
 // spareFiles is how many files a process has open besides its connections.
 const spareFiles = 64
 
+// release names the other version that --release compares this one with.
+const (
+	release      = "release"
+	releaseUsage = "compare this version with the one whose binaries are in `DIR`; ratios are relative to that"
+)
+
 // options are the flags of fanout and connect; changes is 0 for connect.
 type options struct {
 	protocol            protocol
@@ -36,6 +42,7 @@ type options struct {
 	servers                            []string
 	tls                                bool   // measure ecp with and without certificates instead
 	strategy, bin                      string // measure rollouts with it and with now instead, of this envoy-control-plane
+	release                            string // compare ecp with the binaries in this directory instead
 	timeout, settle                    time.Duration
 	output, profile                    string
 }
@@ -62,6 +69,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.distinct, "distinct", false, "also subscribe each proxy to a unique name that does not exist")
 	f.StringSliceVar(&o.servers, "servers", serverNames(), "servers to measure; ratios require b0")
 	f.BoolVar(&o.tls, "tls", false, "measure ecp with and without mTLS; ratios are relative to plaintext")
+	f.StringVar(&o.release, "release", "", releaseUsage)
 	f.DurationVar(&o.settle, "settle", 300*time.Millisecond, "time to wait before reading a server's memory usage")
 	f.DurationVar(&o.timeout, "timeout", 15*time.Minute, "time limit for the whole run")
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
@@ -105,6 +113,10 @@ func (o *options) check() error {
 		return misuse("--timeout must be positive, and --settle must not be negative")
 	}
 	switch {
+	case o.release != "" && (o.tls || o.strategy != ""):
+		return misuse("--release cannot be combined with --tls or --strategy")
+	case o.release != "":
+		o.servers = []string{release, "ecp"}
 	case o.tls:
 		o.servers = []string{"ecp", ecpTLS}
 	case o.strategy != "":

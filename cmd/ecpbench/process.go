@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -33,10 +34,17 @@ type child struct {
 
 // startServer starts this program as a server.
 func startServer(ctx context.Context, name string, o *options, stderr io.Writer) (*child, error) {
-	return startChild(ctx, stderr, "server", name, "--protocol", string(o.protocol),
+	args := []string{
+		"server", name, "--protocol", string(o.protocol),
 		"--clusters", strconv.Itoa(o.clusters), "--endpoints", strconv.Itoa(o.endpoints),
 		"--fleets", strconv.Itoa(o.fleets), "--authorities", o.authorities,
-		"--profiled="+strconv.FormatBool(o.profiled), "--resumed="+strconv.FormatBool(o.resumed))
+		"--profiled=" + strconv.FormatBool(o.profiled), "--resumed=" + strconv.FormatBool(o.resumed),
+	}
+	if name == release {
+		args[1] = "ecp"
+		return startProgram(ctx, filepath.Join(o.release, "ecpbench"), stderr, args)
+	}
+	return startChild(ctx, stderr, args...)
 }
 
 // startChild starts this program again and waits for its first answer. The
@@ -47,8 +55,11 @@ func startChild(ctx context.Context, stderr io.Writer, args ...string) (*child, 
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
-	//nolint:gosec // it starts itself
-	cmd := exec.CommandContext(ctx, self, args...)
+	return startProgram(ctx, self, stderr, args)
+}
+
+func startProgram(ctx context.Context, path string, stderr io.Writer, args []string) (*child, error) {
+	cmd := exec.CommandContext(ctx, path, args...) //nolint:gosec // it is a version of this program
 	cmd.Stderr = stderr
 	cmd.WaitDelay = time.Second
 	in, err := cmd.StdinPipe()

@@ -69,6 +69,8 @@ func summarize(benchmark string, o *options, samples map[string][]sample) *resul
 		r.Servers = append(r.Servers, outcomeOf(name, o, samples[name]))
 	}
 	switch {
+	case o.release != "":
+		r.compare(release)
 	case o.tls:
 		r.compare("ecp")
 	case o.strategy != "":
