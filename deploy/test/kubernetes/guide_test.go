@@ -4,6 +4,7 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -44,7 +45,7 @@ func TestGatewayGuide(t *testing.T) {
 	}
 	g.follow("Prepare the cluster")
 	g.follow("Install the control plane and a Gateway")
-	g.wantOutput("Route a request", greeting)
+	g.routeRequest()
 	g.wantOutput("Use ecpctl", "envoy-control.public", "HTTPRoute/default/hello")
 	g.checkToken()
 	g.checkMetrics()
@@ -75,7 +76,7 @@ func TestGatewayGuideWithMTLS(t *testing.T) {
 	g.follow("Prepare the cluster")
 	g.installCertManager()
 	g.follow("Enable mTLS")
-	g.wantOutput("Route a request", greeting)
+	g.routeRequest()
 
 	for _, pod := range g.started("public-envoy-") {
 		before := pod.serialNumbers(t)
@@ -187,6 +188,13 @@ func (g *guide) wantOutput(heading string, want ...string) {
 	}
 }
 
+// routeRequest gets a response from one proxy, and then waits until all of them serve the route.
+func (g *guide) routeRequest() {
+	g.wantOutput("Route a request", greeting)
+	must(g.t, "kubectl", "-n", plain, "rollout", "status", "deployment", "public-envoy", "--timeout=3m")
+	must(g.t, "kubectl", "wait", "httproute/hello", "--timeout=3m", `--for=jsonpath={.status.parents[0].conditions[?(@.type=="Accepted")].status}=True`)
+}
+
 // checkToken checks that the controller's token is valid only for its tenant.
 func (g *guide) checkToken() {
 	t := g.t
@@ -231,10 +239,14 @@ func (g *guide) installCertManager() {
 		{"cert-manager.io", "v1", "Certificate", "certificates", "Namespaced"},
 		{"policy.cert-manager.io", "v1alpha1", "CertificateRequestPolicy", "certificaterequestpolicies", "Cluster"},
 	} {
-		shell(t, fmt.Sprintf(`kubectl create -f - <<<'--- {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
-			metadata: {name: %[4]s.%[1]s}, spec: {group: %[1]s, scope: %[5]s, names: {kind: %[3]s, plural: %[4]s}, versions: [{name: %[2]s,
-			served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}'`,
-			k.group, k.version, k.kind, k.plural, k.scope))
+		definition := fmt.Sprintf(`{"metadata": {"name": "%[4]s.%[1]s"}, "spec": {"group": %[1]q, "scope": %[5]q,
+			"names": {"kind": %[3]q, "plural": %[4]q}, "versions": [{"name": %[2]q, "served": true, "storage": true,
+			"schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}}]}}`,
+			k.group, k.version, k.kind, k.plural, k.scope)
+		const path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+		if err := server.do(t.Context(), request{method: http.MethodPost, path: path, body: json.RawMessage(definition)}, nil); err != nil {
+			t.Fatal(err)
+		}
 	}
 	must(t, "kubectl", "wait", "--for=condition=Established", "crd", "--all", "--timeout=3m")
 	if err := pki.Init(g.authorities, pki.DefaultTrustDomain); err != nil {

@@ -107,8 +107,14 @@ func (s *sandbox) run(ctx, running context.Context) error {
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- process.Wait() }()
+	failed := time.Now()
+	settling := time.Duration((c.ReadinessProbe.SuccessThreshold-1)*c.ReadinessProbe.PeriodSeconds) * time.Second
 	for reported := false; running.Err() == nil; {
-		if ready := s.probe(ctx, c.Container); ready != reported && s.report(ctx, ready) == nil {
+		passed := s.probe(ctx, c.Container)
+		if !passed {
+			failed = time.Now()
+		}
+		if ready := passed && time.Since(failed) > settling; ready != reported && s.report(ctx, ready) == nil {
 			reported = ready
 		}
 		select {

@@ -85,6 +85,8 @@ spec:
           readinessProbe:
             httpGet: {path: /ready, port: ready}
             periodSeconds: 2
+            # A new proxy gets the stable revision first, and a more recent one a moment later.
+            successThreshold: 2
           lifecycle:
             # Envoy exits immediately on SIGTERM, so drain it first. After /healthcheck/fail, it still
             # accepts connections, but closes each one after a response. Give load balancers ten
