@@ -18,7 +18,7 @@ const (
 // newTurns leaves half of the CPUs to other tenants and to xDS, and most of the time limit to the
 // request itself.
 func newTurns(cfg Config) *turn.Scheduler {
-	return turn.NewScheduler(max(1, runtime.GOMAXPROCS(0)/2), cfg.RequestLimit/6)
+	return turn.NewScheduler(max(1, runtime.GOMAXPROCS(0)/2), cfg.RequestLimit/3)
 }
 
 // charge announces work, and waits for the tenant's turn if the request has become expensive.

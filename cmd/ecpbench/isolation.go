@@ -45,7 +45,7 @@ beside three equally busy neighbours:
 
   tenant   the noisy tenant, in the same cluster
   cluster  the noisy tenant's cluster, from the other cluster and at the same time
-  loops    busy loops that use as many cores as the noisy tenant did, rounded to the nearest number
+  loops    busy loops that use as many cores as the noisy tenant's cluster did, rounded up
 
 Ratios are relative to the busy loops. The loads are:
 
@@ -65,8 +65,8 @@ A write's latency counts from the time at which it was due. All traffic stays on
 	o.addCluster(f, 1)
 	f.StringSliceVar(&o.loads, "loads", noiseNames(), "loads of the noisy tenant to measure")
 	f.IntVar(&o.large, "large", 10_000_000, "size of the noisy tenant's large requests, in bytes")
-	f.IntVar(&o.rate, "rate", 100, "writes per second of the quiet tenant")
-	f.DurationVar(&o.lasting, "for", 10*time.Second, "how long to measure each neighbour per load and round")
+	f.IntVar(&o.rate, "rate", 50, "writes per second of the quiet tenant")
+	f.DurationVar(&o.lasting, "for", 20*time.Second, "how long to measure each neighbour per load and round")
 	f.StringVar(&o.profile, "profile", "", "write CPU profiles of the nodes under each load to `DIR`, after the measurement")
 	// With this many clients, a slow write rarely delays the same client's next one.
 	o.servers, o.clients, o.size = []string{threenodes.ECP}, 10*threenodes.Members, 512
@@ -171,9 +171,8 @@ func (o *isolationOptions) measureLoad(
 	for i := range threenodes.Members {
 		shared.Kill(i) // it may still be working on requests
 	}
-	// The other cluster shows what the quiet tenant's own writes cost.
-	cores := max(0, (inShared.cpu.total()-inOther.cpu.total()).Seconds()/inShared.took.Seconds())
-	loops := max(1, math.Round(cores))
+	cores := inShared.cpu.total().Seconds() / inShared.took.Seconds()
+	loops := max(1, math.Ceil(cores))
 	stop, err := useCores(int(loops))
 	if err != nil {
 		return nil, err

@@ -4,7 +4,8 @@
 // through many goroutines, so it takes seconds if a dozen large requests are runnable. Expensive
 // requests therefore take turns. Each tenant has its own queue, and never waits for another tenant.
 //
-// No request is rejected: one that has waited long enough continues without a turn. The wait is
+// No request is rejected. One that has waited long enough may take a spare turn, so a backlog can
+// use all CPUs. After waiting as long again, it continues without a turn. The waits are
 // proportional to the request's own cost, so a slow request delays a cheaper one only briefly.
 //
 // A Scheduler is safe for concurrent use. A Request belongs to one goroutine.
@@ -16,12 +17,12 @@ import (
 	"time"
 )
 
-// Costs are in bytes of JSON. Decoding or encoding a byte takes up to 100 ns.
+// Costs are in bytes of JSON. Decoding or encoding a byte takes 100 to 250 ns.
 const (
-	// minCost is about one time slice. Cheaper work needs no turn.
+	// minCost is one to three time slices. Cheaper work needs no turn.
 	minCost = 128 << 10
 	// waitPerByte lets work wait for about twenty others of the same cost.
-	waitPerByte = 2 * time.Microsecond
+	waitPerByte = 4 * time.Microsecond
 )
 
 // Scheduler holds the queues of one node.
@@ -35,12 +36,13 @@ type Scheduler struct {
 }
 
 type queue struct {
-	turns chan struct{} // one element for each turn that is held
-	users int           // guarded by Scheduler.mu
+	turns, spare chan struct{} // one element for each turn that is held
+	users        int           // guarded by Scheduler.mu
 }
 
-// NewScheduler returns a Scheduler that gives each tenant a number of concurrent turns. A request
-// waits for at most maxWait in total.
+// NewScheduler returns a Scheduler that gives each tenant a number of concurrent turns, and as many
+// spare ones. A request waits for at most maxWait in total, and only half of that while a spare turn
+// is free.
 func NewScheduler(turns int, maxWait time.Duration) *Scheduler {
 	return &Scheduler{turns: turns, maxWait: maxWait, queues: map[string]*queue{}}
 }
@@ -50,7 +52,7 @@ func (s *Scheduler) join(tenant string) *queue {
 	defer s.mu.Unlock()
 	q := s.queues[tenant]
 	if q == nil {
-		q = &queue{turns: make(chan struct{}, s.turns)}
+		q = &queue{turns: make(chan struct{}, s.turns), spare: make(chan struct{}, s.turns)}
 		s.queues[tenant] = q
 	}
 	q.users++
@@ -71,7 +73,8 @@ type Request struct {
 	tenant    string
 	cost      int // charged since the last wait
 	waited    time.Duration
-	held      *queue // nil without a turn
+	queue     *queue
+	held      chan struct{} // a channel of queue; nil without a turn
 }
 
 // Request returns the share of a new request. The caller must call End.
@@ -86,13 +89,11 @@ func (r *Request) Charge(ctx context.Context, cost int) {
 	if r.cost += cost; r.cost < minCost {
 		return
 	}
-	limit := min(time.Duration(r.cost)*waitPerByte, r.scheduler.maxWait-r.waited)
+	limit := min(time.Duration(r.cost)*waitPerByte, (r.scheduler.maxWait-r.waited)/2)
 	q, began := r.scheduler.join(r.tenant), time.Now()
-	select {
-	case q.turns <- struct{}{}:
-		r.held = q
-	case <-time.After(limit):
-	case <-ctx.Done():
+	r.queue, r.held = q, q.await(ctx, limit, nil)
+	if r.held == nil {
+		r.held = q.await(ctx, limit, q.spare)
 	}
 	r.cost, r.waited = 0, r.waited+time.Since(began)
 	if r.held == nil {
@@ -100,12 +101,26 @@ func (r *Request) Charge(ctx context.Context, cost int) {
 	}
 }
 
+// await takes a regular turn or one from spare, which may be nil, and returns its channel. It returns
+// nil if none becomes free in time.
+func (q *queue) await(ctx context.Context, limit time.Duration, spare chan struct{}) chan struct{} {
+	select {
+	case q.turns <- struct{}{}:
+		return q.turns
+	case spare <- struct{}{}:
+		return spare
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	return nil
+}
+
 // End gives up the turn, if the request has one. Call it before waiting for the network. A later
 // Charge takes a new turn.
 func (r *Request) End() {
 	if r.held != nil {
-		<-r.held.turns
-		r.scheduler.leave(r.tenant, r.held)
+		<-r.held
+		r.scheduler.leave(r.tenant, r.queue)
 		r.held = nil
 	}
 }

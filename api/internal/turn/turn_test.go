@@ -9,7 +9,7 @@ import (
 
 const (
 	large   = 10 << 20
-	maxWait = 5 * time.Second
+	maxWait = 10 * time.Second
 )
 
 // busy runs a test in simulated time, while a request holds the only turn of the tenant "noisy".
@@ -32,23 +32,29 @@ func TestWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		tenant string
 		costs  []int
-		want   time.Duration
+		// The total wait while the spare turn is free, and while it is held too.
+		free, held time.Duration
 	}{
-		"cheap work":           {"noisy", []int{minCost - 1}, 0},
-		"another tenant":       {"quiet", []int{large, large}, 0},
-		"proportional to cost": {"noisy", []int{3 * minCost}, 3 * slice},
-		"small costs add up":   {"noisy", []int{minCost / 2, minCost / 2, minCost / 2, minCost / 2, 1}, 2 * slice},
-		"limited in total":     {"noisy", []int{minCost, large, large}, maxWait},
+		"cheap work":           {"noisy", []int{minCost - 1}, 0, 0},
+		"another tenant":       {"quiet", []int{large, large}, 0, 0},
+		"proportional to cost": {"noisy", []int{3 * minCost}, 3 * slice, 6 * slice},
+		"small costs add up":   {"noisy", []int{minCost / 2, minCost / 2, minCost / 2, minCost / 2, 1}, slice, 4 * slice},
+		"limited in total":     {"noisy", []int{large, large}, maxWait / 2, maxWait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			busy(t, func(t *testing.T, s *Scheduler, _ *Request) {
-				r, began := s.Request(c.tenant), time.Now()
-				defer r.End()
-				for _, cost := range c.costs {
-					r.Charge(t.Context(), cost)
-				}
-				if got := time.Since(began); got != c.want {
-					t.Errorf("waited for %s, want %s", got, c.want)
+				for _, want := range []time.Duration{c.free, c.held} {
+					r, began := s.Request(c.tenant), time.Now()
+					for _, cost := range c.costs {
+						r.Charge(t.Context(), cost)
+					}
+					if got := time.Since(began); got != want {
+						t.Errorf("waited for %s, want %s", got, want)
+					}
+					r.End()
+					spare := s.Request("noisy")
+					spare.Charge(t.Context(), large)
+					defer spare.End()
 				}
 			})
 		})
