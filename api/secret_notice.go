@@ -1,6 +1,7 @@
 package api
 
 import (
+	"crypto/ecdsa"
 	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -55,11 +56,14 @@ func whyRejected(plain []byte) string {
 	if err != nil {
 		return ""
 	}
-	const minRSABits, subjectAltName, mustStaple = 2048, "2.5.29.17", "1.3.6.1.5.5.7.1.24"
+	const minRSABits, minECBits, subjectAltName, mustStaple = 2048, 256, "2.5.29.17", "1.3.6.1.5.5.7.1.24"
 	has := func(oid string) bool {
 		return slices.ContainsFunc(leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == oid })
 	}
+	ec, isEC := leaf.PublicKey.(*ecdsa.PublicKey)
 	switch key, isRSA := leaf.PublicKey.(*rsa.PublicKey); {
+	case isEC && ec.Params().BitSize < minECBits:
+		return "its key is not on the curve P-256, P-384 or P-521"
 	case isRSA && key.N.BitLen() < minRSABits:
 		return "its RSA key has fewer than 2048 bits"
 	case leaf.Subject.CommonName == "" && !has(subjectAltName):
