@@ -106,6 +106,11 @@ func (v *view) fingerprint(o *object) string {
 	for _, id := range slices.Sorted(maps.Keys(closure)) {
 		parts = append(parts, closure[id].document)
 	}
+	for _, name := range slices.Sorted(maps.Keys(v.permittedSecrets(o))) {
+		if secret := v.objects.get(secretID(name)); secret != nil { // it has no document
+			parts = append(parts, []byte(secret.ResourceVersion))
+		}
+	}
 	return hash(parts...)
 }
 
