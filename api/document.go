@@ -17,7 +17,11 @@ func listDocuments(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return resourcePage(p, rev, func(url string) bool { return url == fsm.TypeDocument }, statuses.Object)
+	isDocument := func(url string) bool { return url == fsm.TypeDocument }
+	return resourcePage(p, rev, isDocument, func(res *fsmpb.Resource) (marshalled, error) {
+		object, err := statuses.Object(res)
+		return marshalled(object), err
+	})
 }
 
 func getDocument(s *Server, c *call, st *fsm.State) (any, error) {

@@ -61,6 +61,10 @@ func paged[Row, Item any](
 	return list
 }
 
+// marshalled is an item that package json has produced. Unlike a json.RawMessage, encode copies it
+// without parsing it again, which would take longer than producing it.
+type marshalled []byte
+
 // encode returns rows as a wire.List in JSON. The page ends early, with a cursor, when it would have more
 // than MaxPageBytes, or when nobody waits for it any more. next is the cursor after all rows.
 func encode[Row, Item any](
@@ -75,7 +79,10 @@ func encode[Row, Item any](
 			out.WriteByte(',')
 		}
 		j, err := item(row)
-		if err == nil {
+		if text, ok := any(j).(marshalled); ok {
+			out.Write(text)
+			out.WriteByte('\n')
+		} else if err == nil {
 			err = encoder.Encode(j)
 		}
 		if err != nil {

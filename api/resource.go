@@ -134,8 +134,12 @@ func resourcesAfter(rev *fsm.Revision, selected func(url string) bool, after str
 			if !selected(t) || t < afterURL {
 				continue
 			}
-			for res := range rev.Resources(t) {
-				if (t > afterURL || res.GetName() > afterName) && !yield(res) {
+			name := ""
+			if t == afterURL {
+				name = afterName
+			}
+			for res := range rev.ResourcesAfter(t, name) {
+				if !yield(res) {
 					return
 				}
 			}

@@ -72,6 +72,11 @@ func (r *Revision) Resources(typeURL string) iter.Seq[*fsmpb.Resource] {
 	return values(r.tree(typeURL), nil, "")
 }
 
+// ResourcesAfter is like Resources, but yields only those whose names follow the given one.
+func (r *Revision) ResourcesAfter(typeURL, name string) iter.Seq[*fsmpb.Resource] {
+	return values(r.tree(typeURL), nil, name)
+}
+
 // Len returns how many resources of a type there are.
 func (r *Revision) Len(typeURL string) int {
 	tree := r.tree(typeURL)
