@@ -241,6 +241,7 @@ soak: export RAPID_SEED = $(ECP_SEED)
 soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULTS=30m, KILLS=100, ECP_SEED)
 	@echo "ECP_SEED=$(ECP_SEED)"
 	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures' -v ./deploy/test/e2e
+	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./deploy/test/controller
 	@$(MAKE) --no-print-directory simulate SCHEDULES=20000
 	RAPID_CHECKS=100000 $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
 	ECP_SCHEDULES=70 $(TEST) -timeout 1h -run '^Test(EventSchedules|Model|RandomSources|FlippedBits)$$' -v \

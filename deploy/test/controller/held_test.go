@@ -161,7 +161,7 @@ func TestRejectedFirstRevision(t *testing.T) {
 		s.occupy(s.spare[0])
 		s.gateway(listener("taken", s.spare[0], ""))
 		s.start()
-		s.startProxy()
+		s.startProxy("proxy")
 		s.wantCondition("Gateway/edge", rolloutFailed, "Address already in use")
 		s.wantCondition("Gateway/edge", "Programmed=False")
 		s.wantHeld("Gateway/$NS/edge")
@@ -206,7 +206,7 @@ func TestRestartsAfterRevisionHasSpread(t *testing.T) {
 		if request(s.port, "crashing") == "a" {
 			s.envoy.Kill()
 			testkit.Until(t, "the proxy is gone", func() bool { return s.state().Connected == 0 })
-			s.startProxy()
+			s.startProxy("proxy")
 		}
 		return s.held() != ""
 	})
@@ -257,6 +257,8 @@ func TestGrantThatActivatesBadListenerBlocksNobody(t *testing.T) {
 // A paused trial has not passed, so the search waits for the operator.
 func TestSearchWithApprovalStep(t *testing.T) {
 	s := running(t)
+	s.startProxy("second")
+	testkit.Until(t, "two proxies", func() bool { return s.state().Connected == 2 })
 	s.setStrategy("1h", wire.StrategyStep{Proxies: 1, Approval: true})
 	s.traffic("steady", "a")
 	s.stop()

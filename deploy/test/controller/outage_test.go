@@ -23,10 +23,10 @@ func (s *scenario) updatesAround(fault func()) {
 		name := func(prefix string) string { return fmt.Sprint(prefix, "-", round) }
 		s.addRoute(name("deleted"))
 		s.route(name("before"), to("b"))
-		s.slice("a", s.startPod(name("a"), podPort).endpoint(ready))
+		s.slice("a", startPod(name("a"), podPort).endpoint(ready))
 		fault()
 		s.route(name("after"), to("b"))
-		s.slice("b", s.startPod(name("b"), podPort).endpoint(ready))
+		s.slice("b", startPod(name("b"), podPort).endpoint(ready))
 		s.delete("HTTPRoute/" + name("deleted"))
 
 		s.wantResponse("steady", name("a"))
@@ -147,7 +147,7 @@ func TestMissingCRD(t *testing.T) {
 	s.wantNothingDeleted(
 		func() bool { return s.controller.metric(`errors_total{queue="fleets"}`) > 0 },
 		func() {
-			s.slice("a", s.startPod("a-2", podPort).endpoint(ready))
+			s.slice("a", startPod("a-2", podPort).endpoint(ready))
 			s.wantResponse("steady", "a-2") // endpoints stay current meanwhile
 			s.backend("a")
 			serve(true)

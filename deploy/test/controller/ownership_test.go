@@ -15,7 +15,7 @@ import (
 
 func TestManualChangesAreOverwritten(t *testing.T) {
 	s := running(t)
-	first, stray := s.state().Revision, s.startPod("stray", podPort)
+	first, stray := s.state().Revision, startPod("stray", podPort)
 	s.addRoute("second")
 	routes := func() string { return s.documents("HTTPRoute") }
 	force := client.ChangeOptions{Force: true}

@@ -71,7 +71,7 @@ func TestRemovalsAndEndpointsDoNotWaitForSlowRollout(t *testing.T) {
 	s.wantResponse("slow", "b") // the only proxy is the canary
 
 	s.apply("HTTPRoute/replacement", "spec: {parentRefs: [{name: edge}], hostnames: [old.test], rules: [{"+to("a")+"}]}")
-	s.slice("b", s.startPod("b-2", podPort).endpoint(ready))
+	s.slice("b", startPod("b-2", podPort).endpoint(ready))
 	s.wantResponse("slow", "b-2")
 	if got := s.documents("HTTPRoute"); got != "granted old slow steady" {
 		t.Errorf("a new route has not waited for the rollout: %s", got)

@@ -68,9 +68,9 @@ func running(t *testing.T) *scenario {
 	return newScenario(t, sharedNodes).run()
 }
 
-func (s *scenario) run(flags ...string) *scenario {
-	s.start(flags...)
-	s.startProxy()
+func (s *scenario) run() *scenario {
+	s.start()
+	s.startProxy("proxy")
 	s.wantCondition("Gateway/edge", "Programmed=True")
 	s.wantResponse("steady", "a")
 	return s
@@ -152,10 +152,10 @@ func (r *replica) metric(series string) int {
 	return -1
 }
 
-// startProxy starts the Gateway's only Envoy, once the controller has created the fleet.
-func (s *scenario) startProxy() {
+// startProxy starts an Envoy, once the controller has created the fleet. Several share their ports.
+func (s *scenario) startProxy(id string) {
 	testkit.Eventually(s, "the fleet", func() error { _, err := s.api.GetFleet(s.Context(), s.fleet); return err })
-	text := must(bootstrap.Envoy(bootstrap.Options{Proxy: "proxy", Tenant: s.name, Fleet: s.fleet, XDS: s.nodes.XDS()}))
+	text := must(bootstrap.Envoy(bootstrap.Options{Proxy: id, Tenant: s.name, Fleet: s.fleet, XDS: s.nodes.XDS()}))
 	envoy, err := local.StartEnvoy(s.Context(), local.EnvoyOptions{Bin: paths.Envoy, Bootstrap: text, Dir: s.TempDir()})
 	s.ok(envoy, err)
 	s.Cleanup(envoy.Kill)

@@ -35,7 +35,7 @@ func TestServiceOfGateway(t *testing.T) {
 	// An address is not enough: a proxy must acknowledge the revision.
 	s.patch("Service/edge-envoy", "/status", "status: {loadBalancer: {ingress: [{ip: 192.0.2.7}]}}")
 	s.wantCondition("Gateway/edge", "Programmed=False Pending", "no proxy")
-	s.startProxy()
+	s.startProxy("proxy")
 	s.wantCondition("Gateway/edge", "Programmed=True")
 	s.await("the addresses", "192.0.2.7", s.addresses)
 
@@ -68,13 +68,13 @@ func TestProxiesOutsideTheCluster(t *testing.T) {
 		id := "Node/$NS-" + name
 		s.apply(id, "")
 		s.patch(id, "/status", fmt.Sprintf(
-			"status: {addresses: [{type: InternalIP, address: %s}], conditions: [{type: Ready, status: 'True'}]}", s.startPod(name, nodePort).ip))
+			"status: {addresses: [{type: InternalIP, address: %s}], conditions: [{type: Ready, status: 'True'}]}", startPod(name, nodePort).ip))
 		t.Cleanup(func() { s.delete(id) })
 		return id
 	}
 	first := addNode("node-1")
 	s.start("--service-type", "none", "--reach", "nodes")
-	s.startProxy()
+	s.startProxy("proxy")
 	s.wantCondition("Gateway/edge", "Programmed=True")
 	s.await("the addresses", "192.0.2.7", s.addresses)
 	s.wantResponse("steady", "node-1")

@@ -3,7 +3,6 @@
 package controller
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -24,19 +23,16 @@ const podPort = 8080
 
 var pods atomic.Int64
 
-// pod is a backend that responds with its name.
+// pod is a backend that responds with its name. It outlasts the test, whose traffic ends during cleanup.
 type pod struct {
 	*local.Upstream
-	ip   string
-	stop func()
+	ip string
 }
 
-func (s *scenario) startPod(name string, port int) *pod {
+func startPod(name string, port int) *pod {
 	n := pods.Add(1)
 	p := &pod{ip: fmt.Sprintf("10.244.%d.%d", 1+n/200, 1+n%200)}
 	p.Upstream = must(local.StartUpstream(net.JoinHostPort(p.ip, strconv.Itoa(port)), local.UpstreamHandler(name)))
-	p.stop = sync.OnceFunc(func() { _ = p.Stop(context.Background()) })
-	s.Cleanup(p.stop)
 	return p
 }
 
@@ -53,7 +49,7 @@ const (
 
 // backend creates a Service with one pod. The name may have a namespace, which the pod's name lacks.
 func (s *scenario) backend(name string) *pod {
-	p := s.startPod(name[strings.LastIndex(name, "/")+1:], podPort)
+	p := startPod(name[strings.LastIndex(name, "/")+1:], podPort)
 	s.slice(name, p.endpoint(ready))
 	s.apply("Service/"+name, "spec: {ports: [{name: http, port: 80, targetPort: 8080}]}")
 	return p
@@ -155,7 +151,7 @@ func (s *scenario) traffic(route, prefix string) (stop func()) {
 
 func TestRollingUpdateFailsNoRequest(t *testing.T) {
 	s := running(t)
-	old := []*pod{s.startPod("a-0", podPort), s.startPod("a-1", podPort)}
+	old := []*pod{startPod("a-0", podPort), startPod("a-1", podPort)}
 	s.slice("a", old[0].endpoint(ready), old[1].endpoint(ready))
 	s.wantResponse("steady", "a-1")
 	revision := s.state().Revision
@@ -166,18 +162,18 @@ func TestRollingUpdateFailsNoRequest(t *testing.T) {
 	for i := range 4 * int(testkit.Scale(t)) {
 		leaving, staying, name := old[0], old[1], fmt.Sprint("a-", i+2)
 		// A pod that is not ready would answer with the wrong name.
-		s.slice("a", leaving.endpoint(ready), staying.endpoint(ready), s.startPod("not ready", podPort).endpoint(starting))
-		joining := s.startPod(name, podPort)
+		s.slice("a", leaving.endpoint(ready), staying.endpoint(ready), startPod("not ready", podPort).endpoint(starting))
+		joining := startPod(name, podPort)
 		s.slice("a", leaving.endpoint(terminating), staying.endpoint(ready), joining.endpoint(ready))
 		s.wantResponse("steady", name)
 		// The grace period of a real pod covers this.
 		testkit.Until(t, "the proxy has dropped the pod", func() bool { return hasHost(joining) && !hasHost(leaving) })
-		leaving.stop()
+		s.ok(nil, leaving.Stop(t.Context()))
 		old = []*pod{staying, joining}
 	}
 
 	// If no pod is ready, one that is terminating still gets the requests.
-	s.slice("a", s.startPod("a-last", podPort).endpoint(terminating), s.startPod("not ready", podPort).endpoint(starting))
+	s.slice("a", startPod("a-last", podPort).endpoint(terminating), startPod("not ready", podPort).endpoint(starting))
 	s.wantResponse("steady", "a-last")
 	if now := s.state().Revision; now != revision {
 		t.Errorf("endpoints have moved the fleet from revision %d to %d", revision, now)
