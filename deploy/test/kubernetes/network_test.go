@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -55,7 +56,7 @@ func (n *network) run(ctx context.Context) error {
 	go func() { _ = dns.ActivateAndServe(nil, packets, n) }()
 	for ctx.Err() == nil {
 		if err := n.refresh(ctx); err != nil && ctx.Err() == nil {
-			return err
+			fmt.Fprintln(os.Stderr, "the emulated network:", err) // a busy API server can time out
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
