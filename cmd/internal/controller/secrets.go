@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/hex"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,13 +35,24 @@ func parseCertificate(chain, key []byte) (*certificate, error) {
 	if err != nil {
 		return nil, errors.New(strings.TrimPrefix(err.Error(), "tls: "))
 	}
-	c := &certificate{secret: encode(fields{"tls_certificate": fields{
-		"certificate_chain": fields{"inline_string": string(chain)}, "private_key": fields{"inline_string": string(key)},
-	}})}
+	// Go skips a corrupt PEM block, whereas Envoy rejects the secret. So the chain must be complete, and
+	// Envoy gets only the blocks that have been parsed.
+	if bytes.Count(chain, []byte("-----BEGIN CERTIFICATE-----")) != len(pair.Certificate) {
+		return nil, errors.New("the certificate chain has a truncated or corrupt PEM block")
+	}
+	if key, err = x509.MarshalPKCS8PrivateKey(pair.PrivateKey); err != nil {
+		return nil, fmt.Errorf("encode the private key: %w", err)
+	}
+	c := &certificate{}
+	chain, key = nil, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 	for _, der := range pair.Certificate {
+		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 		sum := sha256.Sum256(der)
 		c.fingerprints += hex.EncodeToString(sum[:])
 	}
+	c.secret = encode(fields{"tls_certificate": fields{
+		"certificate_chain": fields{"inline_string": string(chain)}, "private_key": fields{"inline_string": string(key)},
+	}})
 	return c, nil
 }
 
