@@ -13,6 +13,13 @@ import (
 // Condition types that several kinds share.
 const accepted, programmed = "Accepted", "Programmed"
 
+// ownConditions are the types that the Gateway API assigns to an implementation. Other controllers
+// add types of their own, not always with a prefix.
+var ownConditions = []string{
+	accepted, programmed, "ResolvedRefs", "Conflicted", "PartiallyInvalid", "OverlappingTLSConfig",
+	"InsecureFrontendValidationMode", "SupportedVersion", "Ready", "Scheduled", "Detached",
+}
+
 // maxMessage is the length of a condition's message, well below the API server's limit.
 const maxMessage = 4096
 
@@ -30,10 +37,10 @@ func unlessProgrammed(conditions *[]metav1.Condition, replacement *metav1.Condit
 }
 
 // mergeConditions returns the conditions to write for a generation. It keeps the transition time of
-// those whose status is unchanged, and the conditions of other controllers, which have a prefix.
+// those whose status is unchanged, and the conditions of other controllers.
 func mergeConditions(existing, wanted []metav1.Condition, generation int64) []metav1.Condition {
 	merged := slices.DeleteFunc(slices.Clone(existing), func(c metav1.Condition) bool {
-		return !strings.Contains(c.Type, "/") && meta.FindStatusCondition(wanted, c.Type) == nil
+		return slices.Contains(ownConditions, c.Type) && meta.FindStatusCondition(wanted, c.Type) == nil
 	})
 	for _, c := range wanted {
 		c.ObservedGeneration, c.LastTransitionTime = generation, metav1.Time{}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -54,6 +55,8 @@ type object struct {
 	// ListenerSet, the targets of a policy, the Namespace of a grant, the Service of an EndpointSlice.
 	parents []string
 	status  json.RawMessage
+	// reported means that the controller has written the status of a ListenerSet, which names no controller.
+	reported bool
 	// typed holds the fields that the controller itself reads. Its type depends on the kind.
 	typed any
 }
@@ -92,7 +95,7 @@ func same(a, b *object) bool {
 func newObject(kind string, from metav1.Object) *object {
 	return &object{kind: kind, id: idOf(kind, from.GetNamespace(), from.GetName()), ObjectMeta: metav1.ObjectMeta{
 		Name: from.GetName(), Namespace: from.GetNamespace(), UID: from.GetUID(),
-		ResourceVersion: from.GetResourceVersion(), Generation: from.GetGeneration(),
+		ResourceVersion: from.GetResourceVersion(), Generation: from.GetGeneration(), DeletionTimestamp: from.GetDeletionTimestamp(),
 	}}
 }
 
@@ -138,6 +141,8 @@ func parseDocument(text []byte) (*object, error) {
 func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	o, spec := newObject(kind, u), u.Object["spec"]
 	o.status = encode(u.Object["status"])
+	o.reported = kind == kindListenerSet &&
+		slices.ContainsFunc(u.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool { return e.Manager == component })
 	eachReference(spec, func(_ string, ref fields) {
 		if ref["group"] == ownGroup && ref["kind"] == "Cluster" {
 			ref["group"] = forbiddenGroup

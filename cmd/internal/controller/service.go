@@ -40,11 +40,12 @@ func (l *leader) syncService(
 		return new(falseCondition(programmed, gatewayv1.GatewayReasonAddressNotAssigned, fmt.Sprintf(format, args...)))
 	}
 	wanted, existing := l.newService(o, gateway, r), l.serviceOf(o)
-	if existing != nil && !l.owns(existing, o) {
+	if existing != nil && !l.owns(existing, o) && !l.canAdopt(existing) {
 		return nil, notAssigned("Service %s exists, but does not belong to this Gateway; delete it, or rename the Gateway", wanted.Name), nil
 	}
 	var err error
-	if len(wanted.Spec.Ports) > 0 && !isApplied(wanted, existing) {
+	// The garbage collector deletes or orphans the Service of a terminating Gateway, which must not be undone.
+	if o.DeletionTimestamp == nil && len(wanted.Spec.Ports) > 0 && !isApplied(wanted, existing) {
 		options := metav1.PatchOptions{FieldManager: component, Force: new(true)}
 		var applied *corev1.Service
 		if applied, err = l.kube.core.Services(o.Namespace).Patch(ctx, wanted.Name, types.ApplyPatchType, encode(wanted), options); err == nil {
@@ -78,6 +79,12 @@ func (l *leader) serviceOf(gateway *object) *corev1.Service {
 func (l *leader) owns(s *corev1.Service, gateway *object) bool {
 	owner := metav1.GetControllerOf(s)
 	return owner != nil && owner.Kind == kindGateway && owner.Name == gateway.Name && s.Annotations[labelManagedBy] == l.Name
+}
+
+// canAdopt reports whether a Service is meant for the controller but has no owner, as after a restore
+// from a backup. Replacing it would change the Gateway's address.
+func (l *leader) canAdopt(s *corev1.Service) bool {
+	return metav1.GetControllerOf(s) == nil && s.Annotations[labelManagedBy] == l.Name
 }
 
 // newService returns the Service for the accepted listeners in a report.
@@ -158,7 +165,7 @@ func isApplied(wanted, existing *corev1.Service) bool {
 	}
 	return existing != nil && contains(existing.Labels, wanted.Labels) && contains(existing.Annotations, wanted.Annotations) &&
 		existing.Spec.Type == wanted.Spec.Type && maps.Equal(existing.Spec.Selector, wanted.Spec.Selector) &&
-		!slices.ContainsFunc(wanted.Spec.Ports, lacksPort)
+		metav1.GetControllerOf(existing) != nil && !slices.ContainsFunc(wanted.Spec.Ports, lacksPort)
 }
 
 func requestedAddresses(gateway *gatewayv1.Gateway) (addresses []gatewayv1.GatewayStatusAddress) {

@@ -16,8 +16,8 @@ import (
 	"sigs.k8s.io/gateway-api/pkg/features"
 )
 
-// maxAncestors is the API server's limit on the entries in a policy's status.
-const maxAncestors = 16
+// The API server's limits on the entries in the status of a policy and of a route.
+const maxAncestors, maxParents = 16, 32
 
 // syncStatus writes the status of an object of the Gateway API, if it has changed.
 func (l *leader) syncStatus(ctx context.Context, id string) error {
@@ -137,7 +137,9 @@ func (l *leader) routeStatus(o *object, status *gatewayv1.RouteStatus) {
 		}
 		i := slices.IndexFunc(status.Parents, ownEntryFor(ref))
 		if i < 0 {
-			i = len(status.Parents)
+			if i = len(status.Parents); i >= maxParents {
+				continue
+			}
 			status.Parents = append(status.Parents, gatewayv1.RouteParentStatus{ParentRef: ref, ControllerName: gatewayv1.GatewayController(l.Name)})
 		}
 		status.Parents[i].Conditions = mergeConditions(status.Parents[i].Conditions, wanted, o.Generation)

@@ -41,6 +41,15 @@ func (l *leader) syncGateway(ctx context.Context, id string, o *object) error {
 func (l *leader) listenerSetStatus(o *object, status *gatewayv1.ListenerSetStatus) {
 	r := l.reportOn(o.id)
 	if r == nil {
+		// Without a Gateway, no controller would correct the status.
+		orphaned := len(o.parents) > 0 && l.objects.get(o.parents[0]) == nil
+		if orphaned && o.reported && meta.IsStatusConditionTrue(status.Conditions, accepted) {
+			message := o.parents[0] + " does not exist"
+			status.Listeners, status.Conditions = nil, mergeConditions(status.Conditions, []metav1.Condition{
+				falseCondition(accepted, gatewayv1.ListenerSetReasonParentNotAccepted, message),
+				falseCondition(programmed, gatewayv1.ListenerSetReasonParentNotAccepted, message),
+			}, o.Generation)
+		}
 		return
 	}
 	computed, held, ok := r.about(o)
