@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -68,20 +66,8 @@ func findKubernetesTools(ctx context.Context, withTraefik bool) (*kubernetesTool
 	if _, err := local.FindDebian(ctx, "etcd", "etcd-server"); err != nil {
 		return nil, err
 	}
-	module, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api").Output()
-	if err != nil {
-		return nil, fmt.Errorf("find the Gateway API module: %w", err)
-	}
-	files, _ := filepath.Glob(filepath.Join(strings.TrimSpace(string(module)), "config/crd/standard/*.yaml")) // a valid pattern
-	for _, file := range files {
-		if !strings.Contains(filepath.Base(file), "_vap_") { // an admission policy
-			t.definitions = append(t.definitions, file)
-		}
-	}
-	if t.definitions == nil {
-		return nil, errors.New("the Gateway API module has not been downloaded; run `go mod download`")
-	}
-	return t, nil
+	t.definitions, err = local.GatewayAPIDefinitions(ctx, "standard")
+	return t, err
 }
 
 // isolate runs the command line again in new namespaces, unless this process is in them already. In
@@ -123,20 +109,8 @@ func startAPIServer(ctx context.Context, tools *kubernetesTools, dir string) (_ 
 	if a.Kubernetes, err = local.StartKubernetes(ctx, tools.servers, dir); err != nil {
 		return nil, err
 	}
-	for _, file := range tools.definitions {
-		definition, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		if _, err := a.do(ctx, http.MethodPost, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "application/yaml", string(definition)); err != nil {
-			return nil, err
-		}
-	}
-	for _, file := range tools.definitions {
-		_, resource, _ := strings.Cut(strings.TrimSuffix(filepath.Base(file), ".yaml"), "_")
-		if _, err := a.await(ctx, gatewayAPI+"/"+resource, `"items"`); err != nil {
-			return nil, err
-		}
+	if err := a.InstallGatewayAPI(ctx, tools.definitions); err != nil {
+		return nil, err
 	}
 	return a, os.WriteFile(a.kubeconfig, []byte(a.Config(a.Token)), 0o600)
 }
@@ -176,12 +150,12 @@ func (a *apiServer) routeStatus(ctx context.Context, n int) (json.RawMessage, er
 }
 
 func (a *apiServer) setRouteStatus(ctx context.Context, n int, status json.RawMessage) error {
-	_, err := a.do(ctx, http.MethodPatch, routesPath+"/"+siteName(n)+"/status", "application/merge-patch+json", `{"status":`+string(status)+`}`)
+	_, err := a.Do(ctx, http.MethodPatch, routesPath+"/"+siteName(n)+"/status", "application/merge-patch+json", `{"status":`+string(status)+`}`)
 	return err
 }
 
 func (a *apiServer) create(ctx context.Context, path, object string) error {
-	_, err := a.do(ctx, http.MethodPost, path, "application/json", object)
+	_, err := a.Do(ctx, http.MethodPost, path, "application/json", object)
 	return err
 }
 
@@ -190,29 +164,10 @@ func (a *apiServer) await(ctx context.Context, path, text string) (body []byte, 
 	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
 	if stopped := a.WaitUntil(ctx, func(ctx context.Context) bool {
-		body, err = a.do(ctx, http.MethodGet, path, "", "")
+		body, err = a.Do(ctx, http.MethodGet, path, "", "")
 		return err == nil && strings.Contains(string(body), text)
 	}); stopped != nil {
 		return nil, fmt.Errorf("wait for %s in %s: %w", text, path, errors.Join(err, stopped))
 	}
 	return body, nil
-}
-
-func (a *apiServer) do(ctx context.Context, method, path, mediaType, body string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, a.URL+path, strings.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Authorization", "Bearer "+a.Token)
-	request.Header.Set("Content-Type", mediaType)
-	response, err := a.Client.Transport.RoundTrip(request) // the client's time limit is too short for a busy machine
-	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	defer response.Body.Close()
-	out, err := io.ReadAll(response.Body)
-	if response.StatusCode >= http.StatusMultipleChoices {
-		return nil, fmt.Errorf("%s %s: %s: %s", method, path, response.Status, out)
-	}
-	return out, err
 }
