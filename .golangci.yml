@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 20m
   allow-parallel-runners: true
   # The tests of make test-all, compiled as the Makefile does.
   build-tags: [full, grpcnotrace]
