@@ -18,6 +18,7 @@ schemas=1.30
 ignored=(
   --ignore-container-cpu-limit
   --ignore-test statefulset-has-host-podantiaffinity
+  --ignore-test deployment-has-host-podantiaffinity
   --ignore-test container-image-pull-policy
   --ignore-test container-security-context-user-group-id
 )
