@@ -203,12 +203,22 @@ type proxy struct {
 // run connects and reads until the stream ends. It calls configured once the
 // proxy has its clusters and endpoints.
 func (p *proxy) run(ctx context.Context, configured func()) error {
-	conn, err := p.open(ctx, p.set.address, grpc.WithTransportCredentials(p.credentials), grpc.WithContextDialer(p.dial),
-		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
+	conn, err := grpc.NewClient("passthrough:///"+p.set.address,
+		grpc.WithTransportCredentials(p.credentials),
+		grpc.WithContextDialer(p.dial),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec{}), grpc.MaxCallRecvMsgSize(maxResponse), grpc.WaitForReady(true)),
+		grpc.WithReadBufferSize(clientBuffer), grpc.WithWriteBufferSize(clientBuffer),
+		grpc.WithStaticStreamWindowSize(clientWindow), grpc.WithStaticConnWindowSize(clientWindow),
+		grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0))
 	if err != nil {
-		return err
+		return fmt.Errorf("connect: %w", err)
 	}
 	defer conn.Close()
+	p.stream, err = conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
+		"/"+aggregatedService+"/"+p.set.protocol.method())
+	if err != nil {
+		return fmt.Errorf("open stream: %w", err)
+	}
 	configure := p.configure
 	if p.set.had != nil {
 		configure = p.resume
@@ -218,24 +228,6 @@ func (p *proxy) run(ctx context.Context, configured func()) error {
 	}
 	configured()
 	return p.follow()
-}
-
-// open connects and opens the proxy's stream. The caller closes the connection.
-func (p *proxy) open(ctx context.Context, address string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient("passthrough:///"+address, append(options,
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec{}), grpc.MaxCallRecvMsgSize(maxResponse)),
-		grpc.WithReadBufferSize(clientBuffer), grpc.WithWriteBufferSize(clientBuffer),
-		grpc.WithStaticStreamWindowSize(clientWindow), grpc.WithStaticConnWindowSize(clientWindow),
-		grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0))...)
-	if err != nil {
-		return nil, fmt.Errorf("connect: %w", err)
-	}
-	p.stream, err = conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
-		"/"+aggregatedService+"/"+p.set.protocol.method())
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open stream: %w", err), conn.Close())
-	}
-	return conn, nil
 }
 
 func (p *proxy) dial(ctx context.Context, address string) (net.Conn, error) {

@@ -4,15 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
 
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -48,7 +43,7 @@ type retryingProxy struct {
 	cluster, endpoints string    // the markers received last
 }
 
-// run keeps the proxy connected until the context ends. It calls attempted after the first attempt.
+// run keeps the proxy connected. It calls attempted after the first attempt.
 func (p *retryingProxy) run(ctx context.Context, attempted func()) {
 	p.backoff = baseBackoff
 	for {
@@ -70,23 +65,7 @@ func (p *retryingProxy) attempt(ctx context.Context, address string, configured 
 		return err
 	}
 	defer socket.Close()
-	// gRPC gets this connection only. On its own, it would reconnect with a different backoff.
-	unused := make(chan net.Conn, 1)
-	unused <- socket
-	close(unused)
-	conn, err := p.open(ctx, address, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
-		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
-			if socket, ok := <-unused; ok {
-				return socket, nil
-			}
-			return nil, net.ErrClosed
-		}))
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return p.exchange(configured)
+	return p.exchange(newHTTP2Stream(socket, "/"+aggregatedService+"/"+delta.method()), configured)
 }
 
 // handshake returns a TLS connection to a node.
@@ -127,25 +106,25 @@ func (c *timedHello) Read(b []byte) (int, error) {
 
 // exchange subscribes and acknowledges responses. Like Envoy, a new proxy subscribes to one type
 // after another, and a reconnecting proxy to all at once. Listeners come last in both cases.
-func (p *retryingProxy) exchange(configured func()) error {
+func (p *retryingProxy) exchange(stream *http2Stream, configured func()) error {
 	unsubscribed := []string{fsm.TypeCluster, fsm.TypeEndpoints, fsm.TypeListener}
 	r := &response{wanted: p.set.delivery.Load, keep: true}
 	for subscribe := true; ; {
 		for subscribe && len(unsubscribed) > 0 {
-			if err := p.subscribe(unsubscribed[0]); err != nil {
-				return err
-			}
+			stream.send(p.subscription(unsubscribed[0]))
 			subscribe, unsubscribed = p.versions[unsubscribed[0]] != nil, unsubscribed[1:]
 		}
-		if err := p.stream.RecvMsg(r); err != nil {
-			return fmt.Errorf("receive: %w", err)
+		message, err := stream.receive()
+		if err != nil {
+			return err
+		}
+		if err := r.decode(message); err != nil {
+			return err
 		}
 		p.backoff = baseBackoff
 		subscribe = p.versions[r.typeURL] == nil
 		p.store(r)
-		if err := p.accept(r); err != nil {
-			return err
-		}
+		stream.send(delta.ack(r, nil))
 		if r.typeURL == fsm.TypeListener {
 			p.settled()
 			configured()
@@ -153,7 +132,7 @@ func (p *retryingProxy) exchange(configured func()) error {
 	}
 }
 
-func (p *retryingProxy) subscribe(typeURL string) error {
+func (p *retryingProxy) subscription(typeURL string) payload {
 	var fields, initial []byte
 	switch typeURL {
 	case fsm.TypeCluster:
@@ -164,7 +143,7 @@ func (p *retryingProxy) subscribe(typeURL string) error {
 	for name, version := range p.versions[typeURL] {
 		initial = appendInitial(initial, name, version)
 	}
-	return p.send(delta.subscribe(typeURL, fields, initial))
+	return delta.subscribe(typeURL, fields, initial)
 }
 
 // store records the versions and the markers in a response.

@@ -103,6 +103,8 @@ func (o *scaleOptions) check() error {
 	case o.baseline < 1 || o.baseline >= proxies || o.baseline%(proxies/fleets) != 0:
 		return misuse("--baseline is %d; it must be below --proxies, and a positive multiple of the fleet size, %d",
 			o.baseline, proxies/fleets)
+	case o.load.clusters > 200: // see http2Stream
+		return misuse("--clusters is %d; it must be at most 200", o.load.clusters)
 	case o.processes < 1 || o.processes > 250:
 		return misuse("--processes is %d; it must be 1 to 250", o.processes)
 	case o.load.changes < 1 || o.load.parallel < 1 || o.rest <= 0 || o.bake <= 0 || o.limit <= 0:
@@ -149,8 +151,8 @@ func (a *app) measureScale(ctx context.Context, o *scaleOptions) error {
 	return err
 }
 
-// scaleSample is what was measured of one size in one round. Figures are missing after a phase that
-// did not converge.
+// scaleSample is what was measured of one size in one round. The phases after one that did not
+// converge have no figures.
 type scaleSample struct {
 	outcome
 	violations []violation

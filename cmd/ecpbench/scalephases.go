@@ -120,8 +120,8 @@ func (r *scaleRun) measurePhase(ctx context.Context, run func(context.Context) e
 	if termNow > term+r.stoppedLeaders {
 		r.violate(violatedElection, "the Raft term rose by %d; stopped leaders explain %d", termNow-term, r.stoppedLeaders)
 	}
-	if err := errors.Join(failed, errCPU, errTerm, r.count()); err != nil || !cost {
-		return err
+	if err := errors.Join(errCPU, errTerm, r.count()); err != nil || !cost {
+		return errors.Join(failed, err)
 	}
 	r.add("time", "s", took.Seconds())
 	r.add(nodeCPU, "us", micros(nodesNow-nodes)/float64(r.load.streams))
@@ -132,7 +132,7 @@ func (r *scaleRun) measurePhase(ctx context.Context, run func(context.Context) e
 		r.Figures = append(r.Figures, quantiles(r.phase+": a proxy without a stream", "s", time.Second,
 			[]proxyCounts{r.counts}, func(c proxyCounts) []time.Duration { return c.Outages })...)
 	}
-	return nil
+	return failed
 }
 
 // count adds the client processes' counts to those of the phase.

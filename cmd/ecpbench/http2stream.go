@@ -1,0 +1,136 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+)
+
+const (
+	streamID        = 1
+	maxFrameSize    = 16 << 10 // the default of HTTP/2
+	initialWindow   = 1<<16 - 1
+	messageHeader   = 5 // of gRPC: a flag for compression, and the length
+	frameReadBuffer = 512
+)
+
+// http2Stream is the only gRPC stream of a connection, used by one goroutine. A grpc.ClientConn has
+// seven more goroutines and needs about as much CPU and memory as the node that it would measure.
+//
+// It grants the largest windows and never extends them, so it can receive 2 GiB. It ignores the
+// node's windows, so the unread requests must not exceed 64 KiB.
+type http2Stream struct {
+	conn     net.Conn
+	in       *bufio.Reader
+	out      bytes.Buffer // written when there is nothing to read, as in Envoy's event loop
+	frames   *http2.Framer
+	received []byte // the data that receive has not returned yet
+}
+
+// newHTTP2Stream begins a call. Like every write to a bytes.Buffer, this cannot fail.
+func newHTTP2Stream(conn net.Conn, path string) *http2Stream {
+	s := &http2Stream{conn: conn, in: bufio.NewReaderSize(conn, frameReadBuffer)}
+	s.frames = http2.NewFramer(&s.out, s.in)
+	var headers bytes.Buffer
+	encoder := hpack.NewEncoder(&headers)
+	for _, h := range [][2]string{
+		{":method", "POST"}, {":scheme", "https"}, {":path", path}, {":authority", "xds"},
+		{"content-type", "application/grpc"}, {"te", "trailers"},
+	} {
+		_ = encoder.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]})
+	}
+	s.out.WriteString(http2.ClientPreface)
+	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: math.MaxInt32})
+	_ = s.frames.WriteWindowUpdate(0, math.MaxInt32-initialWindow)
+	_ = s.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: streamID, BlockFragment: headers.Bytes(), EndHeaders: true})
+	return s
+}
+
+// send queues a message.
+func (s *http2Stream) send(m payload) {
+	message := slices.Concat(append(payload{make([]byte, messageHeader)}, m...)...)
+	binary.BigEndian.PutUint32(message[1:], uint32(len(message)-messageHeader))
+	for part := range slices.Chunk(message, maxFrameSize) {
+		_ = s.frames.WriteData(streamID, false, part)
+	}
+}
+
+// receive returns the next message.
+func (s *http2Stream) receive() ([]byte, error) {
+	for {
+		if len(s.received) >= messageHeader {
+			if end := messageHeader + int(binary.BigEndian.Uint32(s.received[1:])); len(s.received) >= end {
+				message := s.received[messageHeader:end]
+				s.received = append([]byte(nil), s.received[end:]...) // an idle stream keeps no buffer
+				return message, nil
+			}
+		}
+		if err := s.awaitFrame(); err != nil {
+			return nil, err
+		}
+		if err := s.readFrame(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitFrame writes what is queued and waits for data. It pings a silent node, with Envoy's jitter.
+func (s *http2Stream) awaitFrame() error {
+	if s.in.Buffered() > 0 {
+		return nil
+	}
+	err := s.flushAndWait(keepaliveTime + rand.N(keepaliveTime*15/100))
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	_ = s.frames.WritePing(false, [8]byte{})
+	if err := s.flushAndWait(keepaliveTimeout); err != nil {
+		return fmt.Errorf("keepalive: %w", err)
+	}
+	return nil
+}
+
+func (s *http2Stream) flushAndWait(limit time.Duration) error {
+	if _, err := s.out.WriteTo(s.conn); err != nil {
+		return err
+	}
+	if err := s.conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
+		return err
+	}
+	_, err := s.in.Peek(1)
+	return err
+}
+
+func (s *http2Stream) readFrame() error {
+	frame, err := s.frames.ReadFrame()
+	switch f := frame.(type) {
+	case *http2.DataFrame:
+		s.received = append(s.received, f.Data()...)
+	case *http2.SettingsFrame:
+		if !f.IsAck() {
+			return s.frames.WriteSettingsAck()
+		}
+	case *http2.PingFrame:
+		if !f.IsAck() {
+			return s.frames.WritePing(true, f.Data)
+		}
+	case *http2.HeadersFrame:
+		if f.StreamEnded() {
+			return errors.New("the node ended the stream")
+		}
+	case *http2.RSTStreamFrame:
+		return fmt.Errorf("the node reset the stream: %v", f.ErrCode)
+	}
+	return err
+}
