@@ -30,11 +30,9 @@ func errNoFleet(tenant, fleet string) error {
 // headcount holds the proxy counts of a fleet.
 type headcount struct{ all, connected, rejected int }
 
-// headcounts counts the proxies of all fleets of a tenant.
-func headcounts(st *fsm.State, tenant string) map[string]headcount {
-	counts := map[string]headcount{}
-	for p := range st.Proxies(tenant, "") {
-		n := counts[p.GetFleet()]
+// countProxies counts the proxies of a fleet.
+func countProxies(st *fsm.State, f *fsmpb.Fleet) (n headcount) {
+	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
 		n.all++
 		if len(p.GetStreams()) > 0 {
 			n.connected++
@@ -42,9 +40,8 @@ func headcounts(st *fsm.State, tenant string) map[string]headcount {
 				n.rejected++
 			}
 		}
-		counts[p.GetFleet()] = n
 	}
-	return counts
+	return n
 }
 
 func (s *Server) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n headcount) wire.Fleet {
@@ -74,7 +71,7 @@ func getFleet(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.fleetJSON(c.ctx, st, f, headcounts(st, f.GetTenant())[f.GetName()]), nil
+	return s.fleetJSON(c.ctx, st, f, countProxies(st, f)), nil
 }
 
 // maxHistoryLimit is the revision_history_limit setting of a fleet. A higher value gets

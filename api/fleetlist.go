@@ -128,10 +128,18 @@ func listFleets(s *Server, c *call, st *fsm.State) (any, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, maxFleetListTime)
 	defer cancel()
 	p.call.ctx = ctx
-	counts, filter := headcounts(st, t.GetName()), c.fleetFilter()
-	keep := func(f *fsmpb.Fleet) bool { return c.has(f.GetName()) && filter.selects(st, f, counts[f.GetName()]) }
+	counted, filter := map[string]headcount{}, c.fleetFilter()
+	count := func(f *fsmpb.Fleet) headcount {
+		n, ok := counted[f.GetName()]
+		if !ok {
+			n = countProxies(st, f)
+			counted[f.GetName()] = n
+		}
+		return n
+	}
+	keep := func(f *fsmpb.Fleet) bool { return c.has(f.GetName()) && filter.selects(st, f, count(f)) }
 	item := func(f *fsmpb.Fleet) wire.Fleet {
-		out := s.fleetJSON(c.ctx, st, f, counts[f.GetName()])
+		out := s.fleetJSON(c.ctx, st, f, count(f))
 		out.Uses = filter.uses(st, f)
 		return out
 	}
@@ -140,7 +148,7 @@ func listFleets(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	place := func(f *fsmpb.Fleet) string {
 		last, _ := st.Rollout(f.GetTenant(), f.GetName(), 0)
-		return fmt.Sprint(urgency(last, counts[f.GetName()]), " ", f.GetName())
+		return fmt.Sprint(urgency(last, count(f)), " ", f.GetName())
 	}
 	return paged(p, sortedAfter(p.after, st.Fleets(t.GetName(), ""), place), place, keep, item), nil
 }

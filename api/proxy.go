@@ -30,7 +30,11 @@ func listProxies(s *Server, c *call, st *fsm.State) (any, error) {
 	keep := func(row *fsmpb.Proxy) bool {
 		return c.has(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet) && hasStatus(row, status) && found(row, words)
 	}
-	rows, next := take(p, st.Proxies(t.GetName(), p.after), (*fsmpb.Proxy).GetId, keep)
+	candidates := st.Proxies(t.GetName(), p.after)
+	if fleet != "" {
+		candidates = st.ProxiesOfAfter(t.GetName(), fleet, p.after)
+	}
+	rows, next := take(p, candidates, (*fsmpb.Proxy).GetId, keep)
 	reports, meant := s.reports(c.ctx, t.GetName(), rows...), c.meantFleet(st)
 	agents := s.agentReports(c.ctx, agentsQuery(st, t.GetName(), rows...))
 	return encode(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {

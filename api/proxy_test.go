@@ -189,6 +189,11 @@ func TestProxyList(t *testing.T) {
 	if len(rest.Items) != 1 || rest.Items[0].ID != "p3" || rest.Next != "" {
 		t.Errorf("second page: %+v", rest)
 	}
+	page = decoded[wire.List[wire.Proxy]](r.get(proxiesPath+"?fleet=edge&limit=1"), 200)
+	rest = decoded[wire.List[wire.Proxy]](r.get(proxiesPath+"?fleet=edge&limit=1&cursor="+page.Next), 200)
+	if len(rest.Items) != 1 || rest.Items[0].ID != "p2" || rest.Next != "" {
+		t.Errorf("second page of a fleet: %+v", rest)
+	}
 }
 
 // shown is a resource of a stream's config, "web synced 2-ab > 2-ab".

@@ -212,7 +212,12 @@ func (s *State) Proxies(tenant, after string) iter.Seq[*fsmpb.Proxy] {
 
 // ProxiesOf yields a fleet's proxies, by id.
 func (s *State) ProxiesOf(tenant, fleet string) iter.Seq[*fsmpb.Proxy] {
-	return values(s.byFleet, prefix(tenant, fleet), "")
+	return s.ProxiesOfAfter(tenant, fleet, "")
+}
+
+// ProxiesOfAfter yields a fleet's proxies whose ids sort after the given one, by id.
+func (s *State) ProxiesOfAfter(tenant, fleet, after string) iter.Seq[*fsmpb.Proxy] {
+	return values(s.byFleet, prefix(tenant, fleet), after)
 }
 
 // Forgettable reports whether ForgetProxies would delete a proxy or an ephemeral agent that has been
