@@ -24,7 +24,9 @@ type hub struct {
 	// idleFleets are fleets whose last stream has ended, oldest first. They are kept so that a
 	// proxy that reconnects finds its fleet's history.
 	idleFleets []*fleet
-	groups     map[groupKey]*group
+	// byProxy has the streams of each proxy ID, in any tenant. No list is empty.
+	byProxy map[string][]*stream
+	groups  map[groupKey]*group
 	// byName finds groups by the names that they subscribe to. Groups with a wildcard are under the
 	// empty name.
 	byName    map[liveKey]*liveName
@@ -39,7 +41,7 @@ func newHub(d *decrypter, m *metrics) *hub {
 	return &hub{
 		following: map[*fleet]struct{}{}, countUnfollowed: m.reports.WithLabelValues("dropped").Inc,
 		fleets: map[fleetKey]*fleet{}, groups: map[groupKey]*group{},
-		byName: map[liveKey]*liveName{}, decrypter: d,
+		byProxy: map[string][]*stream{}, byName: map[liveKey]*liveName{}, decrypter: d,
 	}
 }
 
@@ -62,6 +64,7 @@ func (h *hub) join(key fleetKey, st *stream, i session.StreamInfo) {
 	h.updateViews(f, false) // no event tells when a revision becomes stable
 	st.recorded.Store(f.convergences.newest.Load())
 	f.members.add(st)
+	h.byProxy[st.id.Proxy] = append(h.byProxy[st.id.Proxy], st)
 	// These must be set before other goroutines can find the stream.
 	st.fleet, st.session = f, session.New(i, &st.server.sessions, st, &f.histories)
 	first := f.viewOf(st)
@@ -118,6 +121,10 @@ func (h *hub) leave(f *fleet, st *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f.members.remove(st)
+	id := st.id.Proxy
+	if h.byProxy[id] = slices.DeleteFunc(h.byProxy[id], func(x *stream) bool { return x == st }); len(h.byProxy[id]) == 0 {
+		delete(h.byProxy, id)
+	}
 	st.lastTarget = f.delivery.Target()
 	f.convergences.record(st, math.MaxUint64, func(c *convergence) { c.departed++ })
 	if len(f.members.streams) == 0 && h.fleets[f.key] == f {
@@ -249,16 +256,20 @@ func (h *hub) streams(tenant, fleet string) []*stream {
 	return out
 }
 
-// streamsOf returns the streams of the given proxies.
-func (h *hub) streamsOf(tenant string, ids []string) []*stream {
-	wanted := make(map[string]struct{}, len(ids))
+// streamsOf returns the streams of the given proxies of a tenant, or of any tenant if it is empty.
+// Its cost does not depend on the number of other streams.
+func (h *hub) streamsOf(tenant string, ids []string) (out []*stream) {
+	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, id := range ids {
-		wanted[id] = struct{}{}
+		for _, st := range h.byProxy[id] {
+			if tenant == "" || st.id.Tenant == tenant {
+				out = append(out, st)
+			}
+		}
 	}
-	return slices.DeleteFunc(h.streams(tenant, ""), func(st *stream) bool {
-		_, ok := wanted[st.id.Proxy]
-		return !ok
-	})
+	return out
 }
 
 // fleet holds what the streams of one fleet share. It exists while the fleet has streams.

@@ -40,13 +40,19 @@ func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, err
 }
 
 func (s *Server) answerStreams(q *fsmpb.StreamsQuery) *fsmpb.StreamsAnswer {
+	var streams []*stream
+	if len(q.GetProxies()) > 0 && q.GetFleet() == "" {
+		streams = s.hub.streamsOf(q.GetTenant(), q.GetProxies())
+	} else {
+		streams = s.hub.streams(q.GetTenant(), q.GetFleet())
+	}
 	wanted := map[string]struct{}{}
 	for _, p := range q.GetProxies() {
 		wanted[p] = struct{}{}
 	}
 	a := &fsmpb.StreamsAnswer{Refusals: s.refusalsOf(q.GetTenant(), q.GetProxies())}
 	now := time.Now()
-	for _, st := range s.hub.streams(q.GetTenant(), q.GetFleet()) {
+	for _, st := range streams {
 		if _, ok := wanted[st.id.Proxy]; (ok || len(wanted) == 0) && !st.standby.Load() {
 			a.Streams = append(a.Streams, st.report(now))
 		}

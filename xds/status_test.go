@@ -3,6 +3,7 @@ package xds
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -468,4 +469,31 @@ func TestConfigIsBounded(t *testing.T) {
 			t.Fatalf("another tenant's: %v", a)
 		}
 	})
+}
+
+func TestStreamsAreFoundByProxy(t *testing.T) {
+	server := New(Config{}, Deps{})
+	h := server.hub
+	var all []*stream
+	for _, id := range []Identity{{"a", "web", "p"}, {"a", "edge", "p"}, {"b", "web", "p"}, {"a", "web", "q"}} {
+		st := &stream{server: server, id: id}
+		h.join(fleetKey{id.Tenant, id.Fleet}, st, session.StreamInfo{})
+		all = append(all, st)
+	}
+	if got := h.streamsOf("a", []string{"p", "none", "p"}); !slices.Equal(got, all[:2]) {
+		t.Errorf("proxy p of tenant a has %d streams, want the first two", len(got))
+	}
+	if got := h.streamsOf("", []string{"p"}); !slices.Equal(got, all[:3]) {
+		t.Errorf("proxy p of any tenant has %d streams, want the first three", len(got))
+	}
+	h.leave(all[0].fleet, all[0])
+	if got := h.streamsOf("a", []string{"p"}); !slices.Equal(got, all[1:2]) {
+		t.Errorf("proxy p has %d streams after one has ended, want the second", len(got))
+	}
+	for _, st := range all[1:] {
+		h.leave(st.fleet, st)
+	}
+	if len(h.byProxy) > 0 {
+		t.Errorf("%d proxies without streams are still indexed", len(h.byProxy))
+	}
 }
