@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"errors"
 	"io"
 	"net"
 	"syscall"
@@ -45,4 +46,23 @@ func peek(conn net.Conn, enough func([]byte) bool) (net.Conn, []byte, error) {
 		return nil, nil, io.EOF
 	}
 	return conn, start[:n], nil
+}
+
+// closedByPeer reports whether the other end has closed or reset a connection that has no unread
+// data. It does not wait.
+func closedByPeer(conn net.Conn) (closed bool) {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) { // if it fails, so does the next read
+		var next [1]byte
+		n, _, err := syscall.Recvfrom(int(fd), next[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		closed = err == nil && n == 0 || errors.Is(err, syscall.ECONNRESET)
+	})
+	return closed
 }

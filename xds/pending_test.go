@@ -203,3 +203,12 @@ func FuzzClientHello(f *testing.F) {
 		}
 	})
 }
+
+func TestStartedConnReleasesWhatItHasReplayed(t *testing.T) {
+	c := &startedConn{unread: make([]byte, 2, maxHello)}
+	_, err := io.ReadFull(c, make([]byte, 2))
+	check(t, err)
+	if c.unread != nil {
+		t.Errorf("the connection keeps a buffer of %d bytes", cap(c.unread))
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -76,7 +77,7 @@ func (sc *serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credential
 		sc.server.deps.Agents(conn)
 		return nil, nil, credentials.ErrConnDispatched
 	case isTLS:
-		return sc.handshakeTLS(conn)
+		return sc.handshakeTLS(conn, raw)
 	case sc.tls != nil && sc.server.config.TLS.Only:
 		err = errors.New("this port requires TLS")
 		sc.server.countRefusal("plain", raw.RemoteAddr().String(), err)
@@ -92,9 +93,18 @@ func (sc *serverCredentials) Clone() credentials.TransportCredentials {
 
 // handshakeTLS does the TLS handshake. The names in the certificate are judged when the first request comes,
 // because only then can the proxy be told why it is refused.
-func (sc *serverCredentials) handshakeTLS(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	slot := sc.hellos.enter()
 	defer slot.release()
+	// A goroutine that is handed a slot runs next, ahead of all that the network has woken. Without
+	// this, a queue of handshakes would delay Raft's heartbeats for long enough to cause an election.
+	runtime.Gosched()
+	// Envoy's connect timeout includes the wait for the slot. If the node answered proxies that have
+	// given up, their retries could keep the queue so long that every attempt times out.
+	if closedByPeer(socket) {
+		sc.server.countRefusal(handshakeFailure(errAbandoned), raw.RemoteAddr().String(), errAbandoned)
+		return nil, nil, errAbandoned
+	}
 	hello := &helloConn{Conn: raw, slot: slot, pending: sc.pending}
 	conn, auth, err := sc.tls.ServerHandshake(hello)
 	hello.done()
@@ -110,6 +120,8 @@ func (sc *serverCredentials) handshakeTLS(raw net.Conn) (net.Conn, credentials.A
 	c := sc.server.newProvenConn(conn, info.State.PeerCertificates[0])
 	return c, c, nil
 }
+
+var errAbandoned = fmt.Errorf("the proxy closed the connection before the node began the TLS handshake: %w", io.EOF)
 
 // tlsHandshakes is how many new TLS connections are answered at the same time, for each processor. An
 // answer costs more than all that follows. More answers at a time delay the updates of connected proxies,
@@ -207,6 +219,8 @@ func (c *startedConn) Read(b []byte) (int, error) {
 		return c.Conn.Read(b)
 	}
 	n := copy(b, c.unread)
-	c.unread = c.unread[n:]
+	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+		c.unread = nil // an empty slice would keep the ClientHello for the life of the connection
+	}
 	return n, nil
 }
