@@ -16,6 +16,9 @@ import (
 
 const (
 	scaleNodes = 5
+	// Nodes do not record the proxies that exceed an eighth of --state-budget in one tenant. A
+	// record counts about 2 KB, and more while a lost node's stream is still in it.
+	defaultStateBudget, proxiesPerMiB = 256, 32
 	// Targets, as ratios to the baseline.
 	maxCostRatio = 1.2
 	maxReadRatio = 2.0
@@ -127,9 +130,11 @@ func (a *app) measureScale(ctx context.Context, o *scaleOptions) error {
 		Nodes: scaleNodes, Proxies: o.load.streams, FleetProxies: o.load.streams / o.load.fleets,
 		FleetClusters: o.load.clusters, Instances: o.load.endpoints,
 	}
+	budget := max(defaultStateBudget, o.load.streams/proxiesPerMiB)
+	o.ecpArgs = append([]string{"--state-budget", strconv.Itoa(budget)}, o.ecpArgs...)
 	names := []string{strconv.Itoa(o.baseline), strconv.Itoa(o.load.streams)}
 	sizes := map[string]int{names[0]: o.baseline, names[1]: o.load.streams}
-	violations := 0
+	var missed error
 	err := a.measureClusters(ctx, "cluster", &o.clusterOptions, setup, func(ctx context.Context, r *clusterRun) error {
 		samples, err := runRounds(a, o.rounds, names,
 			func(name string) (scaleSample, error) { return measureSize(ctx, r, o, sizes[name]) },
@@ -142,13 +147,12 @@ func (a *app) measureScale(ctx context.Context, o *scaleOptions) error {
 		}
 		r.result.compare(names[0])
 		r.result.checkRatios()
-		violations = len(r.result.Violations)
+		if n := len(r.result.Violations); n > 0 {
+			missed = errors.Join(context.Cause(ctx), fmt.Errorf("targets were missed: see the %d violations in the result", n))
+		}
 		return nil
 	})
-	if err == nil && violations > 0 {
-		return fmt.Errorf("targets were missed: see the %d violations in the result", violations)
-	}
-	return err
+	return errors.Join(err, missed)
 }
 
 // scaleSample is what was measured of one size in one round. The phases after one that did not

@@ -73,10 +73,14 @@ func measureSize(ctx context.Context, run *clusterRun, o *scaleOptions, proxies 
 		{"archive", r.checkArchive, false},
 	} {
 		r.phase, r.counts, r.stoppedLeaders = phase.name, proxyCounts{}, 0
-		began := time.Now()
+		began, known := time.Now(), len(r.violations)
 		err := r.measurePhase(ctx, phase.run, phase.cost)
-		run.app.note("%d proxies, %s: %s, %d violations so far", proxies, phase.name, seconds(time.Since(began)), len(r.violations))
-		if errors.Is(err, errPhaseTimeout) || errors.Is(err, errRolledBack) {
+		run.app.note("%d proxies, %s: %s", proxies, phase.name, seconds(time.Since(began)))
+		for _, v := range r.violations[known:] {
+			run.app.note("violation (%s): %s", v.Kind, v.Detail)
+		}
+		// The figures of the earlier phases are still worth printing.
+		if errors.Is(err, errPhaseTimeout) || errors.Is(err, errTimeout) || errors.Is(err, errRolledBack) {
 			r.violate(violatedConvergence, "%v", err)
 			break
 		}
