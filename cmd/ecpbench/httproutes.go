@@ -265,7 +265,7 @@ func (c *creation) sendTraffic(ctx context.Context) (stop func()) {
 			next = time.Now().Add(trafficInterval)
 			route := rand.IntN(int(c.newest.Load()) + 1)
 			c.requests.Add(1)
-			if status, err := c.get(ctx, route); status != http.StatusOK && c.failed.Add(1) == 1 {
+			if status, err := c.get(ctx, route); status != http.StatusOK && ctx.Err() == nil && c.failed.Add(1) == 1 {
 				c.app.note("%s: the first failed request was for route %d: status %d, error %v", c.gateway.name, route, status, err)
 			}
 		}
