@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/fields"
@@ -36,6 +37,10 @@ type kube struct {
 // and points KUBECONFIG at the cluster.
 func startKubernetes(t *testing.T) *kube {
 	dir := filepath.Join(paths.Run, "kubernetes")
+	// etcd fails requests when a busy disk delays fsync. The mount ends with the test's namespace.
+	data := filepath.Join(dir, "etcd/data")
+	require.NoError(t, os.MkdirAll(data, 0o700))
+	require.NoError(t, unix.Mount("tmpfs", data, "tmpfs", 0, "mode=0700"))
 	server, err := local.StartKubernetes(t.Context(), paths.Servers, dir)
 	require.NoError(t, err)
 	kubeconfig := writeFile(t, filepath.Join(dir, "kubeconfig"), server.Config(server.Token))
