@@ -192,20 +192,23 @@ test-plain:
 # A test that takes more than ten seconds, or needs programs other than Envoy and Postgres, is in a
 # file with the build tag full. test-long runs only those tests. The slowest suites start first.
 # The fault suites mostly wait and run beside each other, but not beside the rest: they check
-# availability, which a saturated machine cannot provide.
+# availability, which a saturated machine cannot provide. So does the controller's suite, which needs
+# both cores.
 LONG_FILES    = $(shell git grep -l --untracked '^//go:build full' -- '*_test.go')
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
 LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip TestGoAPICompatibility -timeout 60m
 FAULT_SUITES := ./deploy/test/statefulset/ ./deploy/test/faults/
 SLOW_SUITES  := ./deploy/test/e2e/ ./deploy/test/kubernetes/
+SOLO_SUITES  := ./deploy/test/controller/
 
 .PHONY: test-all
 test-all: test coverage test-long ## Run every test, including the long ones
 
 .PHONY: test-long
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
-	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
+	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
+	@$(LONG_TEST) -p 1 $(SOLO_SUITES)
 	@$(LONG_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
 
 # The Gateway API conformance suite is a module of its own. Only a complete run writes the report.
