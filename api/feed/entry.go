@@ -4,6 +4,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -98,7 +99,14 @@ const maxCached = 16 << 20
 // cache keeps the JSON of the events that were encoded last.
 type cache struct {
 	mu    sync.Mutex
-	kept  []*Entry
+	kept  []cachedJSON
+	bytes int
+}
+
+// cachedJSON refers to its entry weakly, because an event can carry megabytes of configuration that
+// its JSON omits. Only the state limits those.
+type cachedJSON struct {
+	entry weak.Pointer[Entry]
 	bytes int
 }
 
@@ -109,13 +117,13 @@ func (c *cache) keep(e *Entry, json []byte) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.kept = append(c.kept, e)
+	c.kept = append(c.kept, cachedJSON{weak.Make(e), len(json)})
 	c.bytes += len(json)
 	for c.bytes > maxCached {
-		if old := c.kept[0].json.Swap(nil); old != nil {
-			c.bytes -= len(*old)
+		if old := c.kept[0].entry.Value(); old != nil {
+			old.json.Store(nil)
 		}
-		c.kept[0] = nil
+		c.bytes -= c.kept[0].bytes
 		c.kept = c.kept[1:]
 	}
 }

@@ -1,12 +1,15 @@
 package feed_test
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/org/envoy-control-plane/api/apitest"
 	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -59,4 +62,46 @@ func TestReadersAreWokenInRows(t *testing.T) {
 			t.Errorf("the last of %d readers was woken after %s", readers, took)
 		}
 	})
+}
+
+// An event can carry megabytes of configuration that its JSON omits.
+func TestCachedJSONDoesNotRetainEvents(t *testing.T) {
+	cluster, err := apitest.NewCluster()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := feed.New(cluster, func(*fsmpb.Event) ([]byte, error) { return []byte("{}"), nil }, 1).Open(fsm.DefaultTenant, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	// Writes endpoints and reads their event.
+	write := func(version byte) weak.Pointer[fsmpb.Event] {
+		put := &fsmpb.PutEndpoints{Tenant: fsm.DefaultTenant, Service: "web", Hash: []byte{version}, Body: make([]byte, 8<<20)}
+		if _, err := cluster.Propose(t.Context(), &fsmpb.Command{Op: &fsmpb.Command_PutEndpoints{PutEndpoints: put}}); err != nil {
+			t.Fatal(err)
+		}
+		for {
+			entries, _, more, err := r.Next(make([]*feed.Entry, 1))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(entries) == 0 {
+				<-more
+				continue
+			}
+			if _, err := r.JSON(entries[0]); err != nil {
+				t.Fatal(err)
+			}
+			return weak.Make(entries[0].Event)
+		}
+	}
+	first := write(0)
+	for version := range byte(8) { // twice as much as the state retains
+		write(1 + version)
+	}
+	runtime.GC()
+	if first.Value() != nil {
+		t.Error("an event that the state has dropped is still in memory")
+	}
 }
