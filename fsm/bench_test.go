@@ -83,3 +83,29 @@ func BenchmarkPutEndpoints(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkChangeFleet changes one or all of a fleet's 35,000 clusters, about 10 MB as JSON.
+func BenchmarkChangeFleet(b *testing.B) {
+	const clusters = 35_000
+	version := func(v, count int) *fsmpb.Command {
+		resources := make([]*fsmpb.Resource, count)
+		for i := range resources {
+			resources[i] = resource(fsm.TypeCluster, fmt.Sprint("cluster-", i), fmt.Sprintf("%40d %40d", v, i))
+		}
+		return change("edge", resources...)
+	}
+	m := newMachine(b)
+	m.ok(putFleet("default", "edge"))
+	m.ok(version(1, clusters))
+	for _, count := range []int{1, clusters} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			entry := &fsmpb.Entry{Commands: []*fsmpb.Command{version(2, count)}}
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, results, _ := m.state.Apply(m.state.Index()+1, entry); len(results[0].Changed) != count {
+					b.Fatalf("%d of %d clusters changed: %s", len(results[0].Changed), count, results[0].Detail)
+				}
+			}
+		})
+	}
+}

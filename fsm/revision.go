@@ -118,18 +118,12 @@ func Diff(from, to *Revision) []*fsmpb.Change {
 
 func diffType(url string, from, to *Revision) []*fsmpb.Change {
 	var out []*fsmpb.Change
-	for old := range from.Resources(url) {
-		if _, ok := to.Resource(url, old.Name); !ok {
-			out = append(out, changeOf(old, nil))
-		}
-	}
-	for now := range to.Resources(url) {
-		old, _ := from.Resource(url, now.Name)
+	for old, now := range differences(from.tree(url), to.tree(url)) {
 		if c := changeOf(old, now); c != nil {
 			out = append(out, c)
 		}
 	}
-	slices.SortFunc(out, compareChanges)
+	slices.SortFunc(out, compareChanges) // the keys of very long names are in another order
 	return out
 }
 

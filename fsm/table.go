@@ -87,6 +87,62 @@ func (t *table[T]) below(under []byte, after string) iter.Seq2[[]byte, T] {
 	}
 }
 
+// differences yields the rows of each key in which two tables differ, in order. A row that a table
+// lacks is the zero value. Reading both tables side by side is much faster than looking up each key.
+func differences[T comparable](from, to *table[T]) iter.Seq2[T, T] {
+	return func(yield func(old, now T) bool) {
+		var absent T
+		a, b := from.cursor(), to.cursor()
+		for more := true; more && (a.valid || b.valid); {
+			switch order := a.compare(b); {
+			case order < 0:
+				more = yield(a.take(), absent)
+			case order > 0:
+				more = yield(absent, b.take())
+			default:
+				old, now := a.take(), b.take()
+				more = old == now || yield(old, now)
+			}
+		}
+	}
+}
+
+// cursor is a position in a table.
+type cursor[T any] struct {
+	rest  part.Iterator[any]
+	key   []byte
+	value any
+	valid bool // false after the last row
+}
+
+// cursor returns a cursor at the first row.
+func (t *table[T]) cursor() *cursor[T] {
+	c := &cursor[T]{}
+	if t != nil {
+		c.rest = t.tree.Iterator()
+		c.take()
+	}
+	return c
+}
+
+// take returns the current row and advances to the next one.
+func (c *cursor[T]) take() T {
+	row := asRow[T](c.value)
+	c.key, c.value, c.valid = c.rest.Next()
+	return row
+}
+
+// compare orders two cursors by key. The end of a table follows all keys.
+func (c *cursor[T]) compare(other *cursor[T]) int {
+	switch {
+	case !c.valid:
+		return 1
+	case !other.valid:
+		return -1
+	}
+	return bytes.Compare(c.key, other.key)
+}
+
 // Txn begins changes that are made together, which costs less than one after the other.
 func (t *table[T]) Txn() *tableTxn[T] { return &tableTxn[T]{from: t, txn: t.tree.Txn()} }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"runtime"
@@ -156,5 +157,48 @@ func TestTableTakesKeysOfAnyLength(t *testing.T) {
 	}
 	if left := rows.DeletePrefix([]byte("x")).Len(); left != 0 {
 		t.Errorf("%d rows are left", left)
+	}
+}
+
+func TestDifferences(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	// The keys include the empty one, and many that are prefixes of others. Zero means no row.
+	keys := []string{""}
+	for i := range 300 {
+		keys = append(keys, strconv.Itoa(i), string([]byte{byte(i)})+"x")
+	}
+	slices.Sort(keys)
+	keys = slices.Compact(keys)
+	fill := func(density float64) (rows *table[int], model map[string]int) {
+		model = map[string]int{}
+		for i, k := range keys {
+			if random.Float64() < density {
+				model[k] = 1 + 2*i + random.IntN(2)
+				rows = cmp.Or(rows, newTable[int]()).Insert([]byte(k), model[k])
+			}
+		}
+		return rows, model
+	}
+	densities := []float64{0, 0.005, 0.1, 0.9, 1}
+	for _, a := range densities {
+		for _, b := range densities {
+			from, had := fill(a)
+			to, has := fill(b)
+			var got, want [][2]int
+			for _, k := range keys {
+				if had[k] != has[k] {
+					want = append(want, [2]int{had[k], has[k]})
+				}
+			}
+			for old, now := range differences(from, to) {
+				got = append(got, [2]int{old, now})
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("densities %v and %v: got %v, want %v", a, b, got, want)
+			}
+			for range differences(from, to) {
+				break // panics if the iterator continues
+			}
+		}
 	}
 }
