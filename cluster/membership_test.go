@@ -97,7 +97,8 @@ func TestSilentNonVoterIsForgotten(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		sites := grown(t, 3, 4, func(_ int, c *Config, _ *Deps) { c.ForgetAfter = time.Second })
 		sites[3].up()
-		awaitReady(t, sites[3])
+		// Readiness is not enough: it can precede the record of the new member.
+		testkit.Until(t, "it knows that it is a member", func() bool { return sites[3].node.ident.get().Admitted })
 		sites[3].kill()
 		testkit.Until(t, "it is forgotten", func() bool { return len(servers(sites[0].node)) == 3 })
 		sites[3].up()

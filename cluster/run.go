@@ -134,6 +134,7 @@ func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 	hlog := newRaftLog(n.log)
 	rt.stores, err = store.Open(n.cfg.DataDir, store.Options{
 		Damaged: n.fail, Log: hlog, Slow: n.deps.slowLog, Reserve: n.deps.reserve, Ahead: n.cfg.LogAhead, Free: n.deps.free, Files: n.deps.env.files,
+		Appending: func(lastIndex uint64) { rt.trans.Appending(lastIndex) }, // Raft starts after the transport
 	})
 	if err != nil {
 		return nil, err

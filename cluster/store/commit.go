@@ -10,7 +10,8 @@ import (
 // the commit index that Raft passes to it before a write.
 type tracked struct {
 	*Log
-	recent *recent
+	recent    *recent
+	appending func(lastIndex uint64) // may be nil
 }
 
 var (
@@ -29,6 +30,9 @@ func (t tracked) GetLog(index uint64, into *raft.Log) error {
 
 // StoreLogs implements raft.LogStore.
 func (t tracked) StoreLogs(entries []*raft.Log) error {
+	if t.appending != nil && len(entries) > 0 {
+		t.appending(entries[len(entries)-1].Index)
+	}
 	err := t.dropReplaced(entries)
 	if err == nil {
 		err = t.Log.StoreLogs(entries)

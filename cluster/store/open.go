@@ -50,6 +50,9 @@ type Options struct {
 	// Damaged is called when a damaged entry is read.
 	Damaged func(error)
 	Log     hclog.Logger
+	// Appending, if not nil, is called with the index of the last entry before Raft's entries are
+	// stored.
+	Appending func(lastIndex uint64)
 	// Slow wraps the log store below the watch. Tests use it to simulate slow disks.
 	Slow func(raft.LogStore) raft.LogStore
 	// Files opens the storage for log and vote in dir; nil: two bolt files.
@@ -97,7 +100,7 @@ func Open(dir string, o Options) (_ *Stores, err error) {
 	if err := log.Verify(func(e *raft.Log) { s.recent.add([]*raft.Log{e}) }); err != nil {
 		return nil, err
 	}
-	s.log, s.Log = log, tracked{log, s.recent}
+	s.log, s.Log = log, tracked{log, s.recent, o.Appending}
 	if keeps {
 		if log.reserve, err = s.openReserve(dir, room); err != nil {
 			return nil, err

@@ -12,7 +12,8 @@
 //
 // While Raft's main loop is busy, the transport responds to heartbeats itself, but only to those
 // that change no state. It calls into Raft only from Raft's own goroutine. It validates messages
-// before Raft sees them, because some malformed messages would make Raft panic.
+// before Raft sees them, because some malformed messages would make Raft panic. It delays the
+// requests of an idle leader that would tell a follower nothing new.
 //
 // The package never stores an IP address: it resolves names on every dial.
 package transport

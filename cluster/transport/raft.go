@@ -49,6 +49,7 @@ type Raft struct {
 	diverged     func()
 	preVoteDelay func() time.Duration
 	campaign     campaign
+	idle         idleFollowers
 	sealed       bool // pump refuses everything: Raft is about to be restarted
 
 	rpcs chan raft.RPC
