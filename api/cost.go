@@ -15,8 +15,8 @@ const (
 	jsonPerProtoByte = 4
 )
 
-// newTurns leaves half of the CPUs to other tenants and to xDS, and most of the time limit to the
-// request itself.
+// newTurns leaves half of the CPUs to other tenants and to xDS, and at least a third of the time
+// limit to the request itself.
 func newTurns(cfg Config) *turn.Scheduler {
 	return turn.NewScheduler(max(1, runtime.GOMAXPROCS(0)/2), cfg.RequestLimit/3)
 }

@@ -5,8 +5,9 @@
 // requests therefore take turns. Each tenant has its own queue, and never waits for another tenant.
 //
 // No request is rejected. One that has waited long enough may take a spare turn, so a backlog can
-// use all CPUs. After waiting as long again, it continues without a turn. The waits are
-// proportional to the request's own cost, so a slow request delays a cheaper one only briefly.
+// use all CPUs. After waiting as long again, it continues without a turn. If another tenant has
+// sent a request during the first wait, the spare turns stay free and the total wait doubles. The
+// waits are proportional to the request's own cost, so a slow request delays a cheaper one only briefly.
 //
 // A Scheduler is safe for concurrent use. A Request belongs to one goroutine.
 package turn
@@ -32,17 +33,20 @@ type Scheduler struct {
 
 	mu sync.Mutex
 	// queues has an entry for each tenant with a request that holds or awaits a turn.
-	queues map[string]*queue
+	queues   map[string]*queue
+	requests uint64 // that all tenants have begun
 }
 
 type queue struct {
 	turns, spare chan struct{} // one element for each turn that is held
-	users        int           // guarded by Scheduler.mu
+
+	// Guarded by Scheduler.mu.
+	users    int
+	requests uint64 // that the tenant has begun since the queue exists
 }
 
 // NewScheduler returns a Scheduler that gives each tenant a number of concurrent turns, and as many
-// spare ones. A request waits for at most maxWait in total, and only half of that while a spare turn
-// is free.
+// spare ones. A request waits for at most maxWait in total, or twice that while other tenants are active.
 func NewScheduler(turns int, maxWait time.Duration) *Scheduler {
 	return &Scheduler{turns: turns, maxWait: maxWait, queues: map[string]*queue{}}
 }
@@ -78,7 +82,22 @@ type Request struct {
 }
 
 // Request returns the share of a new request. The caller must call End.
-func (s *Scheduler) Request(tenant string) Request { return Request{scheduler: s, tenant: tenant} }
+func (s *Scheduler) Request(tenant string) Request {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requests++
+	if q := s.queues[tenant]; q != nil {
+		q.requests++
+	}
+	return Request{scheduler: s, tenant: tenant}
+}
+
+// otherRequests returns a counter that rises with each request of a tenant other than the queue's.
+func (s *Scheduler) otherRequests(q *queue) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.requests - q.requests
+}
 
 // Charge announces work. Once the request's work has become expensive, Charge waits for a turn, which
 // the request holds until End. It returns early if the context is done.
@@ -91,9 +110,14 @@ func (r *Request) Charge(ctx context.Context, cost int) {
 	}
 	limit := min(time.Duration(r.cost)*waitPerByte, (r.scheduler.maxWait-r.waited)/2)
 	q, began := r.scheduler.join(r.tenant), time.Now()
+	others := r.scheduler.otherRequests(q)
 	r.queue, r.held = q, q.await(ctx, limit, nil)
 	if r.held == nil {
-		r.held = q.await(ctx, limit, q.spare)
+		spare := q.spare
+		if r.scheduler.otherRequests(q) != others {
+			spare, limit = nil, 3*limit
+		}
+		r.held = q.await(ctx, limit, spare)
 	}
 	r.cost, r.waited = 0, r.waited+time.Since(began)
 	if r.held == nil {

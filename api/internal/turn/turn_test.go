@@ -61,6 +61,20 @@ func TestWaits(t *testing.T) {
 	}
 }
 
+func TestSpareTurnsAreLeftToActiveTenants(t *testing.T) {
+	for tenant, want := range map[string]time.Duration{"noisy": maxWait / 2, "quiet": 2 * maxWait} {
+		busy(t, func(t *testing.T, s *Scheduler, _ *Request) {
+			r, began := s.Request("noisy"), time.Now()
+			time.AfterFunc(time.Second, func() { s.Request(tenant) })
+			r.Charge(t.Context(), large)
+			r.End()
+			if got := time.Since(began); got != want {
+				t.Errorf("beside a request of the tenant %s: waited for %s, want %s", tenant, got, want)
+			}
+		})
+	}
+}
+
 func TestTurnsPassInOrder(t *testing.T) {
 	busy(t, func(t *testing.T, s *Scheduler, holder *Request) {
 		began, started := time.Now(), make([]chan time.Duration, 3)
