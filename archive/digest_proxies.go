@@ -145,15 +145,20 @@ func (d *digest) rejection(ev *digested) []any {
 	}
 }
 
+// statusOfKeys selects the rows of proxy_status for the tenants in $3 and the proxies in $4.
+//
+// The LIMIT forces one index lookup per key. With a plain join, Postgres compares every key with
+// every proxy while its statistics lag behind, as they do when a new fleet connects.
+const statusOfKeys = `unnest($3::text[], $4::text[]) AS k (tenant, proxy), LATERAL (
+    SELECT ctid, * FROM proxy_status WHERE cluster = $1 AND epoch = $2 AND tenant = k.tenant AND proxy = k.proxy LIMIT 1) s`
+
 // readStatus reads the status of proxies, and of all that tenants have.
 func (d *digest) readStatus(ctx context.Context, keys []proxyKey, tenantsOf []string) (*statusTimes, error) {
 	l := &statusTimes{proxies: map[proxyKey]*status{}, changed: map[proxyKey]bool{}, spent: map[fleetBuild]*spent{}}
 	tenants, ids := columns(keys)
-	rows, err := d.tx.Query(ctx, `SELECT DISTINCT s.tenant, s.proxy, fleet, build, connected, since
-		FROM unnest($3::text[], $4::text[]) AS k (tenant, proxy) JOIN proxy_status s
-		ON s.cluster = $1 AND s.epoch = $2 AND s.tenant = k.tenant AND s.proxy = k.proxy
+	rows, err := d.tx.Query(ctx, `SELECT s.tenant, s.proxy, fleet, build, connected, since FROM `+statusOfKeys+`
 		UNION SELECT tenant, proxy, fleet, build, connected, since FROM proxy_status
-		WHERE cluster = $1 AND epoch = $2 AND tenant = ANY($5)`,
+		WHERE cluster = $1 AND epoch = $2 AND tenant = ANY($5) AND cardinality($5) > 0`,
 		d.span.clusterID, d.span.epoch, tenants, ids, tenantsOf)
 	if err != nil {
 		return nil, err
@@ -192,8 +197,7 @@ func (d *digest) storeStatus(ctx context.Context, l *statusTimes, day time.Time)
 		connected, since = append(connected, s.connected), append(since, s.since)
 	}
 	tenants, ids := columns(gone)
-	_, err := d.tx.Exec(ctx, `DELETE FROM proxy_status s USING unnest($3::text[], $4::text[]) AS k (tenant, proxy)
-		WHERE s.cluster = $1 AND s.epoch = $2 AND s.tenant = k.tenant AND s.proxy = k.proxy`,
+	_, err := d.tx.Exec(ctx, `DELETE FROM proxy_status WHERE ctid = ANY (ARRAY (SELECT s.ctid FROM `+statusOfKeys+`))`,
 		d.span.clusterID, d.span.epoch, tenants, ids)
 	if err != nil {
 		return fmt.Errorf("delete proxies: %w", err)

@@ -71,7 +71,7 @@ type proxyKey struct{ tenant, id string }
 func (s *session) putProxies(ctx context.Context, tx pgx.Tx, b *batch) error {
 	named := map[proxyKey]bool{}
 	var rows []proxyRow
-	var gone []proxyKey
+	gone := map[string][]string{} // IDs by tenant
 	for _, ev := range b.events {
 		if ev.GetTenantDeleted() != nil {
 			// Its proxies have no events of their own. Those of a next tenant come again below, or with a later batch.
@@ -86,15 +86,16 @@ func (s *session) putProxies(ctx context.Context, tx pgx.Tx, b *batch) error {
 			if p, ok := b.st.Proxy(k.tenant, k.id); ok {
 				rows = append(rows, newProxyRow(p))
 			} else {
-				gone = append(gone, k)
+				gone[k.tenant] = append(gone[k.tenant], clean(k.id))
 			}
 		}
 	}
-	for _, k := range gone {
-		_, err := tx.Exec(ctx, `DELETE FROM envoy_proxies WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND id = $4`,
-			s.clusterID, s.epoch, clean(k.tenant), clean(k.id))
+	// Without recent statistics, Postgres may read all of the tenant's proxies for each statement.
+	for tenant, ids := range gone {
+		_, err := tx.Exec(ctx, `DELETE FROM envoy_proxies WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND id = ANY($4)`,
+			s.clusterID, s.epoch, clean(tenant), ids)
 		if err != nil {
-			return fmt.Errorf("delete a proxy: %w", err)
+			return fmt.Errorf("delete proxies: %w", err)
 		}
 	}
 	return s.upsertProxies(ctx, tx, b.st, rows)
