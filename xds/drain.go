@@ -41,7 +41,7 @@ func (s *Server) Drain(ctx context.Context) {
 		return
 	}
 	waitUntil := func(bound time.Duration, done func() bool) {
-		for ; bound > 0 && !done() && sleep(ctx, drainStep); bound -= drainStep {
+		for end := time.Now().Add(bound); time.Now().Before(end) && !done() && sleep(ctx, drainStep); {
 		}
 	}
 	waitUntil(maxReturnWait, func() bool { return !s.reporter.hasDeferred() })
@@ -55,16 +55,19 @@ func (s *Server) handOver(ctx context.Context, within time.Duration) bool {
 	s.endMetricStreams()
 	steps := max(1, int(within/drainStep))
 	perStep := s.Streams()/steps + 1
-	for s.draining.Load() {
+	for began, done := time.Now(), 0; s.draining.Load(); {
+		// On an overloaded node, steps are late. They must catch up, or the shutdown would time out.
+		due := 1 + int(time.Since(began)/drainStep)
 		open := s.tracked()
 		if len(open) == 0 {
 			return true
 		}
 		peers := map[string]struct{}{}
-		for _, st := range open[:min(perStep, len(open))] {
+		for _, st := range open[:min((due-done)*perStep, len(open))] {
 			st.end(errDraining())
 			peers[st.peer] = struct{}{}
 		}
+		done = due
 		s.conns.closeSoon(peers)
 		if !sleep(ctx, drainStep) {
 			return false

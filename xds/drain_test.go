@@ -1,11 +1,14 @@
 package xds
 
 import (
+	"context"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
@@ -156,6 +159,37 @@ func TestProxiesAreMoved(t *testing.T) {
 		b.move(1, time.Now().Add(stickyFor+time.Second))
 		if again.end() == nil {
 			t.Fatal("it is never moved again")
+		}
+	})
+}
+
+// slowRPC takes a while to end, as everything does on an overloaded node.
+type slowRPC struct {
+	grpc.ServerStream
+	ended func()
+}
+
+func (slowRPC) Context() context.Context { return context.Background() }
+
+func (r slowRPC) SendMsg(any) error {
+	time.Sleep(1500 * time.Microsecond)
+	r.ended()
+	return nil
+}
+
+// A drain that overruns its time makes the node exit without stopping Raft or reporting its proxies.
+func TestOverloadedNodeDrainsInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const streams, within = 5000, 10 * time.Second
+		s := New(Config{}, Deps{})
+		for number := range uint64(streams) {
+			s.open[number] = &stream{rpc: slowRPC{ended: func() { delete(s.open, number) }}}
+		}
+		s.draining.Store(true)
+		began := time.Now()
+		done := s.handOver(t.Context(), within)
+		if took := time.Since(began); !done || took < within*3/4 || took > within {
+			t.Errorf("the drain took %s, want a little less than %s; %d streams are left", took, within, s.Streams())
 		}
 	})
 }
