@@ -183,7 +183,11 @@ func TestOverloadedNodeDrainsInTime(t *testing.T) {
 		const streams, within = 5000, 10 * time.Second
 		s := New(Config{}, Deps{})
 		for number := range uint64(streams) {
-			s.open[number] = &stream{rpc: slowRPC{ended: func() { delete(s.open, number) }}}
+			s.open[number] = &stream{rpc: slowRPC{ended: func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				delete(s.open, number)
+			}}}
 		}
 		s.draining.Store(true)
 		began := time.Now()
