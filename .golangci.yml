@@ -129,11 +129,11 @@ linters:
         envoyfile:
           files: ["**/api/envoyfile/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/org/envoy-control-plane/internal/xdscluster]
+          allow: [github.com/org/envoy-control-plane/internal/envoy/xdscluster]
           deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: "api/envoyfile imports internal/xdscluster only: clients link it"}
+            - {pkg: github.com/org/envoy-control-plane, desc: "api/envoyfile imports internal/envoy/xdscluster only: clients link it"}
         kinds:
-          files: ["**/internal/kinds/*.go", "**/internal/policyapi/*.go", "**/internal/xdscluster/*.go", "!$test"]
+          files: ["**/internal/kinds/*.go", "**/internal/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
         client:

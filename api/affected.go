@@ -3,10 +3,10 @@ package api
 import (
 	"slices"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 // affected describes the impact of a change on a fleet's proxies. st is the state after the change.

@@ -10,11 +10,11 @@ import (
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/internal/decode"
 	"github.com/org/envoy-control-plane/api/internal/document"
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/oidcdiscovery"
 )
 

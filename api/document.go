@@ -1,10 +1,10 @@
 package api
 
 import (
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 // listDocuments lists the documents of a revision by ID, with their status.

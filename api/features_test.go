@@ -8,7 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // wantRequests checks whether the fleet has the request log and route statistics.

@@ -15,9 +15,9 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
 )
 
 // loggedRequestCost is the number of stored bytes that need as much memory as an entry of the request

@@ -19,7 +19,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api/feed"
 	"github.com/org/envoy-control-plane/api/internal/decode"
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/internal/login"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/internal/stream"
@@ -28,6 +27,7 @@ import (
 	"github.com/org/envoy-control-plane/api/openapi"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 // Config holds the settings of the API.

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // proxyRefusal is how a node refuses a proxy.

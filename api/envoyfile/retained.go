@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // Retained returns the part of the bootstrap that Envoy keeps after the import, for validation, or

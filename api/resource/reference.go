@@ -16,7 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	keyed "github.com/org/envoy-control-plane/internal/credentials"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // references returns the names of other resources in a message, ordered by path.

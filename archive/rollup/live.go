@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"math"
 
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/traffic"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
 )
 
 // liveBatch collects the samples of one message for live traffic. Batches are pooled, because a

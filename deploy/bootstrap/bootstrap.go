@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // Options describe the bootstrap of one Envoy.

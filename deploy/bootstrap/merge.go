@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // merge returns what an Envoy had in its bootstrap, connected to the control plane. What its fleet has now goes: the

@@ -3,7 +3,7 @@ package bootstrap
 import (
 	"slices"
 
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // addRuntime makes Envoy's OAuth2 filter encrypt cookies with AES-GCM and refuse AES-CBC, which is

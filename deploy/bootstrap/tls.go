@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/cmd/atomicfile"
-	"github.com/org/envoy-control-plane/internal/sdsfile"
+	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 )
 
 // TLS names the two files from which an Envoy reads its certificate, and the authority of the nodes. Envoy

@@ -8,7 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 const setFilterState = "type.googleapis.com/envoy.extensions.filters.network.set_filter_state.v3.Config"

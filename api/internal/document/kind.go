@@ -9,8 +9,8 @@ import (
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/kinds"
 )
 

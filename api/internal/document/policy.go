@@ -9,7 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/kinds"
 	"github.com/org/envoy-control-plane/internal/policyapi"
 )

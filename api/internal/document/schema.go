@@ -20,8 +20,8 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 // schemaFiles has an OpenAPI schema per kind. TestGeneratedSchemas writes those of the Gateway API.

@@ -26,7 +26,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // Fleet is the configuration that a fleet's proxies receive.

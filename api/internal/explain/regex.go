@@ -12,7 +12,7 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/internal/regexcost"
+	"github.com/org/envoy-control-plane/internal/envoy/regexcost"
 )
 
 // Limits on regular expressions. Beyond them, the outcome is unknown.

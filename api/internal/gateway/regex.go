@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/internal/regexcost"
+	"github.com/org/envoy-control-plane/internal/envoy/regexcost"
 )
 
 // maxRegexSize is the estimated RE2 program size of a regular expression in a document. A change with

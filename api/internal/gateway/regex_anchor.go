@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/org/envoy-control-plane/internal/regexcost"
+	"github.com/org/envoy-control-plane/internal/envoy/regexcost"
 )
 
 // withoutAnchors returns a pattern in which the anchors for the start and end of the text match

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/internal/document"
-	"github.com/org/envoy-control-plane/internal/regexcost"
+	"github.com/org/envoy-control-plane/internal/envoy/regexcost"
 )
 
 // wideRanges takes seconds to parse as it is.

@@ -8,7 +8,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/api/internal/lint"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 // ReasonHostnameTaken is the reason of a finding about a listener that takes a hostname from a route.

@@ -21,7 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/sdsfile"
+	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 )
 
 // TestEnrolment enables enrolment on a running cluster. It then takes one machine from a join token to

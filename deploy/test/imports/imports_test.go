@@ -36,9 +36,9 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"ecp-agent": {
 		allow: []string{
 			"./api/envoyfile", "./api/wire", "./cmd/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
-			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agentapi", "./internal/sdsfile",
+			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agentapi", "./internal/envoy/sdsfile",
 			"./internal/credentials",
-			"./internal/kinds", "./internal/policyapi", "./internal/xdscluster",
+			"./internal/kinds", "./internal/policyapi", "./internal/envoy/xdscluster",
 			"github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml", "golang.org/x/sys",
 			"google.golang.org/protobuf/encoding/protowire", "google.golang.org/protobuf/internal",
 		},
@@ -50,7 +50,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"./api/client", "./api/envoyfile", "./api/wire", "./cmd/build", "./cmd/ecpctl", "./cmd/pki",
 			"./cmd/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./deploy/bootstrap", "./fsm/spiffe",
 			"./internal/credentials",
-			"./internal/kinds", "./internal/pki", "./internal/sdsfile", "./internal/site", "./internal/xdscluster",
+			"./internal/kinds", "./internal/pki", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
 			"./internal/oidcdiscovery", "./internal/ssrf",
 			"./internal/policyapi",
 			"github.com/golang-jwt/jwt", "github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml",

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/sdsfile"
+	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 )
 
 // Envoy's SDS files. The key is in the same file as the certificate, so both change atomically.

@@ -12,7 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/ads"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/cache"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/unixsock"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // An Envoy that starts while no node is reachable gets the cached snapshot from the agent, and is

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/xdscluster"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 func TestCountHost(t *testing.T) {

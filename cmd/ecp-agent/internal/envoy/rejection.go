@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/sdsfile"
+	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 )
 
 // kind is a class of xDS resources. Envoy counts a rejection for all subscriptions of its type, but

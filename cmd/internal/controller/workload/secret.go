@@ -10,9 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 	"github.com/org/envoy-control-plane/internal/kinds"
 	"github.com/org/envoy-control-plane/internal/pki"
-	"github.com/org/envoy-control-plane/internal/sdsfile"
 )
 
 // SecretType is the type of the Secret. The controller gives listeners and policies only Secrets of

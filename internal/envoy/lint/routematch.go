@@ -12,7 +12,7 @@ import (
 	templatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/path/match/uri_template/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/internal/regexcost"
+	"github.com/org/envoy-control-plane/internal/envoy/regexcost"
 )
 
 // routeMatch is a RouteMatch in a form in which two can be compared. The comparison is
