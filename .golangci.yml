@@ -133,7 +133,7 @@ linters:
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "api/envoyfile imports internal/envoy/xdscluster only: clients link it"}
         kinds:
-          files: ["**/internal/kinds/*.go", "**/internal/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "!$test"]
+          files: ["**/internal/gateway/kinds/*.go", "**/internal/gateway/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
         client:
@@ -156,10 +156,10 @@ linters:
             - github.com/org/envoy-control-plane/cmd/internal/manifest
             - github.com/org/envoy-control-plane/cmd/internal/printable
             - github.com/org/envoy-control-plane/cmd/pki
-            - github.com/org/envoy-control-plane/internal/credentials
-            - github.com/org/envoy-control-plane/internal/kinds
-            - github.com/org/envoy-control-plane/internal/oidcdiscovery
-            - github.com/org/envoy-control-plane/internal/policyapi
+            - github.com/org/envoy-control-plane/internal/gateway/credentials
+            - github.com/org/envoy-control-plane/internal/gateway/kinds
+            - github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery
+            - github.com/org/envoy-control-plane/internal/gateway/policyapi
             - github.com/org/envoy-control-plane/internal/site
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "ecpctl reaches the cluster through api/client only"}

@@ -246,7 +246,7 @@ test-all: test test-race coverage test-long ## Run every test, including the lon
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
 	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
 	@ECP_SCHEDULES=5 $(TEST) -run '^Test(Simulation|Model|AgreesWithEnvoyOn.*|AllocationsFollowInputAndOutputLimit)$$' \
-	  ./cluster ./cluster/rollout ./xds ./api/internal/explain ./api/internal/gateway
+	  ./cluster ./cluster/rollout ./xds ./api/internal/explain ./internal/gateway
 	@$(LONG_TEST) -p 1 $(SOLO_SUITES)
 	@$(LONG_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
 
@@ -327,11 +327,11 @@ generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/refe
 	$(BUF) generate
 	$(GO) generate ./...
 	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane ./deploy/released ./internal/agentapi
-	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./api/internal/document
+	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./internal/gateway/document
 
 .PHONY: generate-check
 generate-check: ## Check that the generated files are up to date
-	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist api/internal/document/schemas docs/reference deploy/released | xargs sha256sum; }; \
+	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist internal/gateway/document/schemas docs/reference deploy/released | xargs sha256sum; }; \
 	before="$$(sums)"; $(MAKE) --no-print-directory generate; \
 	diff <(echo "$$before") <(sums) || { echo "generated files were out of date and have been regenerated: commit them"; exit 1; }
 

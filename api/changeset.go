@@ -9,13 +9,13 @@ import (
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/internal/decode"
-	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
-	"github.com/org/envoy-control-plane/internal/oidcdiscovery"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
 
 // maxMessageBytes is the length of a change message. A longer message gets invalid_argument.

@@ -10,9 +10,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
 // maxNameBytes is the length of a resource, service, secret or proxy name. A longer name gets

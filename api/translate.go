@@ -9,13 +9,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/api/internal/document"
-	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/gateway"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
 // maxTranslatedBytes is the size of one change, including the resources that it generates from

@@ -6,7 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/substitute"
+	"github.com/org/envoy-control-plane/internal/gateway/substitute"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 

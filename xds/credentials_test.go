@@ -8,7 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/substitute/substitutetest"
+	"github.com/org/envoy-control-plane/internal/gateway/substitute/substitutetest"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/xds/content"
 	"github.com/org/envoy-control-plane/xds/session"
 )

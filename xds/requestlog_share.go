@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/substitute"
+	"github.com/org/envoy-control-plane/internal/gateway/substitute"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 

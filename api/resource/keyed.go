@@ -9,7 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	keyed "github.com/org/envoy-control-plane/internal/credentials"
+	keyed "github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 const (

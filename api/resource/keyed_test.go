@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/resource"
-	"github.com/org/envoy-control-plane/internal/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 func TestKeyedSecret(t *testing.T) {

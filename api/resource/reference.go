@@ -15,8 +15,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	keyed "github.com/org/envoy-control-plane/internal/credentials"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	keyed "github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 // references returns the names of other resources in a message, ordered by path.

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	keyed "github.com/org/envoy-control-plane/internal/credentials"
+	keyed "github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 const basicAuthUsers = "envoy.extensions.filters.http.basic_auth.v3.BasicAuth.users"

@@ -38,11 +38,11 @@ var limitSections = []struct {
 		"api.maxCertificateNames", "internal/site.maxTargets",
 	}},
 	{"Gateway API documents", []string{
-		"api/internal/document.maxDocumentBytes", "api/internal/document.maxDocumentValues",
-		"api/internal/gateway.maxAttachments", "api/internal/gateway.maxGeneratedBytes", "api/internal/gateway.maxReferences",
-		"api/internal/gateway.maxSelections",
-		"api/internal/gateway.maxRateLimitClients",
-		"api/internal/gateway.maxRegexSize", "api/internal/gateway.maxResponseBodyBytes", "internal/substitute.maxInsertedBytes", "internal/kinds.maxLogFormatBytes",
+		"internal/gateway/document.maxDocumentBytes", "internal/gateway/document.maxDocumentValues",
+		"internal/gateway.maxAttachments", "internal/gateway.maxGeneratedBytes", "internal/gateway.maxReferences",
+		"internal/gateway.maxSelections",
+		"internal/gateway.maxRateLimitClients",
+		"internal/gateway.maxRegexSize", "internal/gateway.maxResponseBodyBytes", "internal/gateway/substitute.maxInsertedBytes", "internal/gateway/kinds.maxLogFormatBytes",
 	}},
 	{"Storage quotas", []string{
 		"fsm.DefaultBudget", "fsm.tenantPart", "fsm.historyPart", "fsm.proxiesPart", "fsm.answersPart", "fsm.maxAccessRows", "fsm.maxTenantsRows",

@@ -18,7 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/cmd/internal/offline"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/oidcdiscovery"
+	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
 
 // validation holds the flags and the findings of the validate command.

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/policyapi"
-	"github.com/org/envoy-control-plane/internal/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/site"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 var headerName = regexp.MustCompile(`^[-_A-Za-z0-9]{1,256}$`)

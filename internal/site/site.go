@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // Kubernetes' limits for the names of objects and the values of labels.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // act does the work of the router filter.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 func describeAddress(l *listenerv3.Listener) string {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
 // checkOnMap checks that the map has the route of an explanation. The tests of Explain call it for all

@@ -17,7 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // maxSkipped is the number of skipped routes that an explanation lists. The rest are only counted.

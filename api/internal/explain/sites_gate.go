@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/internal/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // gate is what one filter chain contributes to the sites behind it.

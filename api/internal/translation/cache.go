@@ -11,9 +11,9 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
-	"github.com/org/envoy-control-plane/api/internal/document"
-	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
 // maxCacheBytes is the estimated memory that a node uses to cache decoded documents and their

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/document"
-	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
 // fixture is a cache with a state, and counts the translations.

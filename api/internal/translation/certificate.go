@@ -1,8 +1,8 @@
 package translation
 
 import (
-	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway"
 )
 
 // CheckCertificates calls check for each use of certificates in the request's documents, and returns

@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
-	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway"
 )
 
 // Plan is a request expressed as a change to the resources of one revision.

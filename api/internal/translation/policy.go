@@ -4,12 +4,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/internal/document"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/kinds"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 func kindOf(doc *document.Document) kinds.Kind {

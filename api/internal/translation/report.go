@@ -10,12 +10,12 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
-	"github.com/org/envoy-control-plane/api/internal/gateway"
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/gateway"
 )
 
 // maxFindings is the number of warnings, and of notices, about documents in a response. Further ones

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // SessionKeys returns the sorted names of the HMAC secrets that the fleet's OIDC policies use.

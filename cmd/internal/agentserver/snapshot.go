@@ -17,8 +17,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/routepolicy"
-	"github.com/org/envoy-control-plane/internal/substitute"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/substitute"
 	"github.com/org/envoy-control-plane/xds"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agentapi"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
-	"github.com/org/envoy-control-plane/internal/substitute/substitutetest"
+	"github.com/org/envoy-control-plane/internal/gateway/substitute/substitutetest"
 )
 
 func resource(url, name, body string, references ...*fsmpb.Reference) *fsmpb.Resource {

@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // The cache has only the metadata of ConfigMaps, so that those which no Gateway uses cost no memory.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/oidcdiscovery"
+	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
 
 // rediscoverEvery is how often OIDC discovery is repeated, and rediscoverAfterError how soon after a failure.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // auditEvery is how often the tenant is compared with the cluster. Audits undo manual changes to

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 const (

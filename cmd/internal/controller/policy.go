@@ -5,8 +5,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/org/envoy-control-plane/internal/kinds"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // This file finds Envoy Gateway's policies for a fleet. access.go keeps those that control access

@@ -19,7 +19,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/kubebackend"
 	"github.com/org/envoy-control-plane/internal/pki"
 )

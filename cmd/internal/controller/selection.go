@@ -10,8 +10,8 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/kinds"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // attachedKinds are the kinds that name a Gateway or ListenerSet as their parent.

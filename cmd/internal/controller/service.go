@@ -19,7 +19,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
 	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 const (

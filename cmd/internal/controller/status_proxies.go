@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // proxiesReady is the condition of a Gateway's managed proxies. Unlike Programmed, it is also false

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/kinds"
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // gatewayID returns the ID for the value of --gateway, which is NAMESPACE/NAME or NAME.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // Skipping another implementation's policy could publish what it protects. This file finds the

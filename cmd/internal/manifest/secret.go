@@ -11,7 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 // No message in this file may quote a value from a Secret.

@@ -22,7 +22,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
-	"github.com/org/envoy-control-plane/internal/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 // protectedSites returns documents for the hosts wiki.test, api.test and sso.test on a port.

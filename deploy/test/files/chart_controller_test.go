@@ -14,7 +14,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 
-	documentkinds "github.com/org/envoy-control-plane/internal/kinds"
+	documentkinds "github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 const (

@@ -23,7 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // TestExamplesMatchEnvoyGateway checks that Kubernetes, with Envoy Gateway's CRDs, would accept the

@@ -12,7 +12,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/org/envoy-control-plane/internal/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 // putKeyed stores a secret with pairs of keys and values.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/org/envoy-control-plane/internal/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // TestEveryPolicyFieldIsCovered fails for an accepted field of Envoy Gateway's kinds that no scenario

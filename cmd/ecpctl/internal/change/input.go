@@ -12,7 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/internal/oidcdiscovery"
+	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
 
 // addInputFlags adds the flags that select the input of apply and diff.

@@ -16,7 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/internal/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 // SecretsCommand returns the command "ecpctl secrets".

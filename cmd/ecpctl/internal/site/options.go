@@ -13,7 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/internal/oidcdiscovery"
+	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	strictjson "sigs.k8s.io/json"
 
-	"github.com/org/envoy-control-plane/internal/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // Trust says who has written a spec, and thereby which fields it may have.

@@ -1,0 +1,208 @@
+package gateway
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
+	rbacfilterv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
+	networkrbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
+	networkinputsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
+	ipmatcherv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/input_matchers/ip/v3"
+	metadatamatcherv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/input_matchers/metadata/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+)
+
+// tokenNamespace is the dynamic metadata in which each JWT provider stores a payload under its name.
+const tokenNamespace = "envoy.filters.http.jwt_authn" //nolint:gosec // not a credential
+
+const actionAllow = "Allow"
+
+// authorization applies the first rule that matches a request.
+func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *setting {
+	a := spec.Authorization
+	for i, r := range a.Rules {
+		at := specOf(p.id).item("authorization.rules", i).field("principal")
+		if len(r.Principal.ClientCIDRs) == 0 && r.Principal.JWT == nil {
+			b.rejectField(p, at, "a principal needs clientCIDRs or jwt")
+		}
+		for j, claim := range cmp.Or(r.Principal.JWT, &policyapi.JWTPrincipal{}).Claims {
+			if slices.Contains(strings.Split(claim.Name, "."), "") { // Envoy would reject the whole route configuration
+				b.rejectField(p, at.item("jwt.claims", j).field("name"), "a dot selects a nested claim, so it needs a name on each side")
+			}
+		}
+		for j, cidr := range r.Principal.ClientCIDRs {
+			if prefix, err := netip.ParsePrefix(cidr); err != nil || prefix.Addr().Is4In6() {
+				b.rejectField(p, at.item("clientCIDRs", j),
+					"%q is not a CIDR range such as 203.0.113.0/24, 203.0.113.7/32 or 2001:db8::/32", cidr)
+			}
+		}
+	}
+	if !p.merges {
+		b.checkInheritedProviders(p, nil)
+	}
+	return &setting{
+		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
+		filters: func(g *generator, _ *routeTable) map[string]proto.Message {
+			config := &rbacfilterv3.RBAC{Matcher: g.authorizationMatcher(a, true)}
+			return map[string]proto.Message{routepolicy.AuthorizationFilter: &rbacfilterv3.RBACPerRoute{Rbac: config}}
+		},
+	}
+}
+
+// securitySpec returns an empty spec for nil, and for other kinds.
+func (p *policy) securitySpec() *policyapi.SecurityPolicySpec {
+	if p != nil {
+		if object, ok := p.object.(*document.SecurityPolicy); ok {
+			return &object.Spec
+		}
+	}
+	return &policyapi.SecurityPolicySpec{}
+}
+
+// checkInheritedProviders rejects the rules for a JWT provider that neither a policy nor the one that it
+// inherits from has, since a rule that denies would never match. inherited may be nil.
+func (b *builder) checkInheritedProviders(p, inherited *policy) {
+	spec := p.securitySpec()
+	if spec.Authorization == nil || p.invalid != "" {
+		return
+	}
+	providers := cmp.Or(spec.JWT, inherited.securitySpec().JWT, &policyapi.JWT{}).Providers
+	for i, r := range spec.Authorization.Rules {
+		jwt := r.Principal.JWT
+		if jwt != nil && !slices.ContainsFunc(providers, func(x policyapi.JWTProvider) bool { return x.Name == jwt.Provider }) {
+			b.rejectField(p, specOf(p.id).item("authorization.rules", i).field("principal.jwt.provider"),
+				"spec.jwt.providers has no provider named %q", jwt.Provider)
+		}
+	}
+}
+
+// describeAuthorization says which clients are admitted.
+func describeAuthorization(a *policyapi.Authorization) string {
+	var allowed, denied []string
+	for _, r := range a.Rules {
+		var parts []string
+		if cidrs := r.Principal.ClientCIDRs; len(cidrs) > 0 {
+			parts = append(parts, "a client address in "+joinNames(cidrs))
+		}
+		if jwt := r.Principal.JWT; jwt != nil {
+			for _, claim := range jwt.Claims {
+				parts = append(parts, "a token with "+claim.Name+"="+strings.Join(claim.Values, "|"))
+			}
+			if len(jwt.Scopes) > 0 {
+				parts = append(parts, "a token with the scopes "+joinNames(jwt.Scopes))
+			}
+		}
+		if r.Action == actionAllow {
+			allowed = append(allowed, strings.Join(parts, " and "))
+		} else {
+			denied = append(denied, strings.Join(parts, " and "))
+		}
+	}
+	summary := strings.Join(allowed, " or ")
+	switch {
+	case a.DefaultAction == actionAllow:
+		summary = "any client"
+	case allowed == nil:
+		return "an Allow rule, of which there is none"
+	}
+	if denied != nil {
+		summary += ", except with " + strings.Join(denied, " or ")
+	}
+	return summary
+}
+
+// streamAuthorization returns the network filters that enforce the policies of a TCPRoute or TLSRoute.
+func (g *generator) streamAuthorization(rp *routePolicies, statPrefix string) (filters []*listenerv3.Filter) {
+	if rp == nil {
+		return nil
+	}
+	for _, s := range rp.settings {
+		if s.name == policyapi.FeatureAuthorization {
+			config := &networkrbacv3.RBAC{StatPrefix: statPrefix, Matcher: g.authorizationMatcher(s.policy.securitySpec().Authorization, false)}
+			filters = append(filters, &listenerv3.Filter{
+				Name: routepolicy.AuthorizationFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)},
+			})
+		}
+	}
+	return filters
+}
+
+// authorizationMatcher returns the rules for requests, or for connections, which have no token.
+func (g *generator) authorizationMatcher(a *policyapi.Authorization, tokens bool) *xdsmatcherv3.Matcher {
+	decide := func(name, action string) *xdsmatcherv3.Matcher_OnMatch {
+		decision := &rbacv3.Action{Name: name, Action: rbacv3.RBAC_DENY}
+		if action == actionAllow {
+			decision.Action = rbacv3.RBAC_ALLOW
+		}
+		return g.onMatch("action", decision)
+	}
+	var cases []*matcherCase
+	for i, r := range a.Rules {
+		if r.Principal.JWT == nil || tokens {
+			cases = append(cases, &matcherCase{Predicate: g.principal(r.Principal), OnMatch: decide(cmp.Or(r.Name, "rule-"+strconv.Itoa(i)), r.Action)})
+		}
+	}
+	matcher := firstMatch(cases...)
+	matcher.OnNoMatch = decide("default", a.DefaultAction)
+	return matcher
+}
+
+func (g *generator) principal(p policyapi.Principal) *predicate {
+	var all []*predicate
+	if len(p.ClientCIDRs) > 0 {
+		ranges := &ipmatcherv3.Ip{StatPrefix: "client_cidrs"}
+		for _, cidr := range p.ClientCIDRs {
+			ranges.CidrRanges = append(ranges.CidrRanges, cidrRange(cidr))
+		}
+		all = append(all, g.customPredicate(&networkinputsv3.SourceIPInput{}, ranges))
+	}
+	if jwt := p.JWT; jwt != nil {
+		for _, claim := range jwt.Claims {
+			all = append(all, g.claimIsOneOf(jwt.Provider, claim.Name, claim.ValueType == "StringArray", claim.Values...))
+		}
+		for _, name := range jwt.Scopes {
+			all = append(all, orPredicate(g.claimIsOneOf(jwt.Provider, "scope", true, name), g.claimIsOneOf(jwt.Provider, "scp", true, name)))
+		}
+	}
+	return andPredicate(all...)
+}
+
+// cidrRange converts a range from a valid policy.
+func cidrRange(cidr string) *corev3.CidrRange {
+	prefix := netip.MustParsePrefix(cidr).Masked()
+	return &corev3.CidrRange{AddressPrefix: prefix.Addr().String(), PrefixLen: wrapperspb.UInt32(uint32(prefix.Bits()))}
+}
+
+// claimIsOneOf matches a claim, or an item of it if it is a list. Dots in the name select nested claims.
+func (g *generator) claimIsOneOf(provider, name string, list bool, values ...string) *predicate {
+	input := &networkinputsv3.DynamicMetadataInput{Filter: tokenNamespace}
+	for _, key := range append([]string{provider}, strings.Split(name, ".")...) {
+		input.Path = append(input.Path, &networkinputsv3.DynamicMetadataInput_PathSegment{
+			Segment: &networkinputsv3.DynamicMetadataInput_PathSegment_Key{Key: key},
+		})
+	}
+	var alternatives []*predicate
+	for _, value := range values {
+		m := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_StringMatch{StringMatch: exactString(value)}}
+		if list {
+			m = &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_ListMatch{
+				ListMatch: &matcherv3.ListMatcher{MatchPattern: &matcherv3.ListMatcher_OneOf{OneOf: m}},
+			}}
+		}
+		alternatives = append(alternatives, g.customPredicate(input, &metadatamatcherv3.Metadata{Value: m}))
+	}
+	return orPredicate(alternatives...)
+}

@@ -1,0 +1,51 @@
+package gateway
+
+import (
+	"slices"
+	"strconv"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	"google.golang.org/protobuf/proto"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// cors works like a CORS filter on each rule that has none.
+func (b *builder) cors(_ *policy, spec *policyapi.SecurityPolicySpec) *setting {
+	c := spec.CORS
+	f := &gatewayv1.HTTPCORSFilter{
+		AllowOrigins: convertNames[gatewayv1.CORSOrigin](c.AllowOrigins), AllowCredentials: &c.AllowCredentials,
+		AllowMethods:  convertNames[gatewayv1.HTTPMethodWithWildcard](c.AllowMethods),
+		AllowHeaders:  convertNames[gatewayv1.HTTPHeaderName](c.AllowHeaders),
+		ExposeHeaders: convertNames[gatewayv1.HTTPHeaderName](c.ExposeHeaders),
+	}
+	summary := "no cross-origin requests"
+	if len(c.AllowOrigins) > 0 {
+		summary = "cross-origin requests from " + joinNames(c.AllowOrigins)
+	}
+	return &setting{
+		name: policyapi.FeatureCORS, summary: summary, cors: f,
+		filters: func(*generator, *routeTable) map[string]proto.Message {
+			config := corsPolicy(f)
+			if c.MaxAge != "" {
+				config.MaxAge = strconv.Itoa(int(c.MaxAge.Value().Seconds()))
+			}
+			return map[string]proto.Message{corsFilter: config}
+		},
+		route: func(_ *generator, e *routev3.Route, _ *rule) {
+			vary := varyOrigin()
+			if !slices.ContainsFunc(e.ResponseHeadersToAdd, func(h *corev3.HeaderValueOption) bool { return proto.Equal(h, vary) }) {
+				e.ResponseHeadersToAdd = append(slices.Clip(e.ResponseHeadersToAdd), vary)
+			}
+		},
+	}
+}
+
+func convertNames[T ~string](names []string) (out []T) {
+	for _, name := range names {
+		out = append(out, T(name))
+	}
+	return out
+}

@@ -1,0 +1,165 @@
+package routepolicy
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"weak"
+
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// The prefixes of document IDs.
+const (
+	securityPolicies = policyapi.KindSecurityPolicy + "/"
+	clientPolicies   = policyapi.KindClientTrafficPolicy + "/"
+	trafficPolicies  = policyapi.KindBackendTrafficPolicy + "/"
+)
+
+// maxComparisons covers the revisions that a fleet serves at one time.
+const maxComparisons = 4
+
+// Fallbacks compares the revisions of one fleet. It keeps the latest results, because a comparison
+// decodes the routes and listeners that differ. The zero value is ready for concurrent use.
+type Fallbacks struct {
+	mu      sync.Mutex
+	results map[comparison]bool
+}
+
+// comparison does not keep its revisions in memory.
+type comparison struct{ r, fallback weak.Pointer[fsm.Revision] }
+
+// HasNewAccessRules reports whether a revision's policies may refuse requests that a fallback admits.
+// A proxy that is assigned such a revision must not start from the fallback. Any other change keeps the
+// fallback, which protects against a revision that breaks proxies. It reports false if either is nil.
+func (f *Fallbacks) HasNewAccessRules(r, fallback *fsm.Revision) bool {
+	if r == nil || fallback == nil || r.SameType(fallback, fsm.TypeDocument) {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	pair := comparison{weak.Make(r), weak.Make(fallback)}
+	result, known := f.results[pair]
+	if !known {
+		if f.results == nil || len(f.results) == maxComparisons {
+			f.results = map[comparison]bool{}
+		}
+		result = hasNewAccessRules(r, fallback)
+		f.results[pair] = result
+	}
+	return result
+}
+
+func hasNewAccessRules(r, fallback *fsm.Revision) bool {
+	hasPolicies := false
+	for _, kind := range []string{securityPolicies, clientPolicies} {
+		for policy, old := range pairs(r, fallback, fsm.TypeDocument, kind) {
+			hasPolicies = true
+			if differ(policy, old) && (kind == securityPolicies || identifiesClients(policy) || identifiesClients(old)) {
+				return true
+			}
+		}
+	}
+	// Labels, parents and more specific policies decide where a policy applies. Their combined effect
+	// shows only in the generated resources.
+	return hasPolicies && (protectsMore(r, fallback, fsm.TypeRoute, protectedHosts) ||
+		protectsMore(r, fallback, fsm.TypeListener, protectedChains))
+}
+
+// pairs yields the resources whose names have a prefix, each with its version in the fallback or nil.
+func pairs(r, fallback *fsm.Revision, url, prefix string) iter.Seq2[*fsmpb.Resource, *fsmpb.Resource] {
+	return func(yield func(res, old *fsmpb.Resource) bool) {
+		for res := range r.ResourcesAfter(url, prefix) {
+			old, _ := fallback.Resource(url, res.GetName())
+			if !strings.HasPrefix(res.GetName(), prefix) || !yield(res, old) {
+				return
+			}
+		}
+	}
+}
+
+func differ(a, b *fsmpb.Resource) bool { return !bytes.Equal(a.GetHash(), b.GetHash()) }
+
+// identifiesClients reports whether a ClientTrafficPolicy, which may be nil, sets the source of the
+// address that rules check.
+func identifiesClients(policy *fsmpb.Resource) bool {
+	return slices.ContainsFunc([]string{`"clientIPDetection"`, `"proxyProtocol"`, `"enableProxyProtocol"`}, func(field string) bool {
+		return bytes.Contains(policy.GetBody(), []byte(field))
+	})
+}
+
+// digests identifies the protected parts of a resource.
+type digests map[[sha256.Size]byte]bool
+
+// protectsMore reports whether a generated resource has a protected part that the fallback lacks.
+func protectsMore(r, fallback *fsm.Revision, url string, protected func(body []byte) digests) bool {
+	for res, old := range pairs(r, fallback, url, fsm.GeneratedPrefix) {
+		if !differ(res, old) {
+			continue
+		}
+		before := protected(old.GetBody())
+		for part := range protected(res.GetBody()) {
+			if !before[part] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// protectedHosts identifies each virtual host that has a protected route by the matches and policies of
+// all its routes, since narrowing an open route passes requests to a protected one.
+func protectedHosts(body []byte) digests {
+	var table routev3.RouteConfiguration
+	_ = proto.Unmarshal(body, &table) // the translator has encoded it
+	out := digests{}
+	for _, host := range table.GetVirtualHosts() {
+		if !slices.ContainsFunc(host.GetRoutes(), isProtected) {
+			continue
+		}
+		text := fmt.Appendf(nil, "%q", host.GetDomains())
+		for _, route := range host.GetRoutes() {
+			d := Of(route.GetMetadata())
+			ids := slices.DeleteFunc(d.Policies, func(id string) bool { return strings.HasPrefix(id, trafficPolicies) })
+			text = fmt.Appendf(text, "%q %q %q", encode(route.GetMatch()), ids, d.Invalid)
+		}
+		out[sha256.Sum256(text)] = true
+	}
+	return out
+}
+
+func isProtected(route *routev3.Route) bool {
+	isGuard := func(m *matcherv3.FilterStateMatcher) bool { return m.GetKey() == policyapi.PolicyFiltersState }
+	return slices.ContainsFunc(route.GetMatch().GetFilterState(), isGuard) || Of(route.GetMetadata()).Invalid != ""
+}
+
+// protectedChains identifies the filter chains for TCP and TLS that have address rules, or that have no
+// filters, as with an invalid policy.
+func protectedChains(body []byte) digests {
+	var listener listenerv3.Listener
+	_ = proto.Unmarshal(body, &listener) // the translator has encoded it
+	out := digests{}
+	for _, chain := range listener.GetFilterChains() {
+		first := chain.GetFilters()[:min(len(chain.GetFilters()), 1)]
+		if len(first) == 0 || first[0].GetName() == AuthorizationFilter {
+			out[sha256.Sum256(encode(&listenerv3.FilterChain{FilterChainMatch: chain.GetFilterChainMatch(), Filters: first}))] = true
+		}
+	}
+	return out
+}
+
+func encode(m proto.Message) []byte {
+	body, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m) // it has just been decoded
+	return body
+}

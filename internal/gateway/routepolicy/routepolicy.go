@@ -1,0 +1,55 @@
+// Package routepolicy reads the policies of stored configuration: the metadata in which a generated
+// Envoy route describes them, and whether a revision has new ones.
+package routepolicy
+
+import (
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// Description is the zero value for a route without policies.
+type Description struct {
+	// Policies are document IDs.
+	Policies []string
+	// Features are keyed by their names, such as [policyapi.FeatureJWT].
+	Features map[string]Feature
+	// Secrets have the passwords and API keys that the route accepts.
+	Secrets []string
+	// Unavailable marks a route that answers 503 on connections that lack its filters.
+	Unavailable bool
+	// Invalid is the error for which the route answers 500. It begins with the policy's ID.
+	Invalid string
+}
+
+// Feature is an effective setting of a policy.
+type Feature struct{ Policy, Summary string }
+
+// IsUnavailable is a cheaper way to get [Description.Unavailable].
+func IsUnavailable(metadata *corev3.Metadata) bool {
+	return metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()[policyapi.MetadataUnavailable].GetBoolValue()
+}
+
+// Of reads a route's metadata, which may be nil.
+func Of(metadata *corev3.Metadata) Description {
+	fields := metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()
+	if fields == nil {
+		return Description{}
+	}
+	d := Description{
+		Features:    map[string]Feature{},
+		Unavailable: IsUnavailable(metadata),
+		Invalid:     fields[policyapi.MetadataInvalid].GetStringValue(),
+	}
+	for _, id := range fields[policyapi.MetadataPolicies].GetListValue().GetValues() {
+		d.Policies = append(d.Policies, id.GetStringValue())
+	}
+	for name, value := range fields[policyapi.MetadataFeatures].GetStructValue().GetFields() {
+		f := value.GetStructValue().GetFields()
+		d.Features[name] = Feature{f[policyapi.MetadataPolicy].GetStringValue(), f[policyapi.MetadataSummary].GetStringValue()}
+		for _, secret := range f[policyapi.MetadataSecrets].GetListValue().GetValues() {
+			d.Secrets = append(d.Secrets, secret.GetStringValue())
+		}
+	}
+	return d
+}

@@ -1,0 +1,178 @@
+package substitute
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	matchingv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/matching/v3"
+	apikeyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/api_key_auth/v3"
+	basicauthv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/basic_auth/v3"
+	compositev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/composite/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+)
+
+// Envoy cannot read passwords and API keys from SDS, so nodes insert them into the filters as they
+// send them. The stored filters admit nobody, so whatever goes wrong here fails closed.
+
+// maxInsertedBytes is the size of the passwords and API keys in one revision, counted once for each
+// filter that uses them. Above it, the remaining filters admit nobody.
+const maxInsertedBytes = 32 << 20
+
+// Filled is the variant of a resource with passwords and API keys, in the clear.
+type Filled struct {
+	*fsmpb.Resource
+	// Truncated means that maxInsertedBytes has left out some secrets.
+	Truncated bool
+
+	cost int
+}
+
+// Credentials fills the resources of a revision from the secrets of a state.
+type Credentials struct {
+	State *fsm.State
+	// Open decrypts a secret, or returns false.
+	Open func(*fsmpb.Secret) ([]byte, bool)
+	// Known holds earlier results by version, to be reused. It may be nil.
+	Known map[string]Filled
+}
+
+// Fill returns the variants of a revision's resources that get credentials, ordered by name. Their
+// versions change with those of the secrets. Secrets that are missing, restricted to other fleets
+// or undecryptable are left out.
+func (c Credentials) Fill(rev *fsm.Revision) (out []Filled) {
+	budget := maxInsertedBytes
+	for r := range rev.Resources(fsm.TypeExtension) {
+		if !slices.ContainsFunc(r.GetReferences(), (*fsmpb.Reference).GetInserted) {
+			continue
+		}
+		secrets := map[string]*fsmpb.Secret{}
+		for _, ref := range r.GetReferences() {
+			if x, ok := c.State.Secret(rev.Info.GetTenant(), ref.GetName()); ok && ref.GetInserted() && fsm.Serves(x, rev.Info.GetFleet()) {
+				secrets[x.GetName()] = x
+			}
+		}
+		filled, ok := c.Known[filledVersion(r, secrets, 0)]
+		if !ok || filled.cost > budget {
+			filled = c.fill(r, secrets, budget)
+		}
+		budget -= filled.cost
+		out = append(out, filled)
+	}
+	return out
+}
+
+// filledVersion hashes no credential, so that a version cannot confirm a guess. It differs from the
+// stored version even without secrets: a node that may be stale never replaces a variant that a proxy
+// already has, so it cannot bring back the passwords of a deleted secret.
+func filledVersion(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, omitted int) string {
+	h := sha256.New()
+	_, _ = fmt.Fprintf(h, "%q %d", r.GetName(), omitted)
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		_, _ = fmt.Fprintf(h, " %q %s", name, secrets[name].GetVersion())
+	}
+	return fsm.VariantVersion(r.GetVersion(), h.Sum(nil))
+}
+
+// fill returns the variant of a resource. It removes the secrets that it cannot decrypt from the map.
+func (c Credentials) fill(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, budget int) Filled {
+	values := map[string]keyed{}
+	for name, x := range secrets {
+		var secret tlsv3.Secret
+		plain, ok := c.Open(x)
+		if !ok || proto.Unmarshal(plain, &secret) != nil {
+			delete(secrets, name)
+		}
+		values[name] = secret.GetGenericSecret().GetSecrets()
+	}
+	out, omitted := Filled{Resource: proto.CloneOf(r)}, 0
+	out.Body = editFilters(r.GetBody(), func(filter *corev3.TypedExtensionConfig) {
+		names := credentials.FilterSecrets(filter.GetName())
+		if names == nil {
+			return
+		}
+		var used []keyed
+		for _, name := range names {
+			size := len(secrets[name].GetSealed())
+			if out.cost+size > budget {
+				omitted++
+				continue
+			}
+			out.cost, used = out.cost+size, append(used, values[name])
+		}
+		edit(filter.GetTypedConfig(), func(f *basicauthv3.BasicAuth) { insertUsers(f, used) })
+		edit(filter.GetTypedConfig(), func(f *apikeyv3.ApiKeyAuth) { insertKeys(f, used) })
+	})
+	out.Version, out.Truncated = filledVersion(r, secrets, omitted), omitted > 0
+	return out
+}
+
+// editFilters calls change for each filter of a composite, and returns the new resource.
+func editFilters(body []byte, change func(*corev3.TypedExtensionConfig)) []byte {
+	resource := &anypb.Any{TypeUrl: fsm.TypeExtension, Value: body}
+	edit(resource, func(extension *corev3.TypedExtensionConfig) {
+		edit(extension.GetTypedConfig(), func(composite *matchingv3.ExtensionWithMatcher) {
+			matches := composite.GetXdsMatcher().GetMatcherTree().GetExactMatchMap().GetMap()
+			for _, id := range slices.Sorted(maps.Keys(matches)) {
+				edit(matches[id].GetAction().GetTypedConfig(), func(a *compositev3.ExecuteFilterAction) { change(a.GetTypedConfig()) })
+			}
+		})
+	})
+	return resource.GetValue()
+}
+
+// edit changes the message in an Any, unless that is nil or has another type.
+func edit[T any, M interface {
+	*T
+	proto.Message
+}](packed *anypb.Any, change func(M)) {
+	m := M(new(T))
+	if packed.UnmarshalTo(m) != nil {
+		return
+	}
+	change(m)
+	if value, err := (proto.MarshalOptions{Deterministic: true}).Marshal(m); err == nil {
+		packed.Value = value
+	}
+}
+
+// keyed is the content of a keyed secret.
+type keyed map[string]*corev3.DataSource
+
+func (k keyed) value(key string) []byte {
+	return append([]byte(k[key].GetInlineString()), k[key].GetInlineBytes()...)
+}
+
+// insertUsers and insertKeys skip the entries that Envoy would reject: after a NACK, it would keep
+// revoked credentials.
+func insertUsers(filter *basicauthv3.BasicAuth, secrets []keyed) {
+	var file []byte
+	for _, secret := range secrets {
+		file = append(append(file, secret.value(credentials.PasswordsKey)...), '\n')
+	}
+	if users, _ := credentials.ParseUsers(file); len(users) > 0 {
+		filter.Users = &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: credentials.FormatUsers(users)}}
+	}
+}
+
+func insertKeys(filter *apikeyv3.ApiKeyAuth, secrets []keyed) {
+	filter.Credentials = nil
+	seen := map[string]bool{}
+	for _, secret := range secrets {
+		for _, client := range slices.Sorted(maps.Keys(secret)) {
+			key, err := credentials.APIKey(secret.value(client))
+			if err == nil && !seen[key] && credentials.IsAPIClient(client) {
+				seen[key] = true
+				filter.Credentials = append(filter.Credentials, &apikeyv3.Credential{Key: key, Client: client})
+			}
+		}
+	}
+}
