@@ -3,10 +3,10 @@ package api
 import (
 	"fmt"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // explainRequest says how a fleet's proxies would handle a request. It is a read, although it has a

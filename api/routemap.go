@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/site"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // maxMapTerms is the number of search words, and of failing clusters, in a request for the route map.

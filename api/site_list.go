@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -17,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/site"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 

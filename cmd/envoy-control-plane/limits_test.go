@@ -79,9 +79,9 @@ var limitSections = []struct {
 		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "api.maxNamed", "api.maxRejections", "api.maxReverted", "archive.maxRange",
 	}},
 	{"Explaining requests", []string{
-		"api/internal/explain.maxURLBytes", "api/internal/explain.maxHeaders", "api/internal/explain.maxHeaderBytes",
-		"api/internal/explain.maxBackends", "api/internal/explain.maxEndpoints", "api/internal/explain.maxSkipped",
-		"api/internal/explain.maxMappedRoutes", "api/internal/explain.maxDecodedBytes", "api.maxMapTerms",
+		"internal/traffic/explain.maxURLBytes", "internal/traffic/explain.maxHeaders", "internal/traffic/explain.maxHeaderBytes",
+		"internal/traffic/explain.maxBackends", "internal/traffic/explain.maxEndpoints", "internal/traffic/explain.maxSkipped",
+		"internal/traffic/explain.maxMappedRoutes", "internal/traffic/explain.maxDecodedBytes", "api.maxMapTerms",
 	}},
 	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
 	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane.maxFleetSeries", "cmd/envoy-control-plane.maxRenewedSeries"}},

@@ -16,10 +16,10 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/site"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // maxCacheBytes is the estimated memory that a node uses to cache lists of sites. Above it, the least

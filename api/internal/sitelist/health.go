@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // Shares of requests at which health changes. The margin absorbs float32 error.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // orderLifetime is the time for which a node reuses the order of a long list of sites. The figures on

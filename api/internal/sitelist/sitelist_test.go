@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/explain"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
