@@ -150,7 +150,7 @@ linters:
             - github.com/org/envoy-control-plane/api/envoyfile
             - github.com/org/envoy-control-plane/api/wire
             - github.com/org/envoy-control-plane/deploy/bootstrap
-            - github.com/org/envoy-control-plane/cmd/atomicfile
+            - github.com/org/envoy-control-plane/internal/atomicfile
             - github.com/org/envoy-control-plane/cmd/build
             - github.com/org/envoy-control-plane/cmd/ecpctl
             - github.com/org/envoy-control-plane/cmd/internal/manifest

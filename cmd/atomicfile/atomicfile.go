@@ -1,47 +1,14 @@
 // Package atomicfile replaces files so that neither a concurrent reader nor a crash can expose
-// partial content.
+// partial content. It is the public name of internal/atomicfile.
 package atomicfile
 
 import (
-	"errors"
 	"io/fs"
-	"os"
-	"path/filepath"
-	"runtime"
-	"syscall"
+
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
-// Write replaces the file at path, and returns once the new file is on disk. It renames a temporary
-// file into place, which is also the only kind of change that Envoy notices in a watched file.
+// Write replaces the file at path, and returns once the new file is on disk.
 func Write(path string, content []byte, mode fs.FileMode) error {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+"-")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	// Without the sync, the rename can reach the disk first, and a crash leaves an empty file.
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return syncDir(dir)
-}
-
-// syncDir makes a rename durable, where the operating system and the file system support that.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	if err := d.Sync(); !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EINVAL) {
-		return err
-	}
-	return nil
+	return atomicfile.Write(path, content, mode)
 }

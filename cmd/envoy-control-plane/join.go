@@ -20,8 +20,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
 	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 const (

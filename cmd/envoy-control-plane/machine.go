@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // The files that all nodes of a cluster share. The names are those of a manual installation.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 )
 

@@ -17,8 +17,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // Names of the two authorities, and of their files NAME.crt and NAME.key.

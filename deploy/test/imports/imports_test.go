@@ -16,7 +16,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"envoy-control-plane": {
 		allow: []string{
 			"./api", "./archive", "./cluster", "./fsm", "./internal", "./migrations", "./xds",
-			"./cmd/atomicfile", "./cmd/build", "./cmd/envoy-control-plane", "./cmd/internal", "./cmd/pki",
+			"./internal/atomicfile", "./cmd/build", "./cmd/envoy-control-plane", "./cmd/internal", "./cmd/pki",
 			"./deploy/bootstrap", "./deploy/examples", "./deploy/local/internal", "./deploy/local/launch",
 			"github.com", "golang.org", "google.golang.org", "k8s.io", "sigs.k8s.io", "gopkg.in",
 			"cel.dev", "go.etcd.io", "go.opentelemetry.io", "go.yaml.in",
@@ -35,7 +35,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 	// The agent runs on every proxy machine, so it links neither gRPC nor Envoy's generated types.
 	"ecp-agent": {
 		allow: []string{
-			"./api/envoyfile", "./api/wire", "./cmd/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
+			"./api/envoyfile", "./api/wire", "./internal/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
 			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agentapi", "./internal/envoy/sdsfile",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/gateway/policyapi", "./internal/envoy/xdscluster",
@@ -48,7 +48,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"ecpctl": {
 		allow: []string{
 			"./api/client", "./api/envoyfile", "./api/wire", "./cmd/build", "./cmd/ecpctl", "./cmd/pki",
-			"./cmd/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./deploy/bootstrap", "./fsm/spiffe",
+			"./internal/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./deploy/bootstrap", "./fsm/spiffe",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/pki", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
 			"./internal/gateway/oidcdiscovery", "./internal/ssrf",

@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
 	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // endpointsInterval is the minimum time between downloads if only endpoints have changed.

@@ -18,7 +18,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // Paths of a system-wide installation.

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // EnvoyUser is the account that runs Envoy.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/atomicfile"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 const (
