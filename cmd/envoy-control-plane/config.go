@@ -16,8 +16,8 @@ import (
 	"github.com/org/envoy-control-plane/cluster/backup"
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources"
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 
 // config is everything that a node can be told. Flags win over the

@@ -13,7 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/archive/rollup"
 	"github.com/org/envoy-control-plane/cluster/backup"
 	"github.com/org/envoy-control-plane/cluster/outbound"
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 
 func (c *config) readKeys() []error {

@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/cmd/internal/rotation"
 	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/keys/rotation"
 )
 
 func inviteCommand() *cobra.Command {

@@ -11,12 +11,12 @@ import (
 	"os"
 	"slices"
 
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/cmd/internal/agentserver"
-	"github.com/org/envoy-control-plane/cmd/internal/rotation"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
+	"github.com/org/envoy-control-plane/internal/keys/rotation"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

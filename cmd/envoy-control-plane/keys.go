@@ -14,9 +14,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/cmd/internal/rotation"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/keys/rotation"
 )
 
 func keysCommand() *cobra.Command {

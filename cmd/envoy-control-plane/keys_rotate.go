@@ -16,8 +16,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/internal/rotation"
 	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/keys/rotation"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/resource"
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 
 // NewClient returns a client of an empty cluster. The cluster rejects all writes except dry runs.

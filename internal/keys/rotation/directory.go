@@ -17,8 +17,8 @@ import (
 	"syscall"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

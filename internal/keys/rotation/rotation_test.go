@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

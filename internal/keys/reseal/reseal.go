@@ -12,9 +12,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 
 const (

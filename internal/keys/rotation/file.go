@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
-	"github.com/org/envoy-control-plane/cmd/internal/reseal"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
+	"github.com/org/envoy-control-plane/internal/keys/reseal"
 )
 
 // cluster is a leader with one peer.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/keyring"
+	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 
 // line returns a key whose bytes are all the same.
