@@ -326,7 +326,7 @@ generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/refe
 	$(BUF) build --as-file-descriptor-set --exclude-source-info -o $(PROTOBUF_RECORD)
 	$(BUF) generate
 	$(GO) generate ./...
-	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane ./deploy/released ./internal/agentapi
+	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane ./deploy/released ./internal/agent/agentapi
 	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./internal/gateway/document
 
 .PHONY: generate-check

@@ -8,9 +8,9 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/agentstatus"
-	"github.com/org/envoy-control-plane/internal/upgrade"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 )
 
 func listAgents(s *Server, c *call, st *fsm.State) (any, error) {

@@ -13,7 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
 // listExpiries lists the certificates of connected proxies, and the secrets and documents that expire, soonest first.

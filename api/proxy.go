@@ -9,7 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
 func listProxies(s *Server, c *call, st *fsm.State) (any, error) {

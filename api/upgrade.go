@@ -15,7 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/upgrade"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 )
 
 // maxUpgradeBake is the longest bake time of an Envoy upgrade. A longer one gets invalid_argument.

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
 	"github.com/org/envoy-control-plane/deploy/testkit"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 func TestSupervision(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/internal/agentserver"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/agent/agentserver"
 	"github.com/org/envoy-control-plane/xds"
 )
 

@@ -11,10 +11,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/org/envoy-control-plane/cmd/internal/agentserver"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentserver"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/keys/rotation"
 	"github.com/org/envoy-control-plane/internal/pki"

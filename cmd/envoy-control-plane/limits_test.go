@@ -66,13 +66,13 @@ var limitSections = []struct {
 		"internal/requestlog.maxProxyStreams",
 	}},
 	{"Agent connections", []string{
-		"internal/agentapi.MaxRequestBytes", "cmd/internal/agentserver.maxConnBytes", "cmd/internal/agentserver.connTimeout",
-		"cmd/internal/agentserver.maxPending", "cmd/internal/agentserver.hostRate", "cmd/internal/agentserver.tokenRate",
-		"cmd/internal/agentserver.agentRate", "cmd/internal/agentserver.maxAgentRequests",
+		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",
+		"internal/agent/agentserver.maxPending", "internal/agent/agentserver.hostRate", "internal/agent/agentserver.tokenRate",
+		"internal/agent/agentserver.agentRate", "internal/agent/agentserver.maxAgentRequests",
 	}},
 	{"Agents", []string{
 		"fsm.maxJoinTokens", "fsm.MaxJoinTokenTTL", "api.maxTokenAddresses", "fsm.maxAgentIDBytes", "fsm.maxDrainMessageBytes",
-		"api.maxUpgradeBake", "internal/upgrade.maxSilence", "fsm.crashInterval", "fsm.maxInvitations",
+		"api.maxUpgradeBake", "internal/agent/upgrade.maxSilence", "fsm.crashInterval", "fsm.maxInvitations",
 	}},
 	{"Event streams", []string{"--event-streams", "api.Config.EventWrite"}},
 	{"Lists in responses", []string{

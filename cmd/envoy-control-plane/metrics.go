@@ -16,7 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
 // newRegistry makes the registry of the node's metrics, with those of the Go runtime

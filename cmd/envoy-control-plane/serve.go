@@ -28,11 +28,11 @@ import (
 	"github.com/org/envoy-control-plane/cluster/rollout"
 	"github.com/org/envoy-control-plane/cluster/sources"
 	"github.com/org/envoy-control-plane/cmd/build"
-	"github.com/org/envoy-control-plane/cmd/internal/agentserver"
+	"github.com/org/envoy-control-plane/internal/agent/agentserver"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 	"github.com/org/envoy-control-plane/internal/keys/reseal"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
-	"github.com/org/envoy-control-plane/internal/upgrade"
 	"github.com/org/envoy-control-plane/xds"
 )
 

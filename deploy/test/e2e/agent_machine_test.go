@@ -27,7 +27,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/namespace"
 	"github.com/org/envoy-control-plane/deploy/testkit"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // shopMachine is one node and one agent whose fleet, edge, serves the HTTPS example. It runs in the

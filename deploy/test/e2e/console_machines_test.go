@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // scriptedAgent speaks the agents' protocol without an Envoy, so that a test decides when orders end.

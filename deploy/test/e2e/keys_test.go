@@ -31,7 +31,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

@@ -36,7 +36,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"ecp-agent": {
 		allow: []string{
 			"./api/envoyfile", "./api/wire", "./internal/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
-			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agentapi", "./internal/envoy/sdsfile",
+			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agent/agentapi", "./internal/envoy/sdsfile",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/gateway/policyapi", "./internal/envoy/xdscluster",
 			"github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml", "golang.org/x/sys",

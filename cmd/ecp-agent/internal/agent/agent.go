@@ -22,7 +22,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/cache"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // ErrReload is returned by Run when a command needs the agent's lock. The caller releases the lock,

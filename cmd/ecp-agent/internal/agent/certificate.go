@@ -11,7 +11,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const (

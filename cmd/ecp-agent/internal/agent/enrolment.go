@@ -19,7 +19,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const enrolmentFile = "enrolment.json"

@@ -11,7 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/overlap"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 

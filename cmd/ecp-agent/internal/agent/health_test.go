@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 func TestLaggingNodeDoesNotChangeTheDrainFlag(t *testing.T) {

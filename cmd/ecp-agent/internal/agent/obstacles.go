@@ -10,7 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/overlap"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // listenerObstacles caches what an instance's listeners say about overlapping. Every sync reports

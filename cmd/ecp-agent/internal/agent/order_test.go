@@ -12,7 +12,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 func expectResult(t *testing.T, s *State, state agentapi.OrderState, detail string) {

@@ -16,10 +16,9 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/gateway/substitute"
-	"github.com/org/envoy-control-plane/xds"
 )
 
 // A fleet's endpoints can change many times a second while thousands of its agents poll. Digests are
@@ -55,7 +54,7 @@ func (k fleetKey) number(st *fsm.State) uint64 {
 
 // snapshots caches the snapshots of the fleets whose agents use this node.
 type snapshots struct {
-	secrets xds.Opener
+	secrets Opener
 
 	mu     sync.Mutex
 	fleets map[fleetKey]*fleetSnapshot
@@ -107,7 +106,7 @@ func (s *snapshots) evict(now time.Time) {
 type fleetSnapshot struct {
 	fleetKey
 
-	secrets   xds.Opener
+	secrets   Opener
 	used      time.Time // guarded by snapshots.mu
 	fallbacks routepolicy.Fallbacks
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/spiffe"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
 const (

@@ -28,9 +28,8 @@ import (
 	"github.com/org/envoy-control-plane/cluster/pending"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/pki"
-	"github.com/org/envoy-control-plane/xds"
 )
 
 // Cluster is the part of a node that the server uses.
@@ -40,6 +39,11 @@ type Cluster interface {
 	ReadIndex(context.Context) (uint64, error)
 	WaitApplied(ctx context.Context, index uint64) (*fsm.State, error)
 	Gather(context.Context, *fsmpb.Query) ([]*fsmpb.Answer, map[string]error)
+}
+
+// Opener decrypts secrets.
+type Opener interface {
+	Open(tenant, name, keyID string, sealed []byte) ([]byte, error)
 }
 
 // Deps are the server's dependencies.
@@ -54,7 +58,7 @@ type Deps struct {
 	// Addresses returns the xDS addresses for agents whose token specified none.
 	Addresses func() []string
 	// Secrets is nil if the node has no key for secrets.
-	Secrets xds.Opener
+	Secrets Opener
 	// Refused adds a rejected request to the audit log. It must not block.
 	Refused func(wire.AuditEntry)
 	// JoinNode redeems an invitation for the machine with the given key. It rejects a request with an

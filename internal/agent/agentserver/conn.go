@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const (

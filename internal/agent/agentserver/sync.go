@@ -11,8 +11,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/upgrade"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 )
 
 // sideEffectTimeout limits the parts of a sync that involve other nodes. The sync succeeds without

@@ -11,7 +11,7 @@ import (
 
 // Agents and nodes are upgraded separately, so the wire format may only grow.
 func TestReleasedProtocol(t *testing.T) {
-	facts, err := released.GoAPI(t.Context(), "github.com/org/envoy-control-plane/internal/agentapi")
+	facts, err := released.GoAPI(t.Context(), "github.com/org/envoy-control-plane/internal/agent/agentapi")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,5 +20,5 @@ func TestReleasedProtocol(t *testing.T) {
 		"certificate subject: "+EnrolmentSubject("ID").String(),
 		"sample token: "+sampleToken().Encode(),
 		fmt.Sprintf("sample snapshot: %q", sampleSnapshot()))
-	released.Check(t, "../../deploy/released/interfaces/agentapi.txt", facts)
+	released.Check(t, "../../../deploy/released/interfaces/agentapi.txt", facts)
 }

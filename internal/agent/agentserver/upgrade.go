@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // upgradeReport extracts the facts that upgrades need, so that queries need not parse them.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/agentapi"
-	"github.com/org/envoy-control-plane/internal/agentstatus"
-	"github.com/org/envoy-control-plane/internal/upgrade"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 )
 
 // world runs the real driver and state machine in simulated time. Its agents are models with the delays

@@ -7,7 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/upgrade"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 )
 
 func TestHundredMachinesTakeTenMinutes(t *testing.T) {
