@@ -28,8 +28,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/cmd/build"
-	"github.com/org/envoy-control-plane/cmd/internal/controller"
-	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

@@ -15,9 +15,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/org/envoy-control-plane/archive/rollup"
-	"github.com/org/envoy-control-plane/cmd/internal/controller"
 	"github.com/org/envoy-control-plane/deploy/released"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller"
 )
 
 // TestSettingsReference makes docs/reference/settings.md of the flags of serve.

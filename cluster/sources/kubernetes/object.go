@@ -10,7 +10,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/org/envoy-control-plane/internal/kubebackend"
+	"github.com/org/envoy-control-plane/internal/kubernetes/kubebackend"
 )
 
 // object is what matters of an EndpointSlice, a Service or a Node.

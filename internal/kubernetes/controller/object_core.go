@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/kubebackend"
+	"github.com/org/envoy-control-plane/internal/kubernetes/kubebackend"
 )
 
 // convert reduces an object from the API server to what the controller needs.

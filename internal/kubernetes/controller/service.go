@@ -17,9 +17,9 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
-	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/workload"
 )
 
 const (

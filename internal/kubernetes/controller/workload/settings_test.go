@@ -10,7 +10,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 )
 
 // configured returns an input with the spec of an EnvoyProxy.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/workload"
 )
 
 // The kinds of the objects that run a Gateway's proxies.

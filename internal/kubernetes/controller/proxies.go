@@ -18,9 +18,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/kubebackend"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/workload"
+	"github.com/org/envoy-control-plane/internal/kubernetes/kubebackend"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

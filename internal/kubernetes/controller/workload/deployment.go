@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 )
 
 const envoyUser = 101

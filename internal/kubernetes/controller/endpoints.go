@@ -13,7 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/kubebackend"
+	"github.com/org/envoy-control-plane/internal/kubernetes/kubebackend"
 )
 
 // unknownContent describes a resource after a write whose outcome is unknown. It equals no content.

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/envoyproxy"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 )
 
 // All objects and pods have this label, by which the nodes' network policy admits proxies.

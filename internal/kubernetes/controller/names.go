@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/org/envoy-control-plane/cmd/internal/controller/workload"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/workload"
 )
 
 const (
