@@ -165,7 +165,7 @@ linters:
             - {pkg: github.com/org/envoy-control-plane, desc: "ecpctl reaches the cluster through api/client only"}
         # deploy/local starts processes: only commands, generators and tests do that.
         local:
-          files: ["!**/cmd/**/*.go", "!**/deploy/**/*.go", "!**/gen/*.go", "!$test"]
+          files: ["!**/cmd/**/*.go", "!**/deploy/**/*.go", "!**/internal/test/**/*.go", "!**/gen/*.go", "!$test"]
           deny:
             - {pkg: github.com/org/envoy-control-plane/deploy, desc: "deploy/local is for cmd, generators and tests"}
         everywhere:
@@ -285,7 +285,7 @@ linters:
         linters: [gochecknoglobals]
         source: ^\s*(var )?(version|commit)\s+=
       # Starts programs by name or path, and another user reads what it fetched.
-      - path: (^deploy/local/|^deploy/test/internal/emulator/|/gen/)
+      - path: (^deploy/local/|^internal/test/internal/emulator/|/gen/)
         linters: [gosec]
         text: G204|G301|G302|G306
 

@@ -45,8 +45,8 @@ ESBUILD          := $(TOOLS)/esbuild/$(ESBUILD_VERSION)/esbuild
 GOLANGCI_LINT    := $(TOOLS)/golangci-lint/$(GOLANGCI_LINT_VERSION)/golangci-lint
 GORELEASER       := $(TOOLS)/goreleaser/$(GORELEASER_VERSION)/goreleaser
 GOVULNCHECK      := $(TOOLS)/govulncheck/$(GOVULNCHECK_VERSION)/govulncheck
-GRPCIO           := $(TOOLS)/grpcio/$(call checksum,deploy/test/e2e/grpcio-requirements.txt)
-HADOLINT         := $(TOOLS)/hadolint/$(call checksum,deploy/test/image/hadolint-requirements.txt)/bin/hadolint
+GRPCIO           := $(TOOLS)/grpcio/$(call checksum,internal/test/e2e/grpcio-requirements.txt)
+HADOLINT         := $(TOOLS)/hadolint/$(call checksum,internal/test/image/hadolint-requirements.txt)/bin/hadolint
 HELM             := $(TOOLS)/helm/$(HELM_VERSION)/helm
 KEYCLOAK         := $(TOOLS)/keycloak/$(KEYCLOAK_VERSION)
 KUBE_SCORE       := $(TOOLS)/kube-score/$(KUBE_SCORE_VERSION)/kube-score
@@ -149,7 +149,7 @@ $(CONSOLE_TYPES): api/openapi/openapi.yaml Makefile $(OPENAPI_TS)/node_modules/.
 
 .PHONY: pictures
 pictures: console build envoy ## Update the console screenshots in docs/
-	ECP_PICTURES=$(CURDIR)/bin $(TEST) $(FULL) -run 'TestConsole(Traffic|Sites)?$$' ./deploy/test/e2e
+	ECP_PICTURES=$(CURDIR)/bin $(TEST) $(FULL) -run 'TestConsole(Traffic|Sites)?$$' ./internal/test/e2e
 	cp $(addprefix bin/console-,fleet.png mistake.png routes.png sites.png) docs
 	rm bin/console-*.png
 
@@ -235,9 +235,9 @@ LONG_FILES    = $(shell git grep -l --untracked '^//go:build full' -- '*_test.go
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
 LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip TestGoAPICompatibility -timeout 60m
-FAULT_SUITES := ./deploy/test/statefulset/ ./deploy/test/faults/
-SLOW_SUITES  := ./deploy/test/e2e/ ./deploy/test/kubernetes/
-SOLO_SUITES  := ./deploy/test/controller/
+FAULT_SUITES := ./internal/test/statefulset/ ./internal/test/faults/
+SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/kubernetes/
+SOLO_SUITES  := ./internal/test/controller/
 
 .PHONY: test-all
 test-all: test test-race coverage test-long ## Run every test, including the long ones
@@ -251,7 +251,7 @@ test-long: build test-tools ## Run the long tests; installs Debian packages, so 
 	@$(LONG_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
 
 # The Gateway API conformance suite is a module of its own. Only a complete run writes the report.
-CONFORMANCE        := deploy/test/conformance
+CONFORMANCE        := internal/test/conformance
 CONFORMANCE_REPORT := $(CURDIR)/dist/conformance/report.yaml
 
 .PHONY: conformance conformance-quick
@@ -284,17 +284,17 @@ soak: export RAPID_SEED = $(ECP_SEED)
 soak: SCHEDULES = 20000
 soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULTS=30m, KILLS=100, SCHEDULES=20000, ECP_SEED)
 	@echo "ECP_SEED=$(ECP_SEED)"
-	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain' -v ./deploy/test/e2e
-	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run Keycloak ./deploy/test/e2e
-	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./deploy/test/controller
-	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'QuickStart|SelfManagedProxies' ./deploy/test/kubernetes
-	ECP_SCHEDULES=30 $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./deploy/test/gateway
+	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain' -v ./internal/test/e2e
+	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run Keycloak ./internal/test/e2e
+	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller
+	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'QuickStart|SelfManagedProxies' ./internal/test/kubernetes
+	ECP_SCHEDULES=30 $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./internal/test/gateway
 	@$(MAKE) --no-print-directory simulate SCHEDULES=$(SCHEDULES)
 	RAPID_CHECKS=100000 $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
 	ECP_SCHEDULES=280 $(TEST) -timeout 1h -run '^TestModel$$' ./xds
 	ECP_SCHEDULES=70 $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
-	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./api/resource ./archive ./deploy/test/statefulset
-	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./deploy/test/faults
+	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./api/resource ./archive ./internal/test/statefulset
+	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./internal/test/faults
 
 .PHONY: coverage
 coverage: ## Check the statement coverage of fsm
@@ -344,7 +344,7 @@ manifests: $(HELM) ## Copy the alert rules into the Helm chart and render deploy
 	@rm -rf deploy/helm/envoy-control/files/rules
 	@if [[ -d deploy/monitoring/rules ]]; then cp -r deploy/monitoring/rules deploy/helm/envoy-control/files/rules; fi
 	@HELM=$(HELM) deploy/helm/render.sh deploy/k8s
-	@ECP_GENERATE=1 $(TEST) $(FULL) -run Released ./deploy/test/files
+	@ECP_GENERATE=1 $(TEST) $(FULL) -run Released ./internal/test/files
 
 .PHONY: deploy-check
 deploy-check: $(HELM) $(KUBECTL_VALIDATE) $(KUBE_SCORE) $(ACTIONLINT) $(HADOLINT) ## Lint the Helm chart, the manifests, the workflows and the Dockerfile
@@ -359,7 +359,7 @@ kubernetes: $(SERVERS)/consul $(DEFINITIONS) ## Install the Kubernetes binaries 
 
 .PHONY: kubernetes-cluster
 kubernetes-cluster: envoy ## Run an emulated Kubernetes cluster, for manual tests of the chart
-	@$(GO) run ./deploy/test/internal/emulator/cluster
+	@$(GO) run ./internal/test/internal/emulator/cluster
 
 .PHONY: traefik
 traefik: $(TRAEFIK) ## Install Traefik, a baseline for ecpbench, and print its path
@@ -379,7 +379,7 @@ packages: $(GORELEASER) ## Build release archives and .deb and .rpm packages int
 # Needs root; installs Debian's mmdebstrap.
 .PHONY: packages-test
 packages-test: $(GORELEASER) envoy ## Install, upgrade and remove the .deb packages in a clean Debian system
-	@GORELEASER=$(GORELEASER) deploy/test/packages/try.sh
+	@GORELEASER=$(GORELEASER) internal/test/packages/try.sh
 
 .PHONY: vulnerabilities
 vulnerabilities: $(GOVULNCHECK) ## Check the dependencies against the Go vulnerability database
@@ -392,12 +392,12 @@ image: ## Build the container image
 # Needs root; installs Debian's buildah and podman.
 .PHONY: image-test
 image-test: ## Build the image without Docker and run a cluster from it
-	@IMAGE_MAX_MB=$(IMAGE_MAX_MB) deploy/test/image/try.sh
+	@IMAGE_MAX_MB=$(IMAGE_MAX_MB) internal/test/image/try.sh
 
 # Needs root; builds the stand-in images from Debian packages.
 .PHONY: compose-test
 compose-test: ## Run the Compose files with podman and stand-in images
-	@deploy/test/compose/try.sh
+	@internal/test/compose/try.sh
 
 .PHONY: bench
 bench: ## Run the Go benchmarks (BENCH=pattern)
@@ -434,10 +434,10 @@ $(GORELEASER):
 $(GOVULNCHECK):
 	GOBIN=$(@D) $(GO) install golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION)
 
-$(GRPCIO)/grpc: | deploy/test/e2e/grpcio-requirements.txt
+$(GRPCIO)/grpc: | internal/test/e2e/grpcio-requirements.txt
 	$(WHEEL) $(GRPCIO)
 
-$(HADOLINT): | deploy/test/image/hadolint-requirements.txt
+$(HADOLINT): | internal/test/image/hadolint-requirements.txt
 	$(WHEEL) $(dir $(@D))
 
 $(KUBECTL_VALIDATE):

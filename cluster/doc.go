@@ -51,5 +51,5 @@
 // # Tests
 //
 // Most whole-cluster tests run in simulated time; see simulated. TestSimulation adds random faults.
-// Package deploy/test/faults injects faults into real processes, disks and networks.
+// Package internal/test/faults injects faults into real processes, disks and networks.
 package cluster

@@ -16,7 +16,7 @@ func TestConformancePage(t *testing.T) {
 	page, err := os.ReadFile("CONFORMANCE.md")
 	check(t, err)
 	tests := testsIn(t, ".", "")
-	for prefix, dir := range map[string]string{"e2e/": filepath.Join("..", "deploy", "test", "e2e"), "content/": "content"} {
+	for prefix, dir := range map[string]string{"e2e/": filepath.Join("..", "internal", "test", "e2e"), "content/": "content"} {
 		for name := range testsIn(t, dir, prefix) {
 			tests[name] = ""
 		}

@@ -38,7 +38,7 @@ func must[T any](v T, err error) T {
 }
 
 // fakeNode serves the agent API without xDS, so that tests control its clock and its refusals.
-// deploy/test/e2e uses real nodes.
+// internal/test/e2e uses real nodes.
 type fakeNode struct {
 	token agentapi.Token
 	ca    pki.CA

@@ -25,7 +25,7 @@ func TestReleasedCommands(t *testing.T) {
 	released.Check(t, "../../deploy/released/interfaces/ecpctl.txt", facts)
 }
 
-// TestReleasedBootstraps keeps what bootstrap prints: proxies use it for years. deploy/test/e2e starts a proxy with each.
+// TestReleasedBootstraps keeps what bootstrap prints: proxies use it for years. internal/test/e2e starts a proxy with each.
 func TestReleasedBootstraps(t *testing.T) {
 	t.Parallel()
 	const folder = "../../deploy/released/bootstraps/"

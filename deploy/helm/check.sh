@@ -2,7 +2,7 @@
 # Validates the chart and deploy/k8s against the Kubernetes schemas:
 #   HELM=... KUBECTL_VALIDATE=... KUBE_SCORE=... deploy/helm/check.sh
 # The values in cases/ must be accepted. Those in refused/ must be rejected, with an error that
-# contains the text on the file's first line. deploy/test/kubernetes installs the chart on a real
+# contains the text on the file's first line. internal/test/kubernetes installs the chart on a real
 # API server of a recent version.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -13,7 +13,7 @@ import (
 	"testing/fstest"
 )
 
-// fakeAdmin has Envoy's responses by path, and its statistics. deploy/test/e2e uses real Envoys.
+// fakeAdmin has Envoy's responses by path, and its statistics. internal/test/e2e uses real Envoys.
 type fakeAdmin struct {
 	pages map[string]string
 	stats map[string]uint64

@@ -1,0 +1,54 @@
+//go:build full
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+// TestEmptiedServiceComesBack: whoever empties a service gets the command that ends the 503s of a real Envoy.
+func TestEmptiedServiceComesBack(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, "")
+	port, upstream := freePorts(t, 1)[0], startUpstream(t, "demo")
+	c.ecpctl(0, fleetYAML(t, port, upstream), "apply", "-f", "-", "--fleet", "edge")
+	c.startEnvoy(bootstrap.Options{Proxy: "edge-0", Fleet: "edge"})
+	answers := func(want int) {
+		t.Helper()
+		testkit.Eventually(t, fmt.Sprintf("Envoy answers %d", want), func() error {
+			if status, body, err := request(port, "/"); err != nil || status != want {
+				return fmt.Errorf("%d: %s, %w", status, body, err)
+			}
+			return nil
+		})
+	}
+	answers(http.StatusOK)
+	said := c.ecpctl(0, `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web}`, "apply", "-f", "-")
+	if !strings.Contains(said, "cluster web of fleet edge has no endpoints left") {
+		t.Errorf("no warning: %s", said)
+	}
+	answers(http.StatusServiceUnavailable)
+	back := regexp.MustCompile(`ecpctl (endpoints rollback .*)`).FindStringSubmatch(said)
+	if back == nil {
+		t.Fatalf("no way back: %s", said)
+	}
+	c.ecpctl(0, "", strings.Fields(back[1])...)
+	answers(http.StatusOK)
+
+	// A connected Envoy keeps endpoints that are deleted, and has heard of it before the new route.
+	c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
+	c.ecpctl(0, "", "apply", "-f", "../../../deploy/examples/canary.yaml", "--fleet", "edge")
+	testkit.Eventually(t, "the new route", func() error { return routed(port, "/v2", "hello from v2") })
+	if err := routed(port, "/", "demo"); err != nil {
+		t.Errorf("after the deletion: %v", err)
+	}
+	c.ecpctl(0, "", "endpoints", "rollback", "web")
+	c.ecpctl(0, "", "endpoints", "get", "web")
+}

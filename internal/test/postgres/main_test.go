@@ -1,0 +1,14 @@
+//go:build full
+
+package postgres_test
+
+import (
+	"testing"
+
+	"github.com/org/envoy-control-plane/internal/test/internal/workdir"
+)
+
+func TestMain(m *testing.M) {
+	workdir.Enter("postgres")
+	m.Run()
+}
