@@ -9,7 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/site"
+	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
 // sites has the domains of a fleet's virtual hosts. It is immutable.
@@ -81,7 +81,7 @@ func readSites(st *fsm.State, key fleetKey) *sites {
 }
 
 func (s *sites) add(domain []byte) {
-	name := site.NameOf(string(domain))
+	name := traffic.SiteName(string(domain))
 	addLength := func(lengths []int) []int {
 		if i, found := slices.BinarySearch(lengths, len(name)-1); !found {
 			return slices.Insert(lengths, i, len(name)-1)
@@ -100,7 +100,7 @@ func (s *sites) add(domain []byte) {
 
 // match returns the site that Envoy would choose for a host, or "".
 func (s *sites) match(host string) string {
-	host = site.NameOf(host)
+	host = traffic.SiteName(host)
 	if site, ok := s.exact[host]; ok || host == "" {
 		return site
 	}

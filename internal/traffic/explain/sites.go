@@ -12,7 +12,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
-	"github.com/org/envoy-control-plane/internal/site"
 	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
@@ -91,7 +90,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 	protection := map[*gate][]string{}
 	for _, domain := range v.GetDomains() {
-		if g := in.gateOf(site.NameOf(domain)); g != nil {
+		if g := in.gateOf(traffic.SiteName(domain)); g != nil {
 			protection[g] = slices.Clip(g.protection)
 		}
 	}
@@ -129,7 +128,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 	forwards := (rules != nil || v.GetMatcher() != nil) &&
 		(in.protocol == "https" || v.GetRequireTls() != routev3.VirtualHost_ALL)
 	for _, domain := range v.GetDomains() {
-		host := site.NameOf(domain)
+		host := traffic.SiteName(domain)
 		if m.charge(cost) != nil {
 			return
 		}

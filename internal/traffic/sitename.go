@@ -1,10 +1,10 @@
-package site
+package traffic
 
 import "strings"
 
-// NameOf returns the site name for a virtual host's domain or a request's host: in lower case and
+// SiteName returns the site name for a virtual host's domain or a request's host: in lower case and
 // without a port. The list of sites and the request log are joined by this name.
-func NameOf(host string) string {
+func SiteName(host string) string {
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		host = host[:i]
 	}
