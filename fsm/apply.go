@@ -127,6 +127,8 @@ func panickedAt() string {
 }
 
 // perform dispatches a command to its method. After an error, t may be partially modified.
+//
+//nolint:funlen // one case for each command
 func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
 	if knownFrom(c) > t.level {
 		return nil, errUnknownCommand
@@ -181,13 +183,6 @@ func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
 		return t.recordMembership(op.RecordMembership)
 	case *fsmpb.Command_SetBudget:
 		return t.setBudget(op.SetBudget)
-	}
-	return t.performNewer(c)
-}
-
-// performNewer dispatches the commands that later feature levels added.
-func (t *transition) performNewer(c *fsmpb.Command) (*fsmpb.Result, *Error) {
-	switch op := c.GetOp().(type) {
 	case *fsmpb.Command_PutBinding:
 		return t.putBinding(op.PutBinding)
 	case *fsmpb.Command_DeleteBinding:
