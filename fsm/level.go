@@ -47,8 +47,11 @@ const (
 	LevelCanaries = 14
 	// LevelOperations stores Envoy upgrades, drained agents and role bindings by email, and knows Reseal.
 	LevelOperations = 15
+	// LevelAccess keeps a proxy's record from the proxies of other fleets, and allows documents with
+	// settings that Envoy Gateway's kinds lack.
+	LevelAccess = 16
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 15
+	SupportedLevel = 16
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -549,11 +549,16 @@ func (m *model) report(c *fsmpb.ReportProxies) {
 			if m.level >= fsm.LevelBudget && !m.tenants[r.Tenant] {
 				continue
 			}
+			fleet := r.GetConnected().Fleet
+			agent, enrolled := m.agents[m.keyOf(r.Tenant, r.Id)]
+			if m.level >= fsm.LevelAccess && (len(m.streams[k]) > 0 && m.proxyFleets[k] != fleet || enrolled && agent.fleet != fleet) {
+				continue
+			}
 			if m.streams[k] == nil {
 				m.streams[k] = map[string]bool{}
 			}
 			if !m.streams[k][s] {
-				m.proxyFleets[k] = r.GetConnected().Fleet
+				m.proxyFleets[k] = fleet
 				m.events++
 			}
 			m.streams[k][s] = true

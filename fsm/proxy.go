@@ -24,13 +24,18 @@ func (t *transition) reportProxies(c *fsmpb.ReportProxies) (*fsmpb.Result, *Erro
 	t.nodes = t.nodes.Insert(key(c.Node),
 		&fsmpb.NodeStart{Node: c.Node, Start: c.NodeStart, Batch: c.Batch})
 	for _, r := range c.Reports {
+		// A record from a lower level can have streams of several fleets, and each must be able to end.
+		foreign := t.fromOtherFleet(r)
+		if foreign && r.GetDisconnected() == nil {
+			continue
+		}
 		stream := &fsmpb.Stream{Node: c.Node, NodeStart: c.NodeStart, Number: r.GetStream()}
 		switch report := r.GetReport().(type) {
 		case *fsmpb.ProxyReport_Connected_:
 			t.proxyConnected(r, stream, report.Connected)
 		case *fsmpb.ProxyReport_Disconnected_:
 			t.proxyDisconnected(r.Tenant, r.Id, stream, report.Disconnected)
-			if report.Disconnected.Last {
+			if report.Disconnected.Last && !foreign {
 				t.endedBefore(r.Tenant, r.Id)
 			}
 		case *fsmpb.ProxyReport_Rejected_:
@@ -54,6 +59,29 @@ func (t *transition) reportProxies(c *fsmpb.ReportProxies) (*fsmpb.Result, *Erro
 		}
 	}
 	return &fsmpb.Result{}, nil
+}
+
+// ProxyIDTaken reports whether an ID belongs to a connected proxy or an agent of another fleet. A
+// fleet's certificate is valid for any ID, so its bearer could otherwise take over any record.
+func (s *State) ProxyIDTaken(tenant, fleet, id string) bool {
+	if s.level < LevelAccess {
+		return false
+	}
+	p, _ := s.Proxy(tenant, id)
+	agent, enrolled := s.access.Agent(tenant, id)
+	return len(p.GetStreams()) > 0 && p.Fleet != fleet || enrolled && agent.Fleet != fleet
+}
+
+// fromOtherFleet reports whether a report would change the record of another fleet's proxy.
+func (t *transition) fromOtherFleet(r *fsmpb.ProxyReport) bool {
+	if c := r.GetConnected(); c != nil {
+		return t.ProxyIDTaken(r.Tenant, c.Fleet, r.Id)
+	}
+	if t.level < LevelAccess || r.GetFleet() == "" {
+		return false
+	}
+	p, _ := t.Proxy(r.Tenant, r.Id)
+	return p.GetFleet() != r.Fleet
 }
 
 // converged emits how far a node's proxies are with a revision. The state keeps nothing

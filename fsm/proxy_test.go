@@ -253,3 +253,25 @@ func TestConvergence(t *testing.T) {
 		t.Fatalf("a full outbox takes %s", kinds(m.events))
 	}
 }
+
+func TestOnlyDisconnectedProxiesChangeFleet(t *testing.T) {
+	for level, want := range map[uint32]string{fsm.LevelAccess - 1: "proxy_connected;proxy_rejected;", fsm.LevelAccess: ""} {
+		m := founded(t, level)
+		m.ok(report("n1", 1, 1, connected("default", "p", 1, "a")))
+		nack := rejected("p", 1, fsm.TypeListener, "forged")
+		nack.Fleet = "b"
+		m.ok(report("n2", 1, 1, connected("default", "p", 1, "b"), nack))
+		if p, _ := m.state.Proxy("default", "p"); kinds(m.events) != want || (p.Fleet == "a") != (want == "") {
+			t.Errorf("level %d: events %q, proxy %v", level, kinds(m.events), p)
+		}
+
+		m.ok(raiseLevel(fsm.LevelAccess))
+		end := disconnected("default", "p", 1)
+		end.Fleet = "a"
+		m.ok(report("n1", 1, 2, end))
+		m.ok(report("n2", 1, 2, connected("default", "p", 1, "b")))
+		if p, _ := m.state.Proxy("default", "p"); p.Fleet != "b" || len(p.Streams) != 1 {
+			t.Errorf("level %d: after the move, the proxy is %v", level, p)
+		}
+	}
+}

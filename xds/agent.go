@@ -60,13 +60,18 @@ func (s *Server) setStandby(q *fsmpb.StandbyQuery) {
 // applyStandby updates a proxy's open streams from its standby list.
 func (s *Server) applyStandby(key proxyKey) {
 	for _, st := range s.hub.streamsOf(key.tenant, []string{key.proxy}) {
-		st.mu.Lock() // keeps the held verdicts ahead of new ones
-		for url, verdict := range s.reporter.updateStandby(st) {
-			s.reporter.queueVerdict(st, url, verdict)
-		}
-		st.mu.Unlock()
-		st.fleet.waiters.tell(st, false)
+		s.refreshStandby(st)
 	}
+}
+
+// refreshStandby makes a stream enter or leave standby, if that is due.
+func (s *Server) refreshStandby(st *stream) {
+	st.mu.Lock() // keeps the held verdicts ahead of new ones
+	for url, verdict := range s.reporter.updateStandby(st) {
+		s.reporter.queueVerdict(st, url, verdict)
+	}
+	st.mu.Unlock()
+	st.fleet.waiters.tell(st, false)
 }
 
 // updateStandby reports an open stream again if it has entered or left standby. In the latter case,
@@ -79,7 +84,7 @@ func (r *reporter) updateStandby(st *stream) (held map[string]*fsmpb.ProxyReport
 		return nil
 	}
 	r.markStandby(st, standby)
-	if standby && r.standby[proxyKey{st.id.Tenant, st.id.Proxy}].hung == st.instance {
+	if list := r.standby[proxyKey{st.id.Tenant, st.id.Proxy}]; list.has(st.instance) && list.hung == st.instance {
 		// Its successor starts beside it, but must count as a restart, or no hang would fail a rollout.
 		p := reportOf(st)
 		p.Report = &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{Reason: "Envoy hung", Last: true}}
@@ -93,9 +98,10 @@ func (r *reporter) updateStandby(st *stream) (held map[string]*fsmpb.ProxyReport
 	return held
 }
 
-// onStandby reports whether the agent has put the stream's Envoy on standby; r.mu is held.
+// onStandby reports whether the agent has put the stream's Envoy on standby, or its proxy ID is
+// taken (report_conflict.go); r.mu is held.
 func (r *reporter) onStandby(st *stream) bool {
-	return st.instance != "" && r.standby[proxyKey{st.id.Tenant, st.id.Proxy}].has(st.instance)
+	return st.instance != "" && r.standby[proxyKey{st.id.Tenant, st.id.Proxy}].has(st.instance) || r.idTaken(st.id)
 }
 
 // markStandby changes the state of a stream; r.mu is held.
@@ -114,9 +120,10 @@ func (r *reporter) markStandby(st *stream, standby bool) {
 
 // holdVerdict keeps a standby stream's recoveries in case its Envoy becomes the active one, so that an
 // upgrade resolves its predecessor's rejections. Rejections are dropped: a failed candidate can leave
-// the list before its stream ends, and must not roll the fleet back. r.mu is held.
+// the list before its stream ends, and must not roll the fleet back. A proxy without an agent has no
+// candidates, so its rejections are kept. r.mu is held.
 func (st *stream) holdVerdict(url string, verdict *fsmpb.ProxyReport) {
-	if verdict.GetRecovered() != nil {
+	if verdict.GetRecovered() != nil || st.instance == "" {
 		st.heldVerdicts[url] = verdict
 	} else {
 		delete(st.heldVerdicts, url)

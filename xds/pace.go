@@ -62,8 +62,9 @@ func (r *reporter) releaseDelayed(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, some := range r.unreported {
+		row := r.proxyRow(key.Tenant, key.Proxy)
 		for url, x := range some {
-			if r.proxyRow(key.tenant, key.proxy) == nil || slices.ContainsFunc(r.proxyRow(key.tenant, key.proxy).GetRejections(), func(known *fsmpb.Rejection) bool {
+			if row.GetFleet() != key.Fleet || slices.ContainsFunc(row.GetRejections(), func(known *fsmpb.Rejection) bool {
 				return known.TypeUrl == url && known.Version == x.Version && known.Revision == x.Revision
 			}) {
 				delete(some, url)

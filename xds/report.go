@@ -35,6 +35,10 @@ type reporter struct {
 	// not reported yet.
 	openStreams map[proxyKey]int
 	deferred    map[proxyKey][]*fsmpb.ProxyReport
+	// identityStreams is like openStreams, but separates the fleets that use one proxy ID.
+	identityStreams map[Identity]int
+	// unrecorded are the open streams that have not been seen in the state since they were reported.
+	unrecorded map[*stream]struct{}
 	// standby has the lists that agents have sent, and standbyStreams counts the open streams on them.
 	standby        map[proxyKey]*standbyList
 	standbyStreams map[proxyKey]int
@@ -44,7 +48,7 @@ type reporter struct {
 	inFlight map[uint64]struct{}
 	paces    map[proxyKey]*pace
 	// unreported are rejections that are not in the state yet, by type.
-	unreported map[proxyKey]map[string]*fsmpb.ProxyReport_Rejected
+	unreported map[Identity]map[string]*fsmpb.ProxyReport_Rejected
 	batch      uint64
 	signal     chan struct{} // capacity 1
 	// summaries wait here for the next batch.
@@ -59,8 +63,9 @@ func newReporter(c Config, d Deps, m *metrics) *reporter {
 		config: c, deps: d, metrics: m,
 		open: map[uint64]*stream{}, openStreams: map[proxyKey]int{}, deferred: map[proxyKey][]*fsmpb.ProxyReport{},
 		queued:   map[uint64][]*report{},
-		inFlight: map[uint64]struct{}{}, paces: map[proxyKey]*pace{}, unreported: map[proxyKey]map[string]*fsmpb.ProxyReport_Rejected{}, signal: make(chan struct{}, 1),
+		inFlight: map[uint64]struct{}{}, paces: map[proxyKey]*pace{}, unreported: map[Identity]map[string]*fsmpb.ProxyReport_Rejected{}, signal: make(chan struct{}, 1),
 		barriers: make(chan barrier, 1), standby: map[proxyKey]*standbyList{}, standbyStreams: map[proxyKey]int{},
+		identityStreams: map[Identity]int{}, unrecorded: map[*stream]struct{}{},
 	}
 }
 
@@ -73,6 +78,7 @@ func (r *reporter) connected(st *stream) []*fsmpb.Rejection {
 	r.lastStream = max(r.lastStream, st.session.Number)
 	key := proxyKey{st.id.Tenant, st.id.Proxy}
 	r.openStreams[key]++
+	r.identityStreams[st.id]++
 	past := r.rejections(st) // later ones come through observe
 	if r.onStandby(st) {
 		r.markStandby(st, true)
@@ -88,6 +94,7 @@ func (r *reporter) connected(st *stream) []*fsmpb.Rejection {
 // register reports an open stream; r.mu is held. A standby stream is reported as disconnected. That
 // has no effect on the state if the stream is new, but still confirms it (stale.go).
 func (r *reporter) register(st *stream) {
+	r.unrecorded[st] = struct{}{}
 	p := reportOf(st)
 	p.Report = &fsmpb.ProxyReport_Connected_{Connected: st.about}
 	if st.standby.Load() {
@@ -102,7 +109,7 @@ func (r *reporter) register(st *stream) {
 func (r *reporter) streamsOf(id Identity) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.openStreams[proxyKey{id.Tenant, id.Proxy}]
+	return r.identityStreams[id]
 }
 
 func (r *reporter) disconnected(st *stream, reason string, dismissed bool) {
@@ -115,6 +122,10 @@ func (r *reporter) disconnected(st *stream, reason string, dismissed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.open, st.session.Number)
+	delete(r.unrecorded, st)
+	if r.identityStreams[st.id]--; r.identityStreams[st.id] == 0 {
+		delete(r.identityStreams, st.id)
+	}
 	key := proxyKey{p.Tenant, p.Id}
 	if r.openStreams[key]--; r.openStreams[key] == 0 {
 		delete(r.openStreams, key)
@@ -180,7 +191,7 @@ func (r *reporter) proxyRow(tenant, id string) *fsmpb.Proxy {
 }
 
 func reportOf(st *stream) *fsmpb.ProxyReport {
-	return &fsmpb.ProxyReport{Tenant: st.id.Tenant, Id: st.id.Proxy, Stream: st.session.Number}
+	return &fsmpb.ProxyReport{Tenant: st.id.Tenant, Fleet: st.id.Fleet, Id: st.id.Proxy, Stream: st.session.Number}
 }
 
 // observe processes applied events. If the cluster has declared an open stream lost, observe
@@ -232,13 +243,18 @@ func (r *reporter) hasStream(key proxyKey) bool {
 func (r *reporter) registerMissing(st *fsm.State, tenant string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for number, open := range r.open {
-		_, inFlight := r.inFlight[number]
-		if tenant != "" && tenant != open.id.Tenant || len(r.queued[number]) > 0 || inFlight || r.registered(st, open) {
+	for _, open := range r.open {
+		if tenant != "" && tenant != open.id.Tenant || r.reporting(open) || r.registered(st, open) {
 			continue
 		}
 		r.register(open)
 	}
+}
+
+// reporting reports whether a stream has reports that are not applied yet; r.mu is held.
+func (r *reporter) reporting(st *stream) bool {
+	_, inFlight := r.inFlight[st.session.Number]
+	return inFlight || len(r.queued[st.session.Number]) > 0
 }
 
 // registered reports whether an open stream is in a state.

@@ -50,7 +50,7 @@ func (r *reporter) reportAgain(st *stream, x *fsmpb.Rejection) {
 // recovered.
 func (r *reporter) rejection(st *stream, url string) *fsmpb.Rejection {
 	r.mu.Lock()
-	x := r.unreported[proxyKey{st.id.Tenant, st.id.Proxy}][url]
+	x := r.unreported[st.id][url]
 	r.mu.Unlock()
 	if x != nil {
 		return &fsmpb.Rejection{TypeUrl: url, Version: x.Version, Detail: x.Detail, Revision: x.Revision, Resources: x.Resources}
@@ -73,6 +73,9 @@ func (r *reporter) recovered(st *stream, k *content.Kind, revision uint64) {
 
 // rejections returns the proxy's rejections in the state.
 func (r *reporter) rejections(st *stream) []*fsmpb.Rejection {
+	if r.idTaken(st.id) {
+		return nil
+	}
 	return r.proxyRow(st.id.Tenant, st.id.Proxy).GetRejections()
 }
 
@@ -107,7 +110,7 @@ func (r *reporter) queueVerdict(st *stream, url string, p *fsmpb.ProxyReport) bo
 
 // remember keeps a rejection until it is in the state or the proxy recovers; r.mu is held.
 func (r *reporter) remember(url string, p *fsmpb.ProxyReport) {
-	key := proxyKey{p.Tenant, p.Id}
+	key := Identity{Tenant: p.Tenant, Fleet: p.Fleet, Proxy: p.Id}
 	if x := p.GetRejected(); x != nil {
 		if r.unreported[key] == nil {
 			r.unreported[key] = map[string]*fsmpb.ProxyReport_Rejected{}

@@ -109,6 +109,7 @@ func (s *Server) Run(ctx context.Context) error {
 	wg.Go(func() { s.fanOut(ctx) })
 	wg.Go(func() { s.reporter.run(ctx) })
 	wg.Go(func() { s.confirmStreams(ctx) })
+	wg.Go(func() { s.resolveConflicts(ctx) })
 	wg.Go(func() { s.heartbeats.run(ctx) })
 	wg.Go(func() { s.followConvergence(ctx) })
 	wg.Go(func() { s.drainOnRequest(ctx) })

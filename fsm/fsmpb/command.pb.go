@@ -3264,6 +3264,9 @@ type ProxyReport struct {
 	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// The node's number of the stream.
 	Stream uint64 `protobuf:"varint,3,opt,name=stream,proto3" json:"stream,omitempty"`
+	// The stream's fleet. From LevelAccess on, a report on a proxy that is recorded in another fleet
+	// has no effect. Connected has its own field.
+	Fleet string `protobuf:"bytes,4,opt,name=fleet,proto3" json:"fleet,omitempty"`
 	// Types that are valid to be assigned to Report:
 	//
 	//	*ProxyReport_Connected_
@@ -3326,6 +3329,13 @@ func (x *ProxyReport) GetStream() uint64 {
 		return x.Stream
 	}
 	return 0
+}
+
+func (x *ProxyReport) GetFleet() string {
+	if x != nil {
+		return x.Fleet
+	}
+	return ""
 }
 
 func (x *ProxyReport) GetReport() isProxyReport_Report {
@@ -5280,12 +5290,13 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"node_start\x18\x02 \x01(\x03R\tnodeStart\x12\x14\n" +
 	"\x05batch\x18\x03 \x01(\x04R\x05batch\x121\n" +
 	"\areports\x18\x04 \x03(\v2\x17.ecp.fsm.v1.ProxyReportR\areports\x129\n" +
-	"\vconvergence\x18< \x03(\v2\x17.ecp.fsm.v1.ConvergenceR\vconvergence\"\xc7\n" +
+	"\vconvergence\x18< \x03(\v2\x17.ecp.fsm.v1.ConvergenceR\vconvergence\"\xdd\n" +
 	"\n" +
 	"\vProxyReport\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06stream\x18\x03 \x01(\x04R\x06stream\x12A\n" +
+	"\x06stream\x18\x03 \x01(\x04R\x06stream\x12\x14\n" +
+	"\x05fleet\x18\x04 \x01(\tR\x05fleet\x12A\n" +
 	"\tconnected\x18\n" +
 	" \x01(\v2!.ecp.fsm.v1.ProxyReport.ConnectedH\x00R\tconnected\x12J\n" +
 	"\fdisconnected\x18\v \x01(\v2$.ecp.fsm.v1.ProxyReport.DisconnectedH\x00R\fdisconnected\x12>\n" +
