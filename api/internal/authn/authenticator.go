@@ -71,6 +71,8 @@ type verified struct {
 	principal fsm.Principal
 	groups    []string
 	email     Email
+	// ecdsa means that the signature has a second valid form.
+	ecdsa bool
 	// warning says why groups is incomplete.
 	warning string
 	// claimed holds the grants in the token itself. The principal's other grants come from the
@@ -137,7 +139,7 @@ func (a *Authenticator) Authenticate(r *http.Request) (fsm.Principal, error) {
 	}
 	current := *cached
 	current.access = access
-	if access.TokenRevoked(current.principal.Credential, fingerprint(sum)) {
+	if current.isRevoked(access, token) {
 		return fsm.Principal{}, errors.New("the token was revoked")
 	}
 	current.principal.Grants = append(slices.Clone(current.claimed), access.GrantsOf(current.principal.ID, current.groups)...)
@@ -213,6 +215,7 @@ func (a *Authenticator) verify(token string) (*verified, error) {
 		return nil, err
 	}
 	v := &verified{warning: names.groupsWarning(claims)}
+	_, v.ecdsa = parsed.Method.(*jwt.SigningMethodECDSA)
 	if v.principal, err = principalOf(claims); err != nil {
 		return nil, err
 	}
