@@ -37,11 +37,12 @@ func (l *loader) filter() (documents, secrets []*object) {
 		}
 	}
 	var selected map[string]bool
-	if l.Gateway != "" {
-		var err error
-		if selected, err = l.selectForGateway(objects); !l.ok(err) {
-			return nil, nil
-		}
+	stored, err := l.storedTargets(objects)
+	if err == nil && l.Gateway != "" {
+		selected, stored, err = l.selectForGateway(objects, stored)
+	}
+	if !l.ok(err) {
+		return nil, nil
 	}
 	includes := func(id string) bool { return selected == nil || selected[id] }
 	for _, o := range objects {
@@ -62,14 +63,16 @@ func (l *loader) filter() (documents, secrets []*object) {
 			unsupported = append(unsupported, o)
 		}
 	}
-	scope := newPolicyScope(includes, documents, l.objects)
+	scope := newPolicyScope(includes, slices.Concat(documents, stored), l.objects)
 	for _, o := range unsupported {
 		if l.ok(scope.checkPolicy(o)) {
 			l.skipped[o.kind]++
 		}
 	}
-	for _, o := range scope.targets {
-		l.ok(l.checkAnnotations(o))
+	for _, o := range documents {
+		if o.is(policyTargetKinds()...) {
+			l.ok(l.checkAnnotations(o))
+		}
 	}
 	secrets = l.selectSecrets(secrets, documents)
 	l.warnings = append(l.warnings, l.omittedFiles(slices.Concat(documents, secrets))...)

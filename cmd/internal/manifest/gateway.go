@@ -20,38 +20,84 @@ func gatewayID(flag string) string {
 	return wire.DocumentID("Gateway", namespace, name)
 }
 
-// selectForGateway returns the IDs of the objects that --gateway selects. A policy's target may be
-// in the fleet instead of the input; skipping the policy would leave that target unprotected.
-func (l *loader) selectForGateway(objects []*object) (map[string]bool, error) {
-	gateway, known := gatewayID(l.Gateway), map[string]bool{}
+// storedTargets returns the objects that a policy in the input may protect, but that only the fleet
+// has. Skipping the policy would leave them unprotected.
+func (l *loader) storedTargets(objects []*object) (stored []*object, _ error) {
+	needsTargets := func(o *object) bool {
+		_, selects := policyScope{}.selector(o)
+		return selects != nil || l.Gateway != "" && slices.ContainsFunc(o.references, func(r reference) bool { return r.relation == appliesTo })
+	}
+	if l.FleetDocuments == nil || !slices.ContainsFunc(objects, needsTargets) {
+		return nil, nil
+	}
+	documents, err := l.FleetDocuments()
+	if err != nil {
+		return nil, fmt.Errorf("read the fleet's documents, which policies may target: %w", err)
+	}
+	known := idsOf(objects)
+	for _, raw := range documents {
+		if o := newObject(Document{Raw: raw}); o.is(policyTargetKinds()...) && !known[o.id()] {
+			stored = append(stored, o)
+		}
+	}
+	return stored, nil
+}
+
+func idsOf(objects []*object) map[string]bool {
+	ids := map[string]bool{}
 	for _, o := range objects {
-		known[o.id()] = true
+		ids[o.id()] = true
 	}
-	var stored []*object
-	if l.FleetDocuments != nil && slices.ContainsFunc(objects, (*object).isAttachedPolicy) {
-		documents, err := l.FleetDocuments()
-		if err != nil {
-			return nil, fmt.Errorf("--gateway: read the fleet's routes, which policies may target: %w", err)
-		}
-		for _, raw := range documents {
-			if o := newObject(Document{Raw: raw}); o.hasRole(kinds.Parent, kinds.Route) && !known[o.id()] {
-				stored, known[o.id()] = append(stored, o), true
-			}
-		}
-		attached, _ := selectGateway(slices.Concat(objects, stored), nil, gateway) // the next call repeats an error
-		stored = slices.DeleteFunc(stored, func(o *object) bool { return !attached[o.id()] })
-	}
+	return ids
+}
+
+// selectForGateway returns the IDs of the objects that --gateway selects, and the Gateway's part of
+// the stored objects.
+func (l *loader) selectForGateway(objects, stored []*object) (map[string]bool, []*object, error) {
+	gateway, all := gatewayID(l.Gateway), slices.Concat(objects, stored)
+	known := idsOf(all)
+	attached, _ := selectGateway(all, nil, gateway) // the next call repeats an error
+	stored = slices.DeleteFunc(stored, func(o *object) bool { return !attached[o.id()] })
 	selected, err := selectGateway(objects, stored, gateway)
+	if !known[gateway] { // only its name is known
+		id := strings.SplitN(gateway, "/", 3)
+		stored = append(stored, &object{kind: id[0], namespace: id[1], name: id[2], identities: []identity{{namespace: id[1], name: id[2]}}})
+	}
+	targets := slices.Concat(stored, slices.DeleteFunc(slices.Clone(objects), func(o *object) bool { return !selected[o.id()] }))
 	for _, o := range objects {
+		if selected[o.id()] || !o.isDocument() || l.reportKustomized(o, targets) {
+			continue
+		}
 		i := slices.IndexFunc(o.references, func(r reference) bool {
 			return r.relation == appliesTo && r.name != "" && r.kind != "Gateway" && !known[r.id()]
 		})
-		if i >= 0 && o.isAttachedPolicy() && !selected[o.id()] {
+		if i >= 0 && o.isAttachedPolicy() {
 			l.notices = append(l.notices, o.Origin.finding(o.references[i].path,
 				"skipped this %s, because --gateway did not find its target %s; add that to the input", o.kind, o.references[i].id()))
 		}
 	}
-	return selected, err
+	return selected, stored, err
+}
+
+// reportKustomized reports an object that --gateway has not selected, but would select after
+// "kustomize build". It returns false for other objects.
+func (l *loader) reportKustomized(o *object, targets []*object) bool {
+	const format = `--gateway skips this %s, because it attaches to the %s %s only with the namespace, name or labels from a ` +
+		`kustomization: use the output of "kustomize build %s" with -f -`
+	for _, r := range o.references {
+		for _, t := range targets {
+			switch dir := o.attachingBuild(r, t); {
+			case dir == "":
+				continue
+			case o.mayControlAccess():
+				l.ok(o.errorf(r.path, format, o.kind, t.kind, t.name, wire.ShellWord(dir)))
+			default:
+				l.warnings = append(l.warnings, o.Origin.finding(r.path, format, o.kind, t.kind, t.name, wire.ShellWord(dir)))
+			}
+			return true
+		}
+	}
+	return false
 }
 
 // selectGateway returns the IDs of a Gateway, its ListenerSets, their routes, their policies, and

@@ -34,7 +34,7 @@ type Input struct {
 	// that nothing in the input refers to, and may be nil.
 	FleetUses func(secret string) (bool, error)
 	// FleetDocuments returns the stored documents that will remain in the fleet. It is only called
-	// with Gateway, if the input has policies, and may be nil.
+	// if the input has policies, and may be nil.
 	FleetDocuments func() ([]json.RawMessage, error)
 }
 

@@ -85,6 +85,37 @@ func traceKustomizations(all []kustomization, objects []*object) {
 	}
 }
 
+// attachingBuild returns the directory of a kustomization whose build makes one of the object's
+// references attach to a target, or "" if there is none.
+func (o *object) attachingBuild(r reference, target *object) string {
+	if r.relation == dependsOn || !target.is(r.kind) {
+		return ""
+	}
+	attaches := func(from, to identity) bool {
+		if r.local {
+			r.namespace = from.namespace
+		}
+		if r.selector == nil || r.namespace != to.namespace {
+			return r.namespace == to.namespace && (r.name == to.name || r.name == target.name)
+		}
+		labels := fields{}
+		maps.Copy(labels, target.child("metadata").child("labels"))
+		maps.Copy(labels, to.labels)
+		return matchesSelector(labels, r.selector)
+	}
+	if attaches(o.identities[0], target.identities[0]) {
+		return ""
+	}
+	for _, from := range o.identities {
+		for _, to := range target.identities {
+			if attaches(from, to) {
+				return cmp.Or(from.dir, to.dir)
+			}
+		}
+	}
+	return ""
+}
+
 // omittedFiles returns a warning for each file that is applied although no kustomization lists it.
 func (l *loader) omittedFiles(applied []*object) (warnings []wire.FieldError) {
 	warned := map[string]bool{}

@@ -24,7 +24,7 @@ func policyTargetKinds() []string { return append(kinds.Names(kinds.Route, kinds
 type policyScope struct {
 	// includes reports whether the object with an ID is applied, or may be in the fleet already.
 	includes func(id string) bool
-	// targets are the applied objects that a policy can protect, and all are those in the input.
+	// targets are the applied and stored objects that a policy can protect, and all are those in the input.
 	targets, all []*object
 }
 

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 )
@@ -154,5 +155,52 @@ func TestFilesOfOtherTools(t *testing.T) {
 		"alone":    {files: files{"b.yaml": "scrape_configs: []"}, messages: foreign},
 		"cluster":  {files: files{"b.yaml": "name: web\nload_assignment: {}"}, messages: []string{"error: b.yaml:1: @type is missing"}},
 		"listener": {files: files{"b.yaml": "name: web\naddress: {}"}, messages: []string{"error: b.yaml:1: @type is missing"}},
+	})
+}
+
+func TestGatewayReportsObjectsThatAttachOnlyWhenKustomized(t *testing.T) {
+	site := gatewayAPI("Gateway", "ops/g", "{}") + route("ops/shop", "name: g", "name: web")
+	const refused, warned = "error: p.yaml:...kustomize build", "warning: p.yaml:...kustomize build"
+	cases := map[string]loadCase{}
+	for name, c := range map[string]struct{ object, want string }{
+		"Gateway":        {extension("SecurityPolicy", "p", "targetRef: {kind: Gateway, name: g}"), refused},
+		"route":          {extension("SecurityPolicy", "p", "targetRefs: [{kind: HTTPRoute, name: shop}]"), refused},
+		"selector":       {extension("SecurityPolicy", "p", "targetSelectors: [{kind: HTTPRoute}]"), refused},
+		"added label":    {extension("SecurityPolicy", "ops/p", "targetSelectors: [{kind: Gateway, matchLabels: {env: prod}}]"), refused},
+		"traffic policy": {extension("BackendTrafficPolicy", "p", "targetRef: {kind: Gateway, name: g}"), warned},
+		"another route":  {route("admin", "name: g", "name: web"), warned},
+		"other Gateway":  {object: extension("SecurityPolicy", "p", "targetRef: {kind: Gateway, name: inner}")},
+		"other label":    {object: extension("SecurityPolicy", "p", "targetSelectors: [{kind: Gateway, matchLabels: {env: dev}}]")},
+		"other parent":   {object: route("admin", "name: g, namespace: default", "name: web")},
+	} {
+		x := loadCase{in: Input{Gateway: "ops/g"}, messages: []string{"notice: skipped"}, files: files{
+			"a.yaml": site, "p.yaml": c.object, "kustomization.yaml": "resources: [a.yaml, p.yaml]\nnamespace: ops\ncommonLabels: {env: prod}",
+		}}
+		switch x.sent = "Gateway/ops/g HTTPRoute/ops/shop"; c.want {
+		case refused:
+			x.sent, x.messages = "", append(x.messages, refused)
+		case warned:
+			x.messages = []string{warned, "notice: skipped"}
+		}
+		cases[name] = x
+	}
+	checkLoad(t, cases)
+}
+
+func TestPoliciesOfStoredGateways(t *testing.T) {
+	stored := func() ([]json.RawMessage, error) {
+		return []json.RawMessage{[]byte(`{"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+			"metadata": {"name": "edge", "labels": {"tier": "public"}}}`)}, nil
+	}
+	shop := route("shop", "name: edge", "name: web")
+	selecting := func(label string) files {
+		return files{"a.yaml": shop, "p.yaml": policy("selector: {matchLabels: {" + label + "}}")}
+	}
+	refused := []string{"error: p.yaml:...so the Gateway edge would be served without this policy"}
+	checkLoad(t, map[string]loadCase{
+		"whole input": {in: Input{FleetDocuments: stored}, files: selecting("tier: public"), messages: refused},
+		"one Gateway": {in: Input{Gateway: "edge", FleetDocuments: stored}, files: selecting("tier: public"), messages: refused},
+		"other label": {in: Input{FleetDocuments: stored}, files: selecting("tier: inner"), sent: "HTTPRoute/shop", messages: []string{"notice:"}},
+		"no fleet":    {in: Input{Gateway: "edge"}, files: selecting("gateway.networking.k8s.io/gateway-name: edge"), messages: refused},
 	})
 }

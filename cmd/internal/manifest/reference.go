@@ -29,6 +29,8 @@ type reference struct {
 	// opaque is set for a SecurityPolicy's Secret, of which it needs one key or, if key is empty, all.
 	opaque bool
 	key    string
+	// local means that the reference names no namespace, and so follows that of its object.
+	local bool
 	// selector is set for a targetSelector.
 	selector fields
 }
@@ -67,7 +69,7 @@ func (o *object) findReferences(path string, value any) {
 		return
 	}
 	field, _, _ := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
-	r := reference{path: path, namespace: cmp.Or(f.text("namespace"), o.namespace), name: f.text("name")}
+	r := reference{path: path, namespace: cmp.Or(f.text("namespace"), o.namespace), name: f.text("name"), local: f.text("namespace") == ""}
 	relation, kind, ok := referenceField(field)
 	if key, isSecret := credentials.KeyFor(field); isSecret && o.is(policyapi.KindSecurityPolicy) {
 		relation, kind, ok, r.opaque, r.key = dependsOn, "Secret", true, true, key
