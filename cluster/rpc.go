@@ -380,33 +380,46 @@ func (sentTracker) HandleConn(context.Context, stats.ConnStats) {}
 func (n *Node) Gather(ctx context.Context, q *fsmpb.Query) (answers []*fsmpb.Answer, failed map[string]error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	answers, failed = gather(n, func(rt *runtime, serverID string) (*fsmpb.Answer, error) {
+		a, err := n.query(ctx, rt, serverID, q)
+		if err != nil {
+			return nil, err
+		}
+		a.Node = nodeOf(serverID)
+		if a.GetProgress().GetWaited() {
+			cancel()
+		}
+		return a, nil
+	})
+	slices.SortFunc(answers, func(a, b *fsmpb.Answer) int { return strings.Compare(a.Node, b.Node) })
+	return answers, failed
+}
+
+// gather calls query concurrently for every server. failed has the errors by node id.
+func gather[A any](n *Node, query func(rt *runtime, serverID string) (A, error)) (answers []A, failed map[string]error) {
+	var (
+		mu       sync.Mutex
+		wg       sync.WaitGroup
+		answered []string
+	)
 	failed = map[string]error{}
 	rt := n.rt.Load()
-	var (
-		mu sync.Mutex
-		wg sync.WaitGroup
-	)
 	for _, id := range n.serverIDs(rt) {
 		wg.Go(func() {
-			a, err := n.query(ctx, rt, id, q)
+			a, err := query(rt, id)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				failed[nodeOf(id)] = err
 				return
 			}
-			a.Node = nodeOf(id)
-			answers = append(answers, a)
-			if a.GetProgress().GetWaited() {
-				cancel()
-			}
+			answers, answered = append(answers, a), append(answered, nodeOf(id))
 		})
 	}
 	wg.Wait()
-	for _, a := range answers {
-		delete(failed, a.Node) // only an old incarnation failed
+	for _, node := range answered {
+		delete(failed, node) // only an old incarnation failed
 	}
-	slices.SortFunc(answers, func(a, b *fsmpb.Answer) int { return strings.Compare(a.Node, b.Node) })
 	return answers, failed
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/fsm"
@@ -14,30 +13,9 @@ import (
 // GatherTraffic is like Gather, for a query about live traffic. The error of a node that is too old
 // for such queries matches errors.ErrUnsupported.
 func (n *Node) GatherTraffic(ctx context.Context, q *trafficpb.Query) (answers []*trafficpb.Answer, failed map[string]error) {
-	var (
-		mu       sync.Mutex
-		wg       sync.WaitGroup
-		answered []string
-	)
-	failed = map[string]error{}
-	rt := n.rt.Load()
-	for _, id := range n.serverIDs(rt) {
-		wg.Go(func() {
-			a, err := n.queryTraffic(ctx, rt, id, q)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				failed[nodeOf(id)] = err
-				return
-			}
-			answers, answered = append(answers, a), append(answered, nodeOf(id))
-		})
-	}
-	wg.Wait()
-	for _, node := range answered {
-		delete(failed, node) // only an old incarnation failed
-	}
-	return answers, failed
+	return gather(n, func(rt *runtime, serverID string) (*trafficpb.Answer, error) {
+		return n.queryTraffic(ctx, rt, serverID, q)
+	})
 }
 
 func (n *Node) queryTraffic(ctx context.Context, rt *runtime, serverID string, q *trafficpb.Query) (*trafficpb.Answer, error) {
