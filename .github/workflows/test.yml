@@ -30,7 +30,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/envoy-control-plane
-          key: tools-lint-${{ hashFiles('Makefile') }}
+          key: tools-lint-${{ hashFiles('deploy/local/tools.mk') }}
       - run: make lint api-check generate-check deploy-check
 
   test:
@@ -47,7 +47,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/envoy-control-plane
-          key: tools-test-${{ hashFiles('Makefile', 'deploy/local/*requirements*.txt') }}
+          key: tools-test-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*requirements*.txt') }}
       - run: make test test-race
 
   # Runs as root, because the tests create network namespaces and install Debian packages.
