@@ -15,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/archive/postgres"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // Archive writes events to Postgres while its node leads. It can read at any time.
@@ -91,21 +92,21 @@ func (a *Archive) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if !a.cluster.IsLeader() {
 			_ = a.setFault(nil) // another node writes now
-			a.sleep(ctx, leaderPoll)
+			wait.Sleep(ctx, leaderPoll)
 			continue
 		}
 		started := time.Now()
 		err := a.lead(ctx)
 		if err == nil || errors.Is(err, errSuperseded) || ctx.Err() != nil {
 			backoff = minBackoff
-			a.sleep(ctx, leaderPoll)
+			wait.Sleep(ctx, leaderPoll)
 			continue
 		}
 		a.failed(err)
 		if time.Since(started) > maxBackoff {
 			backoff = minBackoff
 		}
-		a.sleep(ctx, backoff)
+		wait.Sleep(ctx, backoff)
 		backoff = min(2*backoff, maxBackoff)
 	}
 	return nil
@@ -137,17 +138,10 @@ func (a *Archive) lead(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-time.After(time.Second):
 		case <-a.wake:
-			a.sleep(ctx, a.cfg.Linger)
+			wait.Sleep(ctx, a.cfg.Linger)
 		}
 	}
 	return nil
-}
-
-func (a *Archive) sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // failed notes why the writer does not write, and logs it when that is new.

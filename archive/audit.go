@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/archive/postgres"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -44,7 +45,7 @@ func (a *Archive) storeRefusals(ctx context.Context) {
 		case e := <-a.refusals:
 			batch = append(batch, a.refusalRow(e))
 		}
-		a.sleep(ctx, refusalsLinger)
+		wait.Sleep(ctx, refusalsLinger)
 		for len(a.refusals) > 0 {
 			batch = append(batch, a.refusalRow(<-a.refusals))
 		}

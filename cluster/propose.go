@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/store"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 var (
@@ -102,12 +103,7 @@ func (n *Node) proposeUntil(ctx context.Context, body []byte, keyed bool) (*fsmp
 
 // pause waits for about d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d/2 + rand.N(d)):
-		return true
-	}
+	return wait.Sleep(ctx, d/2+rand.N(d))
 }
 
 func (n *Node) proposeOnce(ctx context.Context, body []byte) (*fsmpb.Result, error) {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // index is a statement of a migration, CREATE INDEX name ON table definition.
@@ -182,12 +184,8 @@ func retryLock(ctx context.Context, f func() error) error {
 }
 
 func pause(ctx context.Context) error {
-	select {
-	case <-time.After(retryPause):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	wait.Sleep(ctx, retryPause)
+	return ctx.Err()
 }
 
 func refusedWith(err error, code string) bool {

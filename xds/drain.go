@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -41,7 +43,7 @@ func (s *Server) Drain(ctx context.Context) {
 		return
 	}
 	waitUntil := func(bound time.Duration, done func() bool) {
-		for end := time.Now().Add(bound); time.Now().Before(end) && !done() && sleep(ctx, drainStep); {
+		for end := time.Now().Add(bound); time.Now().Before(end) && !done() && wait.Sleep(ctx, drainStep); {
 		}
 	}
 	waitUntil(maxReturnWait, func() bool { return !s.reporter.hasDeferred() })
@@ -69,7 +71,7 @@ func (s *Server) handOver(ctx context.Context, within time.Duration) bool {
 		}
 		done = due
 		s.conns.closeSoon(peers)
-		if !sleep(ctx, drainStep) {
+		if !wait.Sleep(ctx, drainStep) {
 			return false
 		}
 	}
@@ -206,7 +208,7 @@ type balancer struct {
 }
 
 func (b *balancer) run(ctx context.Context) {
-	for sleep(ctx, balanceEvery) {
+	for wait.Sleep(ctx, balanceEvery) {
 		loads := b.server.deps.Loads()
 		self := b.server.config.NodeID
 		for i := range loads {

@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // provenConn is a TLS connection, and who is at its other end. gRPC gives it to handlers as the
@@ -205,7 +206,7 @@ const certificateCheck = 500 * time.Millisecond
 // renewal, until the context ends.
 func (s *Server) checkCertificates(ctx context.Context) {
 	var checked *fsm.Access
-	for sleep(ctx, certificateCheck) {
+	for wait.Sleep(ctx, certificateCheck) {
 		access, now := s.access(), time.Now()
 		changed := access
 		if access == checked {

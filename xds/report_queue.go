@@ -9,6 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // Bounds of a batch. If more than collapseAbove reports are queued, newer reports of a stream
@@ -55,7 +56,7 @@ func (r *reporter) run(ctx context.Context) {
 		case <-r.signal:
 		}
 		// wait a moment for more reports
-		if !sleep(ctx, r.config.ReportInterval/5) {
+		if !wait.Sleep(ctx, r.config.ReportInterval/5) {
 			return
 		}
 		for {
@@ -72,7 +73,7 @@ func (r *reporter) run(ctx context.Context) {
 			r.offerBarrier(barrier{stream: through, index: index})
 			r.applied()
 			r.metrics.reports.WithLabelValues("applied").Add(float64(len(batch) + len(summaries)))
-			if len(batch) < maxBatchReports && !sleep(ctx, r.config.ReportInterval-time.Since(began)) {
+			if len(batch) < maxBatchReports && !wait.Sleep(ctx, r.config.ReportInterval-time.Since(began)) {
 				return
 			}
 		}
@@ -108,7 +109,7 @@ func (r *reporter) proposeUntilApplied(ctx context.Context, c *fsmpb.Command) (i
 		if attempt == 5 {
 			r.deps.Log.Warn("cannot send proxy status reports to the cluster; retrying", "error", err)
 		}
-		if !sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return 0, false
 		}
 		pause = min(2*pause, maxRetry)
@@ -201,19 +202,4 @@ func (r *reporter) dropQueued(stream uint64, which func(*fsmpb.ProxyReport) bool
 		r.dropped = 0
 	}
 	return connect
-}
-
-// sleep returns false if the context ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

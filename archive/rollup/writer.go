@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/archive/postgres"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // begin opens a transaction with short timeouts, so that it delays neither the queue nor the
@@ -39,7 +40,7 @@ func (c *Collector) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-c.queue.wake:
-			sleep(ctx, c.cfg.Linger)
+			wait.Sleep(ctx, c.cfg.Linger)
 		}
 		for c.queue.len() > 0 && ctx.Err() == nil {
 			err := w.writeSome(ctx)
@@ -47,7 +48,7 @@ func (c *Collector) Run(ctx context.Context) error {
 				backoff = minBackoff
 				continue
 			}
-			sleep(ctx, backoff)
+			wait.Sleep(ctx, backoff)
 			backoff = min(2*backoff, maxBackoff)
 		}
 	}
@@ -59,13 +60,6 @@ func (c *Collector) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // writer is the connection of Run.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -95,7 +96,7 @@ func (k *Keeper) lead(ctx context.Context) {
 	for ctx.Err() == nil {
 		id := k.cluster.State().Identity().GetClusterId()
 		if id == "" {
-			pause(ctx, idCheckEvery)
+			wait.Sleep(ctx, idCheckEvery)
 			continue
 		}
 		due, err := t.round(ctx, id)
@@ -105,11 +106,11 @@ func (k *Keeper) lead(ctx context.Context) {
 		case err != nil:
 			k.failed(err)
 			k.log.Error("backup failed", "target", k.cfg.Target.String(), "error", err, "again_in", retry)
-			pause(ctx, retry)
+			wait.Sleep(ctx, retry)
 			retry = min(2*retry, retryMost, max(k.cfg.Every, k.retry))
 		default:
 			retry = k.retry
-			pause(ctx, time.Until(due))
+			wait.Sleep(ctx, time.Until(due))
 		}
 	}
 }
@@ -201,11 +202,4 @@ func (t *term) newest(ctx context.Context, found []Backup) (Backup, error) {
 		}
 	}
 	return Backup{}, nil
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

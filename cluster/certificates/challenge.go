@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/mholt/acmez/v3/acme"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // The interval between polls of an authorization doubles from minPoll to maxPoll.
@@ -93,7 +95,7 @@ func (j *job) await(ctx context.Context, a acme.Authorization, kind string) erro
 		if err := failureOf(a); err != nil || a.Status == acme.StatusValid {
 			return err
 		}
-		sleep(ctx, max(pause, j.client.transport.retryAfter))
+		wait.Sleep(ctx, max(pause, j.client.transport.retryAfter))
 	}
 	if c, _ := challengeOf(a, kind); c.Error != nil { // the CA was still retrying
 		return &validationError{a.IdentifierValue(), detailOf(*c.Error)}

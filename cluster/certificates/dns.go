@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -113,7 +114,7 @@ func (z *zone) publish(ctx context.Context, names []acme.Authorization) (remove 
 		}
 	}
 	if len(pending) > 0 {
-		sleep(ctx, time.Duration(z.GetWaitMs())*time.Millisecond)
+		wait.Sleep(ctx, time.Duration(z.GetWaitMs())*time.Millisecond)
 	}
 	return remove, ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -260,7 +261,7 @@ func (r *Renewer) start(ctx context.Context, in inputs, working *sync.WaitGroup)
 	working.Go(func() {
 		defer cancel(nil)
 		if err := r.work(ctx, in); err != nil && !errors.Is(err, errStale) {
-			sleep(ctx, pauseAfter(1)) // the backoff could not be recorded
+			wait.Sleep(ctx, pauseAfter(1)) // the backoff could not be recorded
 		}
 		r.mu.Lock()
 		delete(r.running, keyOf(in.of))
@@ -268,14 +269,6 @@ func (r *Renewer) start(ctx context.Context, in inputs, working *sync.WaitGroup)
 		r.wakeUp()
 	})
 	return true
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // progressOf returns a copy of a certificate's progress. It is never nil.

@@ -22,6 +22,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/host"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -199,7 +200,7 @@ func (j *joining) redeem(ctx context.Context) error {
 // retry repeats an idempotent request during an election or a rate limit, or after a lost response.
 func retry(ctx context.Context, request func() error) error {
 	err := request()
-	for n := 1; transient(err) && n < maxAttempts && pause(ctx, time.Duration(n)*time.Second); n++ {
+	for n := 1; transient(err) && n < maxAttempts && wait.Sleep(ctx, time.Duration(n)*time.Second); n++ {
 		err = request()
 	}
 	return err
@@ -309,7 +310,7 @@ func (j *joining) waitForEnvoy(ctx context.Context) (agent.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	var last agent.Status
-	for patience := 50; pause(ctx, 200*time.Millisecond); {
+	for patience := 50; wait.Sleep(ctx, 200*time.Millisecond); {
 		s, err := agent.ReadStatus(ctx, j.config, j.layout)
 		if err != nil || s.AgentPID == 0 {
 			continue

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -35,7 +36,7 @@ func (a *app) awaitID(ctx context.Context, join func() error) error {
 			a.say("Another ephemeral machine has this proxy ID. Waiting up to %d minutes to see whether it is gone.",
 				idTimeout/time.Minute)
 		}
-		if !pause(ctx, idInterval) {
+		if !wait.Sleep(ctx, idInterval) {
 			break
 		}
 		waited = time.Since(began)

@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -173,7 +174,7 @@ func (a *app) reportRestart(ctx context.Context, layout config.Layout, s agent.R
 func awaitDrained(ctx context.Context, layout config.Layout, s agent.RestartStatus) []int {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()
-	for len(s.Draining) > 0 && pause(ctx, 100*time.Millisecond) {
+	for len(s.Draining) > 0 && wait.Sleep(ctx, 100*time.Millisecond) {
 		if next, err := agent.CallRestart(ctx, layout, agent.PathRestartStatus, nil); err == nil {
 			s = next
 		}

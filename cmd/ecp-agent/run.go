@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 func (a *app) runCommand() *cobra.Command {
@@ -97,7 +98,7 @@ func runLocked(ctx context.Context, a *agent.Agent, lock *config.Lock) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watcher.Go(func() {
-		for pause(ctx, time.Second) {
+		for wait.Sleep(ctx, time.Second) {
 			if lock.Lost() {
 				cancel(agent.ErrReload)
 			}
@@ -134,18 +135,8 @@ func takeOver(ctx context.Context, layout config.Layout, request string) (lock i
 		if body, err := agent.Call(ctx, layout, request, nil); err == nil {
 			body.Close()
 		}
-		if !pause(ctx, 100*time.Millisecond) {
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
 			return nil, true, errors.New("the running agent does not respond; end its process, which does not affect Envoy, and try again")
 		}
-	}
-}
-
-// pause waits for d, and returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -149,12 +151,8 @@ func (c *child) awaitAcks(ctx context.Context, sent func() uint64) error {
 }
 
 func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	wait.Sleep(ctx, d)
+	return context.Cause(ctx)
 }
 
 // tick is the unit of CPU time in /proc/PID/stat.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/history"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // Options configure a Client.
@@ -255,12 +256,7 @@ func (c *Client) pauseAfter(ctx context.Context, a *Answer) bool {
 
 // pause waits for a random time up to d. It returns false if ctx ends first.
 func (c *Client) pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(time.Duration(c.rand.Int64N(int64(d)))):
-		return true
-	}
+	return wait.Sleep(ctx, time.Duration(c.rand.Int64N(int64(d))))
 }
 
 // note records the result of an attempt.

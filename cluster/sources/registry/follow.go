@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // Each runs follow for each service of a source at the same time, until ctx ends. A service that fails does not stop the others. When
@@ -61,10 +62,7 @@ func Each(ctx context.Context, spec *fsmpb.SourceSpec, tell func(...Answer), fol
 
 // Pause waits for a while, or until ctx ends.
 func Pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
+	wait.Sleep(ctx, d)
 }
 
 // Steady removes the parts of a connection error that differ between attempts: the URL with its

@@ -19,6 +19,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // interval is how often the emulated components compare their state with their caches of the API
@@ -138,21 +140,12 @@ func (c *Cluster) watch(ctx context.Context, client rest.Interface, resource str
 // repeat calls sync until ctx ends.
 func (c *Cluster) repeat(ctx context.Context, component string, sync func(context.Context) error) {
 	c.group.Go(func() {
-		for sleep(ctx, interval) {
+		for wait.Sleep(ctx, interval) {
 			if err := sync(ctx); err != nil && ctx.Err() == nil {
 				c.options.Logf("the emulated %s: %v", component, err)
 			}
 		}
 	})
-}
-
-// sleep waits, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 // list returns the objects of a cache. They must not be modified.

@@ -20,6 +20,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // container is a root directory with the host's programs and the pod's volumes.
@@ -168,7 +170,7 @@ func (c *container) preStop(ctx context.Context) error {
 	case hook == nil:
 		return nil
 	case hook.Sleep != nil:
-		sleep(ctx, time.Duration(hook.Sleep.Seconds)*time.Second)
+		wait.Sleep(ctx, time.Duration(hook.Sleep.Seconds)*time.Second)
 		return nil
 	case hook.Exec != nil:
 		process, err := c.exec(ctx, hook.Exec.Command)

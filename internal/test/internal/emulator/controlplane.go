@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // controllers are those that the product's objects need. The others need nodes with heartbeats,
@@ -75,7 +76,7 @@ func (p *ControlPlane) WaitForCRDs(ctx context.Context) error {
 	for {
 		// kubectl fails, instead of waiting, while a CRD has no conditions.
 		err := p.Run(ctx, "kubectl", "wait", "--for=condition=Established", "crd", "--all")
-		if err == nil || !sleep(ctx, backoff) {
+		if err == nil || !wait.Sleep(ctx, backoff) {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // backoff is the time before a container is started again.
@@ -102,7 +103,7 @@ func (p *Pod) runContainers(ctx, running context.Context) error {
 		if !p.exited(ctx, process) {
 			return nil
 		}
-		sleep(running, backoff)
+		wait.Sleep(running, backoff)
 	}
 	return nil
 }
@@ -218,7 +219,7 @@ func (p *Pod) report(ctx context.Context, phase corev1.PodPhase, ready bool, sta
 
 // retry calls f until it succeeds, and returns false if ctx ends first.
 func (p *Pod) retry(ctx context.Context, f func() error) bool {
-	for logged := ""; ctx.Err() == nil; sleep(ctx, backoff) {
+	for logged := ""; ctx.Err() == nil; wait.Sleep(ctx, backoff) {
 		err := f()
 		if err == nil {
 			return true
