@@ -26,6 +26,8 @@ MOVES     ?= 1000
 FAULTS    ?= 30m
 KILLS     ?= 100
 SCHEDULES ?= 1000
+PACKAGES  ?= ./...
+RUNS      ?= 10
 
 # Every command uses the same build flags, so that all of them share the build cache. grpcnotrace
 # omits gRPC's trace pages, which would stop the linker from removing unused methods.
@@ -91,7 +93,7 @@ RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
 RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -race
 
 # These targets build first, so the test packages need not (see local.Binaries).
-test test-race test-long: export ECP_BUILT := 1
+test test-race test-long flakes: export ECP_BUILT := 1
 
 .PHONY: test test-race
 test: build envoy ## Run the tests against real clusters, Envoy and Postgres
@@ -100,6 +102,11 @@ test: build envoy ## Run the tests against real clusters, Envoy and Postgres
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
 	@$(RACE_TEST) -parallel 8 $(RACE_PACKAGES)
 	@$(RACE_TEST) -run SideBySide ./fsm
+
+.PHONY: flakes
+flakes: build envoy ## Repeat the quick tests beside a CPU load and list the failures (PACKAGES, RUNS=10, TESTS=regexp, LOAD=threads)
+	@MAKEFLAGS= $(GO) run ./internal/test/flakes -runs $(RUNS) -tests '$(value TESTS)' $(if $(LOAD),-load $(LOAD)) \
+	  $(addprefix ./,$(PACKAGES:./%=%))
 
 # A test that takes more than ten seconds, or needs programs other than Envoy and Postgres, is in a
 # file with the build tag full. test-long runs only those tests. The slowest suites start first.
