@@ -16,14 +16,14 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"envoy-control-plane": {
 		allow: []string{
 			"./api", "./archive", "./cluster", "./fsm", "./internal", "./migrations", "./xds",
-			"./internal/atomicfile", "./cmd/build", "./cmd/envoy-control-plane", "./cmd/internal", "./cmd/pki",
+			"./cmd/build", "./cmd/envoy-control-plane", "./cmd/internal", "./cmd/pki",
 			"./deploy/bootstrap", "./deploy/examples", "./deploy/local/internal", "./deploy/local/launch",
 			"github.com", "golang.org", "google.golang.org", "k8s.io", "sigs.k8s.io", "gopkg.in",
 			"cel.dev", "go.etcd.io", "go.opentelemetry.io", "go.yaml.in",
 		},
 		deny: []string{
 			// Test fixtures and test libraries.
-			"./api/apitest", "./api/openapi/checker", "net/http/httptest",
+			"./api/apitest", "./api/openapi/checker", "./internal/test", "net/http/httptest",
 			"github.com/anishathalye/porcupine", "github.com/chromedp", "github.com/getkin", "github.com/vishvananda",
 			"github.com/stretchr", "golang.org/x/tools",
 			// The generated clients link every API group of Kubernetes, which adds 10 MB.

@@ -1,0 +1,82 @@
+package imports_test
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers are the directories of internal, as docs/design.md shows them. Each may import only those
+// after it.
+var layers = []string{
+	"test", "kubernetes", "agent", "requestlog", "traffic", "site", "gateway", "envoy", "keys",
+	"pki", "atomicfile", "ssrf", "wait",
+}
+
+func TestLayers(t *testing.T) {
+	t.Parallel()
+	entries, err := os.ReadDir("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		if entry.IsDir() && !slices.Contains(layers, entry.Name()) {
+			t.Errorf("add internal/%s to layers and to docs/design.md", entry.Name())
+		}
+	}
+	layer := func(path string) int {
+		return slices.IndexFunc(layers, func(name string) bool { return matches([]string{"internal/" + name}, path) })
+	}
+	for from, dependencies := range dependenciesOf(t, "internal") {
+		for _, to := range dependencies {
+			if layer(to) >= 0 && layer(to) < layer(from) {
+				t.Errorf("%s must not depend on %s, which is in a higher layer", from, to)
+			}
+			if strings.HasPrefix(to, "cmd/") && layer(from) > 0 {
+				t.Errorf("%s must not depend on %s: in internal, only tests may import cmd", from, to)
+			}
+		}
+	}
+}
+
+// The core stores and serves Envoy resources, without knowing how they were generated.
+func TestCoreDoesNotTranslate(t *testing.T) {
+	t.Parallel()
+	denied := []string{
+		"internal/gateway/document", "internal/traffic/explain", "internal/site", "internal/kubernetes/controller",
+	}
+	for from, dependencies := range dependenciesOf(t, "fsm", "cluster", "xds", "archive") {
+		for _, to := range dependencies {
+			if to == "internal/gateway" || matches(denied, to) {
+				t.Errorf("%s must not depend on %s", from, to)
+			}
+		}
+	}
+}
+
+// dependenciesOf returns the direct and indirect dependencies within the module for each package
+// below the directories. The imports of test files do not count.
+func dependenciesOf(t *testing.T, dirs ...string) map[string][]string {
+	t.Helper()
+	args := []string{"list", "-f", `{{.ImportPath}} {{join .Deps " "}}`}
+	for _, dir := range dirs {
+		args = append(args, "../../../"+dir+"/...")
+	}
+	out, err := exec.CommandContext(t.Context(), "go", args...).Output()
+	if err != nil || len(out) == 0 {
+		t.Fatalf("list the dependencies: %v", err)
+	}
+	dependencies := map[string][]string{}
+	for line := range strings.Lines(string(out)) {
+		var ours []string
+		for path := range strings.FieldsSeq(line) {
+			if path, ok := strings.CutPrefix(path, module); ok {
+				ours = append(ours, path)
+			}
+		}
+		dependencies[ours[0]] = ours[1:]
+	}
+	return dependencies
+}
