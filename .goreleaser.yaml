@@ -40,6 +40,7 @@ archives:
     # A directory stands for everything in it. The pattern docs/**/* would match only its subdirectories.
     files:
       - LICENSE
+      - &notices {src: deploy/packages/THIRD_PARTY_NOTICES, strip_parent: true}
       - README.md
       - CHANGELOG.md
       - SECURITY.md
@@ -58,11 +59,11 @@ archives:
   - id: cli
     ids: [ecpctl]
     name_template: "ecpctl_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
-    files: [LICENSE]
+    files: [LICENSE, *notices]
   - id: agent
     ids: [ecp-agent]
     name_template: "ecp-agent_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
-    files: [LICENSE, docs/agent.md, docs/reference/ecp-agent.md]
+    files: [LICENSE, *notices, docs/agent.md, docs/reference/ecp-agent.md]
 
 nfpms:
   - id: packages
@@ -101,6 +102,7 @@ nfpms:
       - {src: README.md, dst: /usr/share/doc/envoy-control-plane/README.md}
       - {src: CHANGELOG.md, dst: /usr/share/doc/envoy-control-plane/CHANGELOG.md}
       - {src: LICENSE, dst: /usr/share/doc/envoy-control-plane/copyright}
+      - {src: deploy/packages/THIRD_PARTY_NOTICES, dst: /usr/share/doc/envoy-control-plane/THIRD_PARTY_NOTICES}
       - {src: bin/packages/man/*.gz, dst: /usr/share/man/man1/}
       - {src: bin/packages/bash/*, dst: /usr/share/bash-completion/completions/}
       - {src: bin/packages/fish/*, dst: /usr/share/fish/vendor_completions.d/}
@@ -133,6 +135,7 @@ nfpms:
       - {src: deploy/packages/agent/ecp-agent.service, dst: /usr/lib/systemd/system/ecp-agent.service}
       - {src: docs/agent.md, dst: /usr/share/doc/ecp-agent/agent.md}
       - {src: LICENSE, dst: /usr/share/doc/ecp-agent/copyright}
+      - {src: deploy/packages/THIRD_PARTY_NOTICES, dst: /usr/share/doc/ecp-agent/THIRD_PARTY_NOTICES}
       - {src: bin/packages/agent/man/*.gz, dst: /usr/share/man/man1/}
       - {src: bin/packages/agent/bash/*, dst: /usr/share/bash-completion/completions/}
       - {src: bin/packages/agent/fish/*, dst: /usr/share/fish/vendor_completions.d/}

@@ -26,7 +26,7 @@ LABEL org.opencontainers.image.title="envoy-control-plane" \
       org.opencontainers.image.revision="${REVISION}"
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/envoy-control-plane /out/ecpctl /
-COPY LICENSE /
+COPY LICENSE deploy/packages/THIRD_PARTY_NOTICES /
 COPY --from=build --chown=65532:65532 /out/data /data
 # Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 65532:65532

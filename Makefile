@@ -40,6 +40,9 @@ COMMANDS := ./cmd/...
 # The protobuf messages of released versions.
 PROTOBUF_RECORD := deploy/released/interfaces/protobuf.binpb
 
+# The licence notices that every archive, package and image contains.
+NOTICES := deploy/packages/THIRD_PARTY_NOTICES
+
 # The minimum statement coverage of fsm, in percent.
 FSM_COVERAGE := 90
 
@@ -70,6 +73,7 @@ size-check: build ## Check that the binaries fit the size limit of the image
 console: $(ESBUILD) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Bundle the web console; the next build embeds it
 	@cd api/console && $(ESBUILD) src/main.tsx src/main.css src/index.html src/icon.svg --outdir=dist --bundle --minify \
 	  --target=es2022 --format=esm --jsx=automatic --jsx-import-source=preact --loader:.html=copy --loader:.svg=copy --log-level=warning
+	@$(GO) run ./deploy/packages/gen -console >>api/console/dist/main.js
 
 # The types of the REST API are not committed: they have 10,000 lines, and only tsc reads them.
 $(CONSOLE_TYPES): api/openapi/openapi.yaml Makefile $(OPENAPI_TS)/node_modules/.package-lock.json | $(NODE)
@@ -198,17 +202,18 @@ format: $(GOLANGCI_LINT) ## Format the Go source
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) fmt
 
 .PHONY: generate
-generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/reference and the records in deploy/released
+generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/reference, the licence notices and the records in deploy/released
 	$(BUF) breaking --against $(PROTOBUF_RECORD)
 	$(BUF) build --as-file-descriptor-set --exclude-source-info -o $(PROTOBUF_RECORD)
 	$(BUF) generate
 	$(GO) generate ./...
+	$(GO) run ./deploy/packages/gen >$(NOTICES)
 	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane ./deploy/released ./internal/agent/agentapi
 	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./internal/gateway/document
 
 .PHONY: generate-check
 generate-check: ## Check that the generated files are up to date
-	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist internal/gateway/document/schemas docs/reference deploy/released | xargs sha256sum; }; \
+	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist internal/gateway/document/schemas docs/reference deploy/released $(NOTICES) | xargs sha256sum; }; \
 	before="$$(sums)"; $(MAKE) --no-print-directory generate; \
 	diff <(echo "$$before") <(sums) || { echo "generated files were out of date and have been regenerated: commit them"; exit 1; }
 

@@ -1,6 +1,7 @@
 package files_test
 
 import (
+	"encoding/json"
 	"errors"
 	"maps"
 	"os"
@@ -89,13 +90,17 @@ func TestPackageContents(t *testing.T) {
 
 // TestArchiveHasTheGuides checks that the node's release archive contains every guide and runbook.
 func TestArchiveHasTheGuides(t *testing.T) {
-	var release struct{ Archives []struct{ Files []string } }
+	var release struct{ Archives []struct{ Files []any } }
 	text, err := os.ReadFile("../.goreleaser.yaml")
 	if err := errors.Join(err, yaml.Unmarshal(text, &release)); err != nil {
 		t.Fatal(err)
 	}
 	var included []string
-	for _, pattern := range release.Archives[0].Files {
+	for _, file := range release.Archives[0].Files {
+		if entry, ok := file.(map[string]any); ok {
+			file = entry["src"]
+		}
+		pattern := file.(string)
 		found, err := filepath.Glob(filepath.Join("..", pattern))
 		if err != nil || len(found) == 0 {
 			t.Errorf("%s matches nothing", pattern)
@@ -105,6 +110,23 @@ func TestArchiveHasTheGuides(t *testing.T) {
 	for _, want := range []string{"../docs", "../deploy/runbooks", "../deploy/systemd", "../deploy/examples/https"} {
 		if !slices.Contains(included, want) {
 			t.Errorf("the archive lacks the directory %s", want)
+		}
+	}
+}
+
+func TestEveryArtifactHasTheNotices(t *testing.T) {
+	var release struct{ Archives, NFPMs []json.RawMessage }
+	text, err := os.ReadFile("../.goreleaser.yaml")
+	if err := errors.Join(err, yaml.Unmarshal(text, &release)); err != nil {
+		t.Fatal(err)
+	}
+	image, err := os.ReadFile("../Dockerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, artifact := range append(slices.Concat(release.Archives, release.NFPMs), image) {
+		if !strings.Contains(string(artifact), "deploy/packages/THIRD_PARTY_NOTICES") {
+			t.Errorf("this artifact lacks the third-party notices:\n%s", artifact)
 		}
 	}
 }

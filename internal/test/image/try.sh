@@ -42,8 +42,8 @@ inspect() {
   [[ "$(of '{{.Config.StopSignal}}')" == SIGTERM ]] || fail "it is stopped by $(of '{{.Config.StopSignal}}')"
   at="$(podman image mount envoy-control-plane:try)"
   local files
-  files="$(cd "$at" && find . -type f | sort | tr '\n' ' ')"
-  [[ "$files" == "./LICENSE ./ecpctl ./envoy-control-plane ./etc/ssl/certs/ca-certificates.crt " ]] || fail "it has $files"
+  files="$(cd "$at" && find . -type f | LC_ALL=C sort | tr '\n' ' ')"
+  [[ "$files" == "./LICENSE ./THIRD_PARTY_NOTICES ./ecpctl ./envoy-control-plane ./etc/ssl/certs/ca-certificates.crt " ]] || fail "it has $files"
   podman image umount envoy-control-plane:try >/dev/null
   printf '%d bytes: %s\n' "$bytes" "$files"
 }
