@@ -449,6 +449,9 @@ if any node is unreachable or does not support the new level, and the error list
 		Args:    cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			done, err := c.Finalize(cmd.Context())
+			if err == nil {
+				defer env.NoteRetranslations(cmd.Context(), c)
+			}
 			return env.ShowResult(done, err, func(t *cli.Table) { t.Line("feature level %d (index %d)", done.FeatureLevel, done.Index) })
 		}),
 	}

@@ -69,10 +69,30 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		if watch {
 			return env.Watch(cmd.Context(), load)
 		}
-		v, write, err := load(cmd.Context())
-		return env.ShowResult(v, err, write)
+		all, err := collectSites(cmd.Context(), c, q, limit)
+		if err == nil && env.WantsTable() {
+			defer noteOutdatedFleets(cmd.Context(), env, c, all.Items)
+		}
+		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
 	return cmd
+}
+
+// maxCheckedFleets limits the requests that a list of sites makes for its notices.
+const maxCheckedFleets = 10
+
+// noteOutdatedFleets names the fleets that need retranslation, since the protection in the list may be flawed.
+func noteOutdatedFleets(ctx context.Context, env *cli.Env, c *client.Client, sites []wire.Site) {
+	checked := map[string]bool{}
+	for _, s := range sites {
+		if s.Source == wire.SiteFromRaw || checked[s.Fleet] || len(checked) == maxCheckedFleets {
+			continue
+		}
+		checked[s.Fleet] = true
+		if fleet, err := c.GetFleet(ctx, s.Fleet); err == nil { // the notice is optional
+			env.NoteRetranslation(fleet)
+		}
+	}
 }
 
 // collectSites reads up to limit sites, or all for 0. A site whose health changes may be on two pages.
