@@ -170,5 +170,6 @@ func (b *builder) build() error {
 		return err
 	}
 	b.noteUnusedPolicies()
+	b.adviseOnSiteRoutes()
 	return nil
 }

@@ -108,9 +108,11 @@ func (b *builder) override(gw *gateway, winner, loser *policy) {
 	if len(winner.settings) == 0 && !winner.merges || winner.invalid != "" { // an empty policy opts out on purpose
 		return
 	}
+	// The user may not know that the options of a site are a policy, so the loss of any of them counts.
+	ofSite := loser.object.GetLabels()[policyapi.LabelExposePolicy] != ""
 	var dropped []string
 	for _, s := range loser.settings {
-		if s.restricts() && winner.setting(s.name) == nil && (!s.isLogin() || !slices.ContainsFunc(winner.settings, (*setting).isLogin)) {
+		if (s.restricts() || ofSite) && winner.setting(s.name) == nil && (!s.isLogin() || !slices.ContainsFunc(winner.settings, (*setting).isLogin)) {
 			dropped = append(dropped, s.field)
 		}
 	}
