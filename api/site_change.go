@@ -179,7 +179,7 @@ func (x *siteChange) run(raw []byte) error {
 		}
 	} else {
 		x.plan.Describe()
-		x.Result.Previous = s.withUsers(x.Result.Previous, before, x.planned, x.Host)
+		x.Result.Previous = s.withUsers(x.Result.Previous, before, x.planned, x.Host, documentLookup(x.planned))
 	}
 	x.describeUsers(st)
 	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && c.mayUseCertificate(st, row) {
@@ -199,7 +199,7 @@ func (x *siteChange) describeUsers(st *fsm.State) {
 		x.Result.Spec.BasicAuthUser = x.users
 	case !slices.Contains(x.Patch.Reset, "basic_auth") && !slices.Contains(x.Patch.Reset, "basic_auth_user"):
 		rev, _ := st.Revision(x.Result.Tenant, x.Fleet, 0)
-		x.Result.Spec = x.s.withUsers(x.Result.Spec, st, rev, x.Host)
+		x.Result.Spec = x.s.withUsers(x.Result.Spec, st, rev, x.Host, documentLookup(rev))
 	}
 }
 

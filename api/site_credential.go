@@ -117,12 +117,12 @@ func userNames(users []credentials.User) (names []string) {
 
 // withUsers returns a site's spec, which may be nil, with the names of its users. They change without
 // a revision, so they cannot be cached with the rest.
-func (s *Server) withUsers(spec *wire.SiteSpec, st *fsm.State, rev *fsm.Revision, host string) *wire.SiteSpec {
+func (s *Server) withUsers(spec *wire.SiteSpec, st *fsm.State, rev *fsm.Revision, host string, documents site.Lookup) *wire.SiteSpec {
 	if spec == nil || rev == nil {
 		return spec
 	}
 	fleet := rev.Info.GetFleet()
-	x, exists := st.Secret(rev.Info.GetTenant(), site.UsersSecret(host, fleet, documentLookup(rev)))
+	x, exists := st.Secret(rev.Info.GetTenant(), site.UsersSecret(host, fleet, documents))
 	if !exists {
 		return spec
 	}

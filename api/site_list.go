@@ -264,7 +264,7 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		out.Traffic.Reason = strings.TrimSuffix(problem+"; "+out.Traffic.Reason, "; ")
 	}
 	if site.Generated {
-		out.Source, out.Spec = wire.SiteFromDocuments, s.withUsers(siteSpec(st, f.revision, f.all, site.Host), st, f.revision, site.Host)
+		out.Source, out.Spec = wire.SiteFromDocuments, s.specInForce(st, f, site.Host, site.Policies)
 	}
 	if out.Spec != nil {
 		out.Source = wire.SiteFromExpose

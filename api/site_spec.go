@@ -10,13 +10,13 @@ import (
 
 // siteSpec returns the settings of a site in a revision, or nil unless `ecpctl expose` manages it.
 // The cost does not depend on the number of documents.
-func siteSpec(st *fsm.State, rev *fsm.Revision, list *sitelist.List, host string) *wire.SiteSpec {
+func siteSpec(st *fsm.State, rev *fsm.Revision, list *sitelist.List, host string, documents site.Lookup) *wire.SiteSpec {
 	if !rev.HasDocuments() {
 		return nil
 	}
 	tenant := rev.Info.GetTenant()
 	certificate, managed := st.Certificate(tenant, host)
-	spec := list.Spec(host, documentLookup(rev), managed)
+	spec := list.Spec(host, documents, managed)
 	if spec != nil && spec.TLS != nil && spec.TLS.Mode == wire.TLSAuto {
 		if _, err := onlyIssuer(st, tenant); err != nil {
 			spec = new(*spec)
@@ -34,4 +34,10 @@ func documentLookup(rev *fsm.Revision) site.Lookup {
 		object, _ := translation.Object(res) // nil for a missing document
 		return object
 	}
+}
+
+// specInForce returns the settings of a site, without the options that other policies override.
+func (s *Server) specInForce(st *fsm.State, f *siteFleet, host string, policies []string) *wire.SiteSpec {
+	documents := site.InForce(host, documentLookup(f.revision), policies)
+	return s.withUsers(siteSpec(st, f.revision, f.all, host, documents), st, f.revision, host, documents)
 }

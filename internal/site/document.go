@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // Lookup returns the JSON of a fleet's document, or nil if there is none with that ID.
@@ -21,6 +22,7 @@ type document struct {
 	Spec struct {
 		ParentRef, TargetRef   *objectRef
 		ParentRefs, TargetRefs []objectRef
+		TargetSelectors        []policyapi.TargetSelector
 		MergeType              string
 		AllowedListeners       struct{ Namespaces struct{ From string } }
 		Listeners              []listener
@@ -36,6 +38,7 @@ type listener struct {
 }
 
 type rule struct {
+	Name    string
 	Matches []struct {
 		Path                 struct{ Type, Value string }
 		Method               any

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -130,28 +131,6 @@ func (p *Plan) writeOptions() error {
 	return p.exemptRedirect()
 }
 
-// checkOverrides refuses an option that someone else's policy would override for the whole site.
-func (p *Plan) checkOverrides(kind, field string) error {
-	set := p.after.id("ListenerSet")
-	for d := range p.users(set) {
-		conflicts := func(ref objectRef) bool { return ref.SectionName == p.policySection(kind) }
-		if d.Kind == kind && d.id() != p.after.id(kind) && p.after.own(p.after.id(kind)) == nil && slices.ContainsFunc(d.referencesTo(set), conflicts) {
-			// Force must not delete the user's policy, and the two cannot coexist.
-			return refuse(wire.CodeInvalid, field, "%s already targets %s, and a target can have only one %s; add the setting to that policy, "+
-				"or remove it: ecpctl delete document --fleet %s %[1]s", d.id(), set, kind, p.change.Fleet)
-		}
-	}
-	for _, id := range []string{set, p.after.id("HTTPRoute")} {
-		for d := range p.users(id) {
-			covers := func(ref objectRef) bool { return ref.SectionName == "" || ref.SectionName == p.mainListener() }
-			if d.Kind == kind && d.Spec.MergeType == "" && slices.ContainsFunc(d.referencesTo(id), covers) {
-				return p.edited(field, "%s also targets %s, and only one %s applies to a route", d.id(), id, kind)
-			}
-		}
-	}
-	return nil
-}
-
 // writeSpec stores the spec of the site's document of a kind. A policy without settings is removed,
 // because it would override the Gateway's.
 //
@@ -226,5 +205,12 @@ func (p *Plan) exemptRedirect() error {
 		}
 	}
 	target := object{"group": kinds.GatewayGroup, "kind": "HTTPRoute", "name": route.Metadata.Name}
+	// A policy that selects the route would conflict with this one, unless this one targets the rule.
+	for d := range p.mentioning(`"targetSelectors"`) {
+		if d.Kind == security && len(route.Spec.Rules) > 0 && d.sectionsOf(route) != nil {
+			target["sectionName"] = cmp.Or(route.Spec.Rules[0].Name, "redirect")
+			p.edit(route.id(), func(o object) { list(at(o, "spec"), "rules")[0]["name"] = target["sectionName"] })
+		}
+	}
 	return p.createWith(policyapi.LabelExposePolicy, id, object{"targetRefs": []object{target}})
 }

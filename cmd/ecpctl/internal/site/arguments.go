@@ -123,7 +123,8 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 		return "", cli.Misuse("%q is an HTTPS URL, which contradicts --no-tls", arg)
 	case rest != "":
 		return "", cli.Misuse("%q has a path, but expose serves whole hostnames; "+
-			"to route by path, expose the hostname, then attach an HTTPRoute to the ListenerSet of that name", arg)
+			"to route by path, expose the hostname, then attach an HTTPRoute to the ListenerSet of that name, "+
+			"with sectionName: https (http with --no-tls) and the filter of the site's own route, which removes forged headers such as X-Real-IP", arg)
 	case port != "" && !f.remove:
 		return "", cli.Misuse("%q has a port; specify only the hostname, and use %s %s", arg, portFlag, port)
 	}
