@@ -3,6 +3,8 @@ package xds
 import (
 	"context"
 	"time"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // The state ignores a proxy whose ID belongs to another fleet (fsm.State.ProxyIDTaken). Its streams are
@@ -22,7 +24,7 @@ const (
 // context ends.
 func (s *Server) resolveConflicts(ctx context.Context) {
 	var logged time.Time
-	for sleep(ctx, conflictCheck) {
+	for wait.Sleep(ctx, conflictCheck) {
 		for _, st := range s.reporter.checkUnrecorded() {
 			s.refreshStandby(st)
 			if time.Since(logged) >= conflictLogInterval && s.reporter.idTaken(st.id) {
