@@ -128,6 +128,7 @@ func (s *Server) applyChanges(q *queue) {
 	if c.all && s.hub.beginEpoch(c.state) {
 		s.forgetRevisions()
 	}
+	s.endPredecessors(c)
 	affected, untouched := s.hub.update(c)
 	for _, x := range c.rejections {
 		for _, st := range s.hub.streamsOf(x.tenant, []string{x.proxy}) {

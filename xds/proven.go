@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
+	"encoding/hex"
 	"math/rand/v2"
 	"net"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/pki"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -29,6 +32,10 @@ type provenConn struct {
 	name   string // in the certificate
 	// enrolment is the enrolment ID in the certificate, or "" unless an agent obtained it.
 	enrolment string
+	// gateway is the UID of the Gateway for which the Kubernetes controller issued the certificate, or "".
+	gateway string
+	// mirrored is the hash of the certificate's other encoding, which a revocation may name instead.
+	mirrored [sha256.Size]byte
 	// certificate has its fingerprint and times.
 	certificate *fsmpb.Certificate
 	// issuer is the certificate's authority key ID.
@@ -54,6 +61,8 @@ func (s *Server) newProvenConn(conn net.Conn, cert *x509.Certificate) *provenCon
 	c := &provenConn{Conn: conn, server: s, enrolment: agentapi.EnrolmentOf(cert), ends: endOf(cert, time.Now())}
 	c.issuer = bytes.Clone(cert.AuthorityKeyId)
 	c.who, c.untrusted = s.config.TLS.principalOf(cert)
+	mirrored, err := pki.MirrorCertificate(cert)
+	c.gateway, c.mirrored, c.untrusted = pki.GatewayOf(cert), sha256.Sum256(mirrored), cmp.Or(c.untrusted, err)
 	c.certificate = &fsmpb.Certificate{
 		Fingerprint: c.who.Credential, NotBefore: cert.NotBefore.UnixNano(), NotAfter: cert.NotAfter.UnixNano(),
 	}
@@ -146,7 +155,7 @@ func (s *Server) plainStreams() (n int) {
 // whyUnusable returns why the connection can no longer be used, nil if it can.
 func (c *provenConn) whyUnusable(access *fsm.Access, now time.Time) error {
 	switch {
-	case access != nil && access.Revoked(c.who.Credential):
+	case access != nil && (access.Revoked(c.who.Credential) || access.Revoked(hex.EncodeToString(c.mirrored[:]))):
 		return status.Errorf(codes.Unauthenticated, "the certificate %s has been revoked", c.who.Credential)
 	case access != nil && c.enrolment != "" && !access.Enrolled(c.who.Tenant, c.who.Fleet, c.who.ID, c.enrolment):
 		return status.Errorf(codes.Unauthenticated,
@@ -155,7 +164,7 @@ func (c *provenConn) whyUnusable(access *fsm.Access, now time.Time) error {
 		return status.Errorf(codes.Unavailable, "the certificate expires at %s; reconnect, with a renewed certificate if there is one",
 			c.who.Expires.UTC().Format(time.RFC3339))
 	}
-	return nil
+	return c.checkGateway()
 }
 
 // identify returns the proxy that the certificate stands for. The node in the request may repeat what

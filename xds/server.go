@@ -221,6 +221,9 @@ func (s *Server) serve(rpc grpc.ServerStream, p content.Protocol, only string) e
 	if s.draining.Load() {
 		st.end(errDraining()) // the drain may have missed this stream
 	}
+	if err := st.proven.checkGateway(); err != nil {
+		st.end(err) // so may endPredecessors
+	}
 	err = st.read(in, admitNext)
 	ended := st.close()
 	if ended != nil {

@@ -159,6 +159,8 @@ type Request struct {
 	Hosts []string
 	// For is how long the certificate is valid.
 	For time.Duration
+	// CommonName is optional, and is not part of the identity.
+	CommonName string
 }
 
 // Issue makes a key and its certificate.
@@ -176,6 +178,7 @@ func (a *Authority) issue(r Request, backdate time.Duration) (*Pair, error) {
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
+	cert.Subject.CommonName = r.CommonName
 	if r.Who.Node != "" {
 		cert.ExtKeyUsage = append(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}

@@ -32,7 +32,7 @@ const (
 
 // Secret returns the identity that all proxies of a Gateway share, with a new key.
 func Secret(in Input, cas *pki.CAs) (*corev1.Secret, error) {
-	pair, err := cas.Proxies.Issue(pki.Request{Who: in.identity(), For: certificateLifetime})
+	pair, err := cas.Proxies.Issue(pki.Request{Who: in.identity(), For: certificateLifetime, CommonName: pki.GatewayPrefix + string(in.UID)})
 	if err != nil {
 		return nil, fmt.Errorf("issue the certificate of fleet %s: %w", in.Fleet, err)
 	}
@@ -60,6 +60,9 @@ func RenewAt(existing *corev1.Secret, in Input, cas *pki.CAs) time.Time {
 	}
 	cert, identity := pair.Leaf, in.identity().URI(cas.Proxies.TrustDomain())
 	if len(cert.URIs) != 1 || cert.URIs[0].String() != identity.String() || cert.CheckSignatureFrom(cas.Proxies.Certificate()) != nil {
+		return time.Time{}
+	}
+	if uid := pki.GatewayOf(cert); uid != "" && uid != string(in.UID) {
 		return time.Time{}
 	}
 	return cert.NotAfter.Add(-renewBefore)

@@ -34,6 +34,7 @@ func TestRenewAt(t *testing.T) {
 	check(t, err)
 	changes := map[string]func(*corev1.Secret, *Input, *pki.CAs){
 		"another fleet":        func(_ *corev1.Secret, in *Input, _ *pki.CAs) { in.Fleet = "shop.other" },
+		"another Gateway":      func(_ *corev1.Secret, in *Input, _ *pki.CAs) { in.UID = "successor" },
 		"another tenant":       func(_ *corev1.Secret, in *Input, _ *pki.CAs) { in.Tenant = "other" },
 		"another enrolment CA": func(_ *corev1.Secret, _ *Input, c *pki.CAs) { c.Proxies = other.Proxies },
 		"a second node CA": func(_ *corev1.Secret, _ *Input, c *pki.CAs) {
