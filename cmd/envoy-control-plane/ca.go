@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/pki"
@@ -41,7 +42,7 @@ cluster, so put it on the nodes only if they issue their own certificates
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
-				return usageError{errors.New("--dir is required")}
+				return config.UsageError{Err: errors.New("--dir is required")}
 			}
 			if err := pki.Init(dir, trustDomain); err != nil {
 				return err
@@ -76,18 +77,18 @@ PREFIX.key. Nodes and Envoys reload the files when they change.`,
 			who := proxy
 			switch {
 			case dir == "" || out == "":
-				return usageError{errors.New("--dir and --out are required")}
+				return config.UsageError{Err: errors.New("--dir and --out are required")}
 			case node != "" && (proxy.Fleet != "" || proxy.Proxy != ""):
-				return usageError{errors.New("--node cannot be combined with --fleet or --proxy")}
+				return config.UsageError{Err: errors.New("--node cannot be combined with --fleet or --proxy")}
 			case node != "":
 				who, authority = spiffe.Name{Node: node}, pki.Nodes
 			case proxy.Fleet == "" || proxy.Tenant == "":
-				return usageError{errors.New("specify either --node, or both --tenant and --fleet")}
+				return config.UsageError{Err: errors.New("specify either --node, or both --tenant and --fleet")}
 			default:
 				authority = pki.Proxies
 			}
 			if validFor <= 0 {
-				return usageError{errors.New("--valid-for must be positive")}
+				return config.UsageError{Err: errors.New("--valid-for must be positive")}
 			}
 			a, err := pki.Open(dir, authority)
 			if err != nil {

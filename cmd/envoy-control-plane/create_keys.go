@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
@@ -81,18 +82,18 @@ generateKeys is true; see deploy/README.md.`,
 	return cmd
 }
 
-// run returns a usageError if another attempt cannot succeed, so that the chart's Job does not retry.
+// run returns a UsageError if another attempt cannot succeed, so that the chart's Job does not retry.
 func (k *keyCreator) run(ctx context.Context, out io.Writer) error {
 	if k.name == "" || len(k.suffixes) == 0 {
-		return usageError{errors.New("--name and --secrets are required")}
+		return config.UsageError{Err: errors.New("--name and --secrets are required")}
 	}
 	for _, suffix := range k.suffixes {
 		if !slices.ContainsFunc(keySecrets(), func(s keySecret) bool { return s.suffix == suffix }) {
-			return usageError{fmt.Errorf("--secrets must list secrets, keys, gossip, nodes or enrolment, not %q", suffix)}
+			return config.UsageError{Err: fmt.Errorf("--secrets must list secrets, keys, gossip, nodes or enrolment, not %q", suffix)}
 		}
 	}
 	if err := k.connect(); err != nil {
-		return usageError{err}
+		return config.UsageError{Err: err}
 	}
 	missing, err := k.findMissing(ctx)
 	if err != nil {
@@ -151,7 +152,7 @@ func (k *keyCreator) findMissing(ctx context.Context) ([]keySecret, error) {
 		}
 		for _, entry := range s.entries {
 			if value, _, _ := unstructured.NestedString(found.Object, "data", entry); value == "" {
-				return nil, usageError{fmt.Errorf("the Secret %s exists, but has no %s; add that entry, "+
+				return nil, config.UsageError{Err: fmt.Errorf("the Secret %s exists, but has no %s; add that entry, "+
 					"or delete the Secret if nothing uses it", name, entry)}
 			}
 		}
@@ -171,7 +172,7 @@ func (k *keyCreator) checkNoData(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the volume claim %s: %w", claim, err)
 	}
-	return usageError{fmt.Errorf(`the volume claim %[1]s exists, but the Secret %[2]s-keys does not, and a new key cannot decrypt stored secrets
+	return config.UsageError{Err: fmt.Errorf(`the volume claim %[1]s exists, but the Secret %[2]s-keys does not, and a new key cannot decrypt stored secrets
 Restore the Secret from your backup, and try again:
   kubectl -n %[3]s create -f BACKUP
 If the cluster never had this key, or you will store all its secrets again, create one:

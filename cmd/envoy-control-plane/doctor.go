@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cluster"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/internal/printable"
 )
 
@@ -33,7 +34,7 @@ Exit codes: 0 intact, 1 corrupt or unreadable, 2 usage error.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if output != "table" && output != "json" {
-				return usageError{fmt.Errorf("-o: must be table or json, got %q", output)}
+				return config.UsageError{Err: fmt.Errorf("-o: must be table or json, got %q", output)}
 			}
 			out := examineAll(dirs)
 			var err error

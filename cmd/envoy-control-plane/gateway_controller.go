@@ -28,6 +28,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/cmd/build"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/metrics"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 	"github.com/org/envoy-control-plane/internal/pki"
@@ -90,24 +92,24 @@ docs/kubernetes.md.`,
 func (f *controllerFlags) run(ctx context.Context, stderr io.Writer) error {
 	var level slog.Level
 	if level.UnmarshalText([]byte(f.logLevel)) != nil {
-		return usageError{fmt.Errorf("--log-level must be debug, info, warn or error, not %q", f.logLevel)}
+		return config.UsageError{Err: fmt.Errorf("--log-level must be debug, info, warn or error, not %q", f.logLevel)}
 	}
-	log, registry := slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{Level: level})), newRegistry()
+	log, registry := slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{Level: level})), metrics.NewRegistry()
 	defaults, warnings, err := envoyproxy.Parse([]byte(cmp.Or(f.proxyDefaults, "{}")), envoyproxy.Administrator)
 	if err != nil {
-		return usageError{fmt.Errorf("--proxy-defaults: %w", err)}
+		return config.UsageError{Err: fmt.Errorf("--proxy-defaults: %w", err)}
 	}
 	for _, warning := range warnings {
 		log.Warn("a field of --proxy-defaults is ignored", "reason", warning)
 	}
-	config, err := f.config(ctx)
+	cfg, err := f.config(ctx)
 	if err != nil {
-		return usageError{err}
+		return config.UsageError{Err: err}
 	}
-	defer config.API.Close()
-	config.ProxyDefaults, config.Log, config.Registry = defaults, log, registry
+	defer cfg.API.Close()
+	cfg.ProxyDefaults, cfg.Log, cfg.Registry = defaults, log, registry
 	klog.SetSlogLogger(log)
-	c, err := controller.New(config)
+	c, err := controller.New(cfg)
 	if err != nil {
 		return err
 	}
@@ -124,7 +126,7 @@ func (f *controllerFlags) run(ctx context.Context, stderr io.Writer) error {
 }
 
 func controllerHealthServer(c *controller.Controller, registry *prometheus.Registry, log *slog.Logger) *http.Server {
-	server, mux := metricsServer(registry, log), http.NewServeMux()
+	server, mux := metrics.NewServer(registry, log), http.NewServeMux()
 	mux.Handle("GET /metrics", server.Handler)
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -193,7 +195,7 @@ func (f *controllerFlags) proxyConfig() (*controller.Proxies, error) {
 	case f.serviceType == "none":
 		return nil, fmt.Errorf("--proxies %s requires a --service-type other than none", f.proxies)
 	}
-	host, port, err := splitHost(f.xds, 0)
+	host, port, err := config.SplitHost(f.xds, 0)
 	if err != nil {
 		return nil, fmt.Errorf("--xds must be HOST:PORT, not %q", f.xds)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -84,13 +85,13 @@ var limitSections = []struct {
 		"internal/traffic/explain.maxMappedRoutes", "internal/traffic/explain.maxDecodedBytes", "api.maxMapTerms",
 	}},
 	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
-	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane.maxFleetSeries", "cmd/envoy-control-plane.maxRenewedSeries"}},
+	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries", "cmd/envoy-control-plane/internal/metrics.maxRenewedSeries"}},
 }
 
 // TestLimitsReference makes docs/reference/limits.md of the limits in the source.
 func TestLimitsReference(t *testing.T) {
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	(&config{}).register(flags)
+	(&config.Config{}).Register(flags)
 	packages := map[string]limitSource{}
 	var out strings.Builder
 	out.WriteString("# Limits\n\n" +

@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cmd/build"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/setup"
 )
 
 func main() {
@@ -39,7 +41,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 0
 	}
 	printError(stderr, err)
-	var usage usageError
+	var usage config.UsageError
 	if !started || errors.As(err, &usage) {
 		return 2
 	}
@@ -61,16 +63,11 @@ func rootCommand() *cobra.Command {
 
 func commands() []*cobra.Command {
 	return []*cobra.Command{
-		initCommand(), inviteCommand(), joinCommand(), keysCommand(), serveCommand(), configCommand(), validateCommand(), devCommand(),
+		setup.InitCommand(), setup.InviteCommand(), setup.JoinCommand(), setup.KeysCommand(), serveCommand(), config.Command(), validateCommand(), devCommand(),
 		migrateCommand(), doctorCommand(), recoverCommand(), caCommand(), healthCommand(), gatewayControllerCommand(),
 		createKeysCommand(), versionCommand(),
 	}
 }
-
-// usageError is a wrong command line or configuration: exit code 2.
-type usageError struct{ error }
-
-func (e usageError) Unwrap() error { return e.error }
 
 func printError(w io.Writer, err error) {
 	fmt.Fprintf(w, "envoy-control-plane: %s\n", strings.ReplaceAll(err.Error(), "\n", "\nenvoy-control-plane: "))

@@ -26,6 +26,7 @@ func TestExitCodes(t *testing.T) {
 		"serve --insecure --data-dir=":                                               {2, "", "--data-dir"},
 		"serve --insecure --database-url postgres://x:y":                             {2, "", "--database-url"},
 		"migrate --database-url=":                                                    {2, "", "DATABASE_URL"},
+		"config --bind nowhere":                                                      {2, "nowhere", "--bind"},
 		"doctor -o xml":                                                              {2, "", "-o"},
 		"doctor extra":                                                               {2, "", "extra"},
 		"doctor --data-dir /nowhere":                                                 {1, "unreadable", "not the data directory of a node"},

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/archive"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 )
 
 func migrateCommand() *cobra.Command {
@@ -21,7 +22,7 @@ has no permission to alter tables.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if url == "" {
-				return usageError{errors.New("--database-url or DATABASE_URL is required")}
+				return config.UsageError{Err: errors.New("--database-url or DATABASE_URL is required")}
 			}
 			return archive.Migrate(cmd.Context(), url)
 		},

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cluster"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 )
 
 // recoverCommand makes a new cluster of the data of a surviving node.
@@ -47,7 +48,7 @@ prints.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			parsed, err := cluster.ParseVoters(voters)
 			if err != nil {
-				return usageError{fmt.Errorf("--voters: %w", err)}
+				return config.UsageError{Err: fmt.Errorf("--voters: %w", err)}
 			}
 			r, err := cluster.PlanRecovery(dir, parsed, token)
 			if err != nil {

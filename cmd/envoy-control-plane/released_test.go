@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/deploy/released"
 )
 
@@ -16,9 +17,9 @@ func TestReleasedCommands(t *testing.T) {
 	root.AddCommand(commands()...)
 	facts := released.Commands(root)
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	(&config{}).register(flags)
-	for _, s := range settings {
-		facts = append(facts, fmt.Sprintf("envoy-control-plane serve --%s: in the environment %s", s.flag, s.env))
+	(&config.Config{}).Register(flags)
+	for _, s := range config.Settings {
+		facts = append(facts, fmt.Sprintf("envoy-control-plane serve --%s: in the environment %s", s.Flag, s.Env))
 	}
 	released.Check(t, "../../deploy/released/interfaces/envoy-control-plane.txt", facts)
 }

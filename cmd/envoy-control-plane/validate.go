@@ -15,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/cmd/internal/offline"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -53,7 +54,7 @@ Checks that only Envoy makes, such as whether a port is free, happen during the 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.input.Paths = append(v.input.Paths, args...) // the shell expands -f *.yaml to several arguments
 			if len(v.input.Paths) == 0 {
-				return usageError{errors.New("-f is required: specify a file, a directory, or - for standard input")}
+				return config.UsageError{Err: errors.New("-f is required: specify a file, a directory, or - for standard input")}
 			}
 			return v.run(cmd)
 		},

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -186,15 +185,5 @@ access_log: [{name: log, typed_config: {"@type": type.googleapis.com/envoy.exten
 `}, "-f .")
 	if entries, err := os.ReadDir("."); code != 0 || err != nil || len(entries) != 1 {
 		t.Errorf("exit code %d, files %v (%v)\n%s", code, entries, err, output)
-	}
-}
-
-func TestSyntaxErrorInJWKSFile(t *testing.T) {
-	p := provider{file: filepath.Join(t.TempDir(), "keys.json")}
-	if err := os.WriteFile(p.file, []byte("{\"keys\": [\n{},\n]}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := p.keys(t.Context(), slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "line 2, column 3: ") {
-		t.Errorf("got %v", err)
 	}
 }

@@ -63,7 +63,7 @@ func knownVariables(t *testing.T) []string {
 	t.Helper()
 	var names []string
 	for _, file := range []string{"config.go", "identity.go"} {
-		text, err := os.ReadFile("../cmd/envoy-control-plane/" + file)
+		text, err := os.ReadFile("../cmd/envoy-control-plane/internal/config/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}

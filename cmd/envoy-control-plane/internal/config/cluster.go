@@ -1,0 +1,23 @@
+package config
+
+import (
+	"github.com/org/envoy-control-plane/cluster"
+	"github.com/org/envoy-control-plane/cmd/build"
+)
+
+// logAhead is about the size of the log before it is truncated for the first time.
+const logAhead = 64 << 20
+
+// ClusterConfig returns the settings for package cluster.
+func ClusterConfig(c *Config) cluster.Config {
+	return cluster.Config{
+		NodeID: c.NodeID, DataDir: c.DataDir, Bind: c.Bind, Advertise: c.Advertise,
+		RaftPort: c.RaftPort, GossipPort: c.GossipPort, Join: c.join,
+		NoNewCluster: c.Identity.noNewCluster(), BootstrapExpect: c.bootstrapExpect, InitialMembers: c.initialMembers,
+		Restore: c.restore, FromCluster: c.fromCluster,
+		NonVoter: !c.voter, Zone: c.zone, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,
+		GossipKeys: c.Identity.GossipKeys, ReplaceAfter: c.replaceAfter, ForgetAfter: c.forgetAfter, LogAhead: logAhead, Build: build.Version(),
+		APIAddress: c.Advertised(c.HTTPPort), XDSAddress: c.Advertised(c.XDSPort),
+		StateBudget: uint64(c.stateBudget) << 20,
+	}
+}

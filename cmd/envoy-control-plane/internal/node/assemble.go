@@ -1,0 +1,206 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/resource"
+	"github.com/org/envoy-control-plane/cluster"
+	"github.com/org/envoy-control-plane/cluster/backup"
+	"github.com/org/envoy-control-plane/cluster/rollout"
+	"github.com/org/envoy-control-plane/cluster/sources"
+	"github.com/org/envoy-control-plane/cmd/build"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/metrics"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/requestlog"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+	"github.com/org/envoy-control-plane/xds"
+)
+
+// newServer makes all parts and connects them. It starts nothing but the reading of an identity provider's
+// keys, which ends with the context.
+func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server, error) {
+	s := &server{cfg: c, log: log, registry: metrics.NewRegistry(), group: newGroup(log), warnings: c.Warnings()}
+	messages := resource.New()
+	var signer fsm.Signer
+	if c.Keys != nil {
+		signer = c.Keys
+	}
+	restoreSigner := signer
+	if c.RestoreUnsigned {
+		restoreSigner = nil
+	}
+	s.traffic = traffic.NewStore(s.registry)
+	s.requests = requestlog.NewStore(requestlog.Deps{
+		Node: c.NodeID, Registry: s.registry, State: lateCluster{s}.State,
+		Proxies: func(tenant, fleet string) (int, int) { return s.xds.RequestLogProxies(tenant, fleet) },
+	})
+	var err error
+	if s.metrics, err = newMetrics(c, s); err != nil {
+		return nil, err
+	}
+	s.assembleXDS()
+	observers := append([]cluster.Observer{s.xds}, s.newDrivers()...)
+	if c.DatabaseURL != "" {
+		s.archive, err = newArchive(c, s, messages)
+		if err != nil {
+			return nil, err
+		}
+		observers = append(observers, s.archive)
+	}
+	settings := config.ClusterConfig(c)
+	for _, w := range s.warnings {
+		settings.Warnings = append(settings.Warnings, w.Text)
+	}
+	s.cluster, err = cluster.New(settings, cluster.Deps{
+		Log: log.With("part", "cluster"), Metrics: s.registry, Observers: observers,
+		Answerer: s.answer, Streams: s.xds.Streams, Draining: s.xds.Draining, SetDraining: s.xds.SetDraining,
+		Backup: s.backupReport, Archive: s.archiveReport, PeerTLS: c.Identity.Peers(), Signer: restoreSigner,
+		CertificateExpiry: c.Identity.Expiry, Traffic: s.answerTraffic,
+	})
+	if err != nil {
+		return nil, err
+	}
+	metrics.RegisterNode(s.registry, c, s.warnings, s.cluster)
+	if c.BackupTarget != nil {
+		s.backup = backup.New(backup.Config{
+			Target: c.BackupTarget, Every: c.BackupEvery, Keep: c.BackupKeep, KeepFor: c.BackupKeepFor,
+		}, backup.Deps{Log: log.With("part", "backup"), Registry: s.registry, Cluster: s.cluster, Signer: signer})
+	}
+	deps := api.Deps{
+		Log: log.With("part", "api"), Registry: s.registry, Cluster: s.cluster, Resources: messages, Ready: s.parts,
+		Signer: signer, Directories: c.ACMEDirectories, CloseAccount: s.renewals.CloseAccount,
+		RegisterAccount: s.renewals.RegisterAccount, Enrolment: s.enrolment(), Traffic: s.cluster.GatherTraffic,
+		TrafficRows: s.traffic.Rows, Keys: s.keyStatus,
+	}
+	if c.Keys != nil {
+		deps.Secrets = c.Keys
+	}
+	if s.archive != nil {
+		deps.Archive = s.archive
+	}
+	signed, err := c.Identity.Signed(ctx, log)
+	if err != nil {
+		return nil, err
+	}
+	s.api, err = api.New(api.Config{
+		Version: build.Version(), Commit: build.Commit(), Signed: signed, CallerRate: c.CallerRate, TrustedProxies: c.Trusted, Grafana: strings.TrimRight(c.GrafanaURL, "/"),
+		Advertise: c.Advertise, EventStreams: c.EventStreams, TrustDomain: c.Identity.CustomTrustDomain(),
+	}, deps)
+	if err != nil {
+		return nil, err
+	}
+	s.reaper = &reaper{
+		log: log.With("part", "reaper"), cluster: s.cluster,
+		every: 5 * time.Second, grace: 15 * time.Second, retention: c.ProxyRetention,
+	}
+	s.grpc = grpc.NewServer(append(s.xds.ServerOptions(), grpc.Creds(s.xds.Credentials()))...)
+	s.xds.Register(s.grpc)
+	return s, nil
+}
+
+// assembleXDS creates the two servers that share the xDS port: for proxies and for agents.
+func (s *server) assembleXDS() {
+	c := s.cfg
+	deps := xds.Deps{
+		Log: s.log.With("part", "xds"), Registry: s.registry, Cluster: lateCluster{s}, Gather: lateCluster{s}.Gather,
+		Loads: lateCluster{s}.Loads, Refused: s.refusedProxy, Metrics: metricsSink{s.metrics}, RequestLog: s.requests,
+	}
+	if c.Keys != nil {
+		deps.Secrets = c.Keys
+	}
+	s.agents = s.newAgentServer(deps.Secrets)
+	if c.Identity.CAs != nil {
+		deps.Agents = s.agents.Accept
+	}
+	s.xds = xds.New(xds.Config{
+		NodeID: c.NodeID, NodeStart: time.Now().UnixNano(), Balance: c.XDSBalance == "on", DrainTime: c.DrainTime,
+		ProxyGrace: cmp.Or(c.ProxyGrace, -1), RequestLogProxies: cmp.Or(c.RequestLogProxies, -1), // xds takes 0 for the default
+		TLS: c.Identity.ProxyTLS(), PlainSecrets: c.OnLoopback() || c.InsecureXDS,
+	}, deps)
+}
+
+// newDrivers makes the parts that work on the leader.
+func (s *server) newDrivers() []cluster.Observer {
+	s.guard = newGuard(s.cfg, func() []netip.Addr { return s.cluster.Hosts() })
+	s.rollouts = rollout.New(s.log.With("part", "rollouts"), lateCluster{s})
+	s.renewals = newRenewer(s.cfg, s)
+	follow := sources.Options{Log: s.log.With("part", "sources"), Cluster: lateCluster{s}, Guard: s.guard, Registry: s.registry}
+	follow.InCluster = &s.cfg.InCluster
+	if s.cfg.Keys != nil {
+		follow.Keys = s.cfg.Keys
+	}
+	s.sources = sources.New(follow)
+	return []cluster.Observer{s.rollouts, s.renewals, s.sources}
+}
+
+// answer answers the questions of other nodes.
+func (s *server) answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, error) {
+	if about := q.GetSource(); about != nil {
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Source{Source: s.sources.Answer(ctx, about)}}, nil
+	}
+	if about := q.GetAgents(); about != nil {
+		agents := s.agents.Answer(about)
+		agents.LostNodes = s.reaper.lostNodes(time.Now())
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Agents{Agents: agents}}, nil
+	}
+	if q.GetKeys() != nil {
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Keys{Keys: s.answerKeys(q.GetKeys())}}, nil
+	}
+	if list := q.GetStandby(); list != nil && !s.agents.AcceptStandby(list) {
+		return &fsmpb.Answer{}, nil
+	}
+	return s.xds.Answer(ctx, q)
+}
+
+// answerTraffic answers from this node's memory.
+func (s *server) answerTraffic(q *trafficpb.Query) *trafficpb.Answer {
+	now := time.Now()
+	return &trafficpb.Answer{
+		Fleets: s.traffic.Answer(q, now), Agents: s.agents.UnhealthyHosts(q, now), Requests: s.requests.Answer(q, now),
+	}
+}
+
+// lateCluster gives the cluster to parts that must be made first, because the
+// cluster needs them as observers. They do not call it before newServer returns.
+type lateCluster struct{ s *server }
+
+func (l lateCluster) State() *fsm.State { return l.s.cluster.State() }
+
+func (l lateCluster) IsLeader() bool { return l.s.cluster.IsLeader() }
+
+func (l lateCluster) WhileLeading(ctx context.Context, do func(context.Context, uint64) error) error {
+	return l.s.cluster.WhileLeading(ctx, do)
+}
+
+func (l lateCluster) Term() uint64 {
+	term, _ := l.s.cluster.Leadership()
+	return term
+}
+
+func (l lateCluster) Loads() []xds.Load {
+	loads := l.s.cluster.Loads()
+	out := make([]xds.Load, len(loads))
+	for i, load := range loads {
+		out[i] = xds.Load(load)
+	}
+	return out
+}
+
+func (l lateCluster) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+	return l.s.cluster.Propose(ctx, c)
+}
+
+func (l lateCluster) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+	return l.s.cluster.Gather(ctx, q)
+}
