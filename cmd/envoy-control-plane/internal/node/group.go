@@ -18,6 +18,7 @@ type part struct {
 // group starts and stops parts.
 type group struct {
 	log    *slog.Logger
+	parts  [stageCount][]*part
 	failed chan error // capacity 1: the first part that ended by itself
 }
 
@@ -26,7 +27,7 @@ func newGroup(log *slog.Logger) *group {
 }
 
 // start runs f in the background. Only stop ends its context.
-func (g *group) start(name string, f func(ctx context.Context) error) *part {
+func (g *group) start(st stage, name string, f func(ctx context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &part{name: name, cancel: cancel, done: make(chan struct{})}
 	go func() {
@@ -44,14 +45,11 @@ func (g *group) start(name string, f func(ctx context.Context) error) *part {
 		default: // another part was first
 		}
 	}()
-	return p
+	g.parts[st] = append(g.parts[st], p)
 }
 
 // stop ends a part and waits for it, at most until ctx ends.
 func (g *group) stop(ctx context.Context, p *part) {
-	if p == nil {
-		return
-	}
 	p.cancel()
 	select {
 	case <-p.done:

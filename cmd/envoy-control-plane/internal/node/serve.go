@@ -74,11 +74,6 @@ type server struct {
 	rollouts *rollout.Driver
 	renewals *certificates.Renewer
 	sources  *sources.Driver
-
-	// In the order in which they stop.
-	apiPart, reaperPart, rolloutPart, upgradePart, renewalPart, sourcePart, archivePart, xdsPart, grpcPart, agentsPart, rollupPart, requestsPart, clusterPart, backupPart, certificatesPart, metricsPart *part
-
-	resealPart *part
 }
 
 // run runs the node until ctx ends or a part fails, and then stops all parts in
@@ -135,7 +130,7 @@ func (s *server) start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("metrics port: %w", err)
 	}
-	s.metricsPart = s.group.start("metrics", serveHTTP(metrics.NewServer(s.registry, s.log), metricsListener))
+	s.group.start(stageMetrics, "metrics", serveHTTP(metrics.NewServer(s.registry, s.log), metricsListener))
 	apiListener, err := listen(s.cfg.HTTPPort)
 	if err != nil {
 		return fmt.Errorf("http port: %w", err)
@@ -147,82 +142,108 @@ func (s *server) start(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("xds port: %w", err), apiListener.Close())
 	}
-	s.clusterPart = s.group.start("cluster", s.cluster.Run)
-	s.xdsPart = s.group.start("xds", s.xds.Run)
-	s.agentsPart = s.group.start("agents", s.agents.Run)
-	s.certificatesPart = s.group.start("certificates", func(ctx context.Context) error { return s.watchCertificates(ctx) })
+	s.group.start(stageCluster, "cluster", s.cluster.Run)
+	s.group.start(stageXDS, "xds", s.xds.Run)
+	s.group.start(stageAgents, "agents", s.agents.Run)
+	s.group.start(stageCertificates, "certificates", s.watchCertificates)
 	if s.archive != nil {
-		s.archivePart = s.group.start("archive", s.archive.Run)
+		s.group.start(stageArchive, "archive", s.archive.Run)
 	} else {
 		none := &withoutArchive{log: s.log, cluster: s.cluster, off: s.cfg.ArchiveOff}
-		s.archivePart = s.group.start("archive", none.Run)
+		s.group.start(stageArchive, "archive", none.Run)
 	}
-	s.rollupPart = s.group.start("metrics of proxies", s.metrics.Run)
-	s.requestsPart = s.group.start("request log", s.requests.Run)
-	s.reaperPart = s.group.start("reaper", s.reaper.Run)
-	s.rolloutPart = s.group.start("rollouts", s.rollouts.Run)
-	s.upgradePart = s.group.start("upgrades", upgrade.Driver{Log: s.log.With("part", "upgrades"), Cluster: s.cluster}.Run)
-	s.renewalPart = s.group.start("renewals", s.renewals.Run)
-	s.sourcePart = s.group.start("sources", s.sources.Run)
-	resealer := &reseal.Resealer{Cluster: s.cluster, Keys: s.cfg.Keys, Log: s.log.With("part", "resealing")}
-	s.resealPart = s.group.start("resealing", resealer.Run)
+	s.group.start(stageTelemetry, "metrics of proxies", s.metrics.Run)
+	s.group.start(stageTelemetry, "request log", s.requests.Run)
+	s.startLeaderJobs()
 	if s.backup != nil {
-		s.backupPart = s.group.start("backup", s.backup.Run)
+		s.group.start(stageBackup, "backup", s.backup.Run)
 	}
-	s.apiPart = s.group.start("api", func(ctx context.Context) error { return s.api.Serve(ctx, apiListener) })
-	s.grpcPart = s.group.start("xds port", func(ctx context.Context) error { return s.serveXDS(ctx, xdsListener) })
+	s.group.start(stageAPI, "api", func(ctx context.Context) error { return s.api.Serve(ctx, apiListener) })
+	s.group.start(stageXDSPort, "xds port", func(ctx context.Context) error { return s.serveXDS(ctx, xdsListener) })
 	return nil
 }
 
-// stop stops the parts in this order, so that clients which retry on another node
-// lose nothing:
-//  1. the API finishes its requests and accepts no more;
-//  2. leadership moves to another node, so that writes continue there;
-//  3. the archive's writer ends: the new leader's takes over;
-//  4. xDS streams end gradually, and the proxies connect to other nodes;
-//  5. the last metrics of the proxies are written;
-//  6. the node leaves gossip and stops Raft and its stores;
-//  7. backups stop: the loss of leadership has cancelled a running one. Its target may
-//     hang, so stop waits for at most a second;
-//  8. metrics.
+// startLeaderJobs starts the parts that act only while this node is the leader.
+func (s *server) startLeaderJobs() {
+	upgrades := upgrade.Driver{Log: s.log.With("part", "upgrades"), Cluster: s.cluster}
+	resealer := &reseal.Resealer{Cluster: s.cluster, Keys: s.cfg.Keys, Log: s.log.With("part", "resealing")}
+	s.group.start(stageLeaderJobs, "reaper", s.reaper.Run)
+	s.group.start(stageLeaderJobs, "rollouts", s.rollouts.Run)
+	s.group.start(stageLeaderJobs, "upgrades", upgrades.Run)
+	s.group.start(stageLeaderJobs, "renewals", s.renewals.Run)
+	s.group.start(stageLeaderJobs, "sources", s.sources.Run)
+	s.group.start(stageLeaderJobs, "resealing", resealer.Run)
+}
+
+// stage is a step of the shutdown. Every part belongs to one.
+type stage int
+
+// The stages stop in this order, so that clients which retry on another node lose nothing.
+const (
+	// The API finishes its requests while every part that they need is still running.
+	stageAPI stage = iota
+	// The leader's jobs end before leadership moves, so that they propose nothing meanwhile.
+	stageLeaderJobs
+	// Leadership moves first, so that writes and archiving continue on the new leader.
+	stageArchive
+	// xDS streams end gradually, so that the proxies do not all reconnect at the same time.
+	stageXDSPort
+	// The servers for agents and proxies outlive the port, which passes connections to them.
+	stageAgents
+	stageXDS
+	// No more metrics or request logs arrive from proxies, so the last metrics can be written.
+	stageTelemetry
+	// The node leaves gossip and stops Raft and its stores, which the earlier stages needed.
+	stageCluster
+	// The loss of leadership has cancelled a running backup. Its target may hang, so this stage
+	// gets at most a second.
+	stageBackup
+	// Certificates are reloaded for as long as any connection can use them.
+	stageCertificates
+	// Metrics are last, so that the shutdown can be observed.
+	stageMetrics
+
+	stageCount
+)
+
+// stop stops the parts that have started, stage by stage.
 func (s *server) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.StopTimeout)
 	defer cancel()
-	if s.apiPart != nil {
+	for st := range stageCount {
+		s.stopStage(ctx, st)
+	}
+}
+
+// stopStage hands over the work of a stage, and then stops its parts in the order of their start.
+func (s *server) stopStage(ctx context.Context, st stage) {
+	parts := s.group.parts[st]
+	if len(parts) == 0 {
+		return
+	}
+	switch st {
+	case stageAPI:
 		if err := s.api.Shutdown(ctx); err != nil {
 			s.log.Warn("some requests were cancelled during shutdown", "error", err)
 		}
-	}
-	s.group.stop(ctx, s.apiPart)
-	s.group.stop(ctx, s.reaperPart)
-	s.group.stop(ctx, s.rolloutPart)
-	s.group.stop(ctx, s.upgradePart)
-	s.group.stop(ctx, s.renewalPart)
-	s.group.stop(ctx, s.sourcePart)
-	s.group.stop(ctx, s.resealPart)
-	if err := s.cluster.StepDown(ctx); err != nil {
-		s.log.Warn("cannot transfer leadership", "error", err)
-	}
-	s.group.stop(ctx, s.archivePart)
-	if s.grpcPart != nil {
+	case stageArchive:
+		if err := s.cluster.StepDown(ctx); err != nil {
+			s.log.Warn("cannot transfer leadership", "error", err)
+		}
+	case stageXDSPort:
 		s.xds.Drain(ctx)
-	}
-	s.group.stop(ctx, s.grpcPart)
-	s.group.stop(ctx, s.agentsPart)
-	s.group.stop(ctx, s.xdsPart)
-	s.group.stop(ctx, s.rollupPart)
-	s.group.stop(ctx, s.requestsPart)
-	if s.clusterPart != nil {
+	case stageCluster:
 		if err := s.cluster.Leave(ctx); err != nil {
 			s.log.Warn("the node did not leave the gossip pool cleanly", "error", err)
 		}
+	case stageBackup:
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Second)
+		defer cancel()
 	}
-	s.group.stop(ctx, s.clusterPart)
-	soon, cancelSoon := context.WithTimeout(ctx, time.Second)
-	defer cancelSoon()
-	s.group.stop(soon, s.backupPart)
-	s.group.stop(ctx, s.certificatesPart)
-	s.group.stop(ctx, s.metricsPart)
+	for _, p := range parts {
+		s.group.stop(ctx, p)
+	}
 }
 
 // serveHTTP returns the function of a part that runs an HTTP server.
