@@ -15,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/golang-jwt/jwt/v5"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
@@ -39,15 +38,15 @@ func (p *Provider) Start(ctx context.Context, redirectURI string) (*wire.LoginSt
 	// Keycloak issues refresh tokens without offline_access. With it, Keycloak replaces the browser's
 	// session, which new tabs need, with an offline session that outlives the tab by weeks.
 	if m.isKeycloak() && strings.HasSuffix(redirectURI, wire.ConsoleCallback) {
-		cfg.Scopes = slices.DeleteFunc(cfg.Scopes, func(scope string) bool { return scope == oidc.ScopeOfflineAccess })
+		cfg.Scopes = slices.DeleteFunc(cfg.Scopes, func(scope string) bool { return scope == scopeOfflineAccess })
 	}
-	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(out.Verifier), oidc.Nonce(nonce(out.Verifier))}
+	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(out.Verifier), oauth2.SetAuthURLParam("nonce", nonce(out.Verifier))}
 	// OpenID Connect requires prompt=consent for a refresh token. Entra ID does not, and would
 	// turn away every user who is not allowed to consent.
 	switch {
 	case authn.SameIssuer(p.cfg.Issuer, "https://accounts.google.com"): // has no offline_access scope
 		options = append(options, oauth2.AccessTypeOffline, oauth2.ApprovalForce)
-	case slices.Contains(cfg.Scopes, oidc.ScopeOfflineAccess) && m.GraphHost == "":
+	case slices.Contains(cfg.Scopes, scopeOfflineAccess) && m.GraphHost == "":
 		options = append(options, oauth2.ApprovalForce)
 	}
 	out.URL = cfg.AuthCodeURL(out.State, options...)
@@ -97,7 +96,7 @@ func (p *Provider) Redeem(ctx context.Context, g wire.LoginGrant, sessions *auth
 	}
 	var issued *oauth2.Token
 	err = p.authenticated(func(style oauth2.AuthStyle) (err error) {
-		issued, err = exchange(oidc.ClientContext(ctx, p.client), m, p.oauth(m, style), g)
+		issued, err = exchange(context.WithValue(ctx, oauth2.HTTPClient, p.client), m, p.oauth(m, style), g)
 		return err
 	})
 	if code := errorCode(err); code == "authorization_pending" || code == "slow_down" {

@@ -28,7 +28,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/golang-jwt/jwt/v5"
 	"golang.org/x/time/rate"
 
@@ -51,6 +50,9 @@ const (
 	// maxResponseBytes is how much of the provider's response is read.
 	maxResponseBytes = 1 << 20
 )
+
+// scopeOfflineAccess requests a refresh token.
+const scopeOfflineAccess = "offline_access"
 
 // Config describes the provider and this cluster's client. The fields are documented at api.Login.
 type Config struct {
@@ -236,14 +238,14 @@ func isSecure(text string) bool {
 // scopes returns the scopes to request. Providers reject scopes that they do not know, so the
 // default has only those that the provider advertises.
 func (p *Provider) scopes(m *metadata) []string {
-	scopes := []string{oidc.ScopeOpenID}
+	scopes := []string{"openid"}
 	wanted := p.cfg.Scopes
 	switch {
 	case len(wanted) > 0:
 	case len(m.Scopes) == 0:
-		wanted = []string{"profile", "email", oidc.ScopeOfflineAccess}
+		wanted = []string{"profile", "email", scopeOfflineAccess}
 	default:
-		wanted = slices.DeleteFunc([]string{"profile", "email", "groups", oidc.ScopeOfflineAccess},
+		wanted = slices.DeleteFunc([]string{"profile", "email", "groups", scopeOfflineAccess},
 			func(scope string) bool { return !slices.Contains(m.Scopes, scope) })
 	}
 	for _, scope := range wanted {
