@@ -23,17 +23,13 @@ import (
 // Envoy cannot read passwords and API keys from SDS, so nodes insert them into the filters as they
 // send them. The stored filters admit nobody, so whatever goes wrong here fails closed.
 
-// maxInsertedBytes is the size of the passwords and API keys in one revision, counted once for each
-// filter that uses them. Above it, the remaining filters admit nobody.
-const maxInsertedBytes = 32 << 20
-
 // Filled is the variant of a resource with passwords and API keys, in the clear.
 type Filled struct {
 	*fsmpb.Resource
 	// Truncated means that maxInsertedBytes has left out some secrets.
 	Truncated bool
 
-	cost int
+	insertions []insertion
 }
 
 // Credentials fills the resources of a revision from the secrets of a state.
@@ -49,7 +45,7 @@ type Credentials struct {
 // versions change with those of the secrets. Secrets that are missing, restricted to other fleets
 // or undecryptable are left out.
 func (c Credentials) Fill(rev *fsm.Revision) (out []Filled) {
-	budget := maxInsertedBytes
+	var all []template
 	for r := range rev.Resources(fsm.TypeExtension) {
 		if !slices.ContainsFunc(r.GetReferences(), (*fsmpb.Reference).GetInserted) {
 			continue
@@ -60,31 +56,60 @@ func (c Credentials) Fill(rev *fsm.Revision) (out []Filled) {
 				secrets[x.GetName()] = x
 			}
 		}
-		filled, ok := c.Known[filledVersion(r, secrets, 0)]
-		if !ok || filled.cost > budget {
-			filled = c.fill(r, secrets, budget)
+		t := template{Resource: r, secrets: secrets, insertions: c.Known[filledVersion(r, secrets, nil)].insertions}
+		if t.insertions == nil {
+			t.insertions = findInsertions(r, secrets)
 		}
-		budget -= filled.cost
+		all = append(all, t)
+	}
+	omitted := overBudget(rev, all, maxInsertedBytes)
+	for _, t := range all {
+		filled, ok := c.Known[filledVersion(t.Resource, t.secrets, omitted[t.GetName()])]
+		if !ok {
+			filled = c.fill(t, omitted[t.GetName()])
+		}
 		out = append(out, filled)
 	}
 	return out
 }
 
+// template is a stored resource with the secrets that it may get.
+type template struct {
+	*fsmpb.Resource
+
+	secrets    map[string]*fsmpb.Secret
+	insertions []insertion
+}
+
+// secretsOf returns the distinct secrets of a filter. Their order decides which client has a shared key.
+func secretsOf(filter *corev3.TypedExtensionConfig) (names []string) {
+	for _, name := range credentials.FilterSecrets(filter.GetName()) {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // filledVersion hashes no credential, so that a version cannot confirm a guess. It differs from the
 // stored version even without secrets: a node that may be stale never replaces a variant that a proxy
 // already has, so it cannot bring back the passwords of a deleted secret.
-func filledVersion(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, omitted int) string {
+func filledVersion(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, omitted map[string]bool) string {
 	h := sha256.New()
-	_, _ = fmt.Fprintf(h, "%q %d", r.GetName(), omitted)
+	_, _ = fmt.Fprintf(h, "%q %d", r.GetName(), len(omitted))
+	for _, policy := range slices.Sorted(maps.Keys(omitted)) {
+		_, _ = fmt.Fprintf(h, " %q", policy)
+	}
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		_, _ = fmt.Fprintf(h, " %q %s", name, secrets[name].GetVersion())
 	}
 	return fsm.VariantVersion(r.GetVersion(), h.Sum(nil))
 }
 
-// fill returns the variant of a resource. It removes the secrets that it cannot decrypt from the map.
-func (c Credentials) fill(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, budget int) Filled {
-	values := map[string]keyed{}
+// fill returns the variant of a resource, in which the omitted policies admit nobody. It removes the
+// secrets that it cannot decrypt from the template.
+func (c Credentials) fill(t template, omitted map[string]bool) Filled {
+	r, secrets, values := t.Resource, t.secrets, map[string]keyed{}
 	for name, x := range secrets {
 		var secret tlsv3.Secret
 		plain, ok := c.Open(x)
@@ -93,36 +118,34 @@ func (c Credentials) fill(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, b
 		}
 		values[name] = secret.GetGenericSecret().GetSecrets()
 	}
-	out, omitted := Filled{Resource: proto.CloneOf(r)}, 0
-	out.Body = editFilters(r.GetBody(), func(filter *corev3.TypedExtensionConfig) {
-		names := credentials.FilterSecrets(filter.GetName())
-		if names == nil {
+	out := Filled{Resource: proto.CloneOf(r), Truncated: len(omitted) > 0}
+	out.Body = editFilters(r.GetBody(), func(policy string, filter *corev3.TypedExtensionConfig) {
+		names := secretsOf(filter)
+		if names == nil || omitted[policy] {
 			return
 		}
 		var used []keyed
 		for _, name := range names {
-			size := len(secrets[name].GetSealed())
-			if out.cost+size > budget {
-				omitted++
-				continue
-			}
-			out.cost, used = out.cost+size, append(used, values[name])
+			used = append(used, values[name])
 		}
 		edit(filter.GetTypedConfig(), func(f *basicauthv3.BasicAuth) { insertUsers(f, used) })
 		edit(filter.GetTypedConfig(), func(f *apikeyv3.ApiKeyAuth) { insertKeys(f, used) })
 	})
-	out.Version, out.Truncated = filledVersion(r, secrets, omitted), omitted > 0
+	out.Version = filledVersion(r, secrets, omitted)
+	if len(secrets) == len(values) { // otherwise the sizes include secrets that the version does not
+		out.insertions = t.insertions
+	}
 	return out
 }
 
 // editFilters calls change for each filter of a composite, and returns the new resource.
-func editFilters(body []byte, change func(*corev3.TypedExtensionConfig)) []byte {
+func editFilters(body []byte, change func(policy string, filter *corev3.TypedExtensionConfig)) []byte {
 	resource := &anypb.Any{TypeUrl: fsm.TypeExtension, Value: body}
 	edit(resource, func(extension *corev3.TypedExtensionConfig) {
 		edit(extension.GetTypedConfig(), func(composite *matchingv3.ExtensionWithMatcher) {
 			matches := composite.GetXdsMatcher().GetMatcherTree().GetExactMatchMap().GetMap()
 			for _, id := range slices.Sorted(maps.Keys(matches)) {
-				edit(matches[id].GetAction().GetTypedConfig(), func(a *compositev3.ExecuteFilterAction) { change(a.GetTypedConfig()) })
+				edit(matches[id].GetAction().GetTypedConfig(), func(a *compositev3.ExecuteFilterAction) { change(id, a.GetTypedConfig()) })
 			}
 		})
 	})
