@@ -71,7 +71,10 @@ func (b *builder) errorPage(p *policy, at Location, spec *policyapi.CustomRespon
 		response.ResponseHeadersToAdd = contentType(spec.ContentType)
 	}
 	body, f := b.responseBody(p.namespace, spec.Body)
-	if f != nil {
+	if f != nil && spec.Body.ValueRef != nil { // the policy stays in force, or deleting a page would lift its limits
+		f.detail += "; the policy applies without this body"
+		b.fail(&p.conditions, accepted, at.field("body"), f)
+	} else if f != nil {
 		b.reject(p, at.field("body"), f)
 	}
 	if body != "" {
