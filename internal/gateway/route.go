@@ -16,6 +16,8 @@ type route struct {
 
 	id     string
 	object metav1.Object
+	// order is the position in order of precedence.
+	order int
 	// rules are those of an HTTPRoute or GRPCRoute. The other kinds have only backends.
 	rules    []*rule
 	backends []weightedBackend
@@ -32,6 +34,8 @@ type route struct {
 	// attached to them nevertheless; see attachInvalidRoute.
 	skipped   []*listener
 	protected bool
+	// widened means that widenInvalidMatches has replaced its invalid matches.
+	widened bool
 	// policies has the route's own policies for each rule. It is empty if the fleet has none.
 	policies []listenerPolicies
 
@@ -61,7 +65,7 @@ type weightedBackend struct {
 }
 
 func (b *builder) newRoute(id string, object metav1.Object) *route {
-	r := &route{referrer: referrer{kindOf(id), object.GetNamespace()}, id: id, object: object}
+	r := &route{referrer: referrer{kindOf(id), object.GetNamespace()}, id: id, object: object, order: len(b.routeOrder)}
 	b.status[id], b.routes[id], b.routeOrder = r.status, r, append(b.routeOrder, r)
 	return r
 }

@@ -23,6 +23,7 @@ type routeKey struct {
 	variant variant
 	gateway string // its ID; the names of clusters can depend on it
 	metrics bool
+	widened bool
 	// policies is the concatenation of the rules' [routePolicies.digest].
 	policies string
 	// These are set only if the route redirects, so that other routes are encoded once for all ports.
@@ -58,7 +59,7 @@ func (x resolution) equal(y resolution) bool {
 // lookUp returns the encoded matches of a route for its current branches and variant.
 func (c *routeCache) lookUp(r *route, l *listener, encode func() []compiledMatch) []compiledMatch {
 	resolved, key := c.scratch[:0], routeKey{object: r.object, gateway: l.port.gateway.id, variant: r.variant}
-	key.metrics = l.port.gateway.routeMetrics
+	key.metrics, key.widened = l.port.gateway.routeMetrics, r.widened
 	for i := range r.branches {
 		for _, br := range r.branches[i] {
 			x := resolution{

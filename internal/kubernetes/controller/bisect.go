@@ -59,6 +59,8 @@ type bisection struct {
 type trial struct {
 	revision uint64
 	changes  []string
+	// placeholders has the IDs of those that it adds or updates.
+	placeholders []string
 	// alone is the change, if the write contained nothing else.
 	alone       *object
 	fingerprint string
@@ -72,6 +74,11 @@ type trial struct {
 func (f *fleet) newTrial(p progress, changes []string) trial {
 	// After a failure, the base is a revision that worked.
 	t := trial{changes: changes, onSpread: p.pending == "" || p.failed, onStable: p.stable, proxies: p.proxies}
+	for id, o := range f.plan.view.placeholders {
+		if !same(o, f.base[o.id]) && !slices.Contains(changes, id) {
+			t.placeholders = append(t.placeholders, o.id)
+		}
+	}
 	if len(changes) == 1 && f.plan.changesOnly(changes[0], f.base) {
 		t.alone = f.plan.postponed[changes[0]]
 		t.fingerprint = f.plan.view.fingerprint(t.alone)
@@ -152,6 +159,9 @@ func (f *fleet) recover(ctx context.Context, p progress) error {
 	t, late := f.last, !p.Spread.IsZero()
 	f.base, f.plan, f.handled, f.rolledBack = base, nil, p.To, len(base) > 0
 	f.searching, f.late = true, f.late || late
+	if len(t.changes) == 0 {
+		f.setBack(t, nil, nil)
+	}
 	// A late rollback reverts every revision that is not stable, but an abort only the last one.
 	several := late && !t.onStable && p.Restored != p.From
 	switch {
@@ -176,7 +186,7 @@ func (f *fleet) idleRoutes(ctx context.Context, base documents, revision, failed
 	idle := map[string]bool{}
 	for id, o := range base {
 		isAccepted := func(p gatewayv1.RouteParentStatus) bool { return meta.IsStatusConditionTrue(p.Conditions, accepted) }
-		if isRoute(o.kind) && !slices.ContainsFunc(decode[gatewayv1.RouteStatus](o.status).Parents, isAccepted) {
+		if isRoute(o.kind) && !isPlaceholder(o) && !slices.ContainsFunc(decode[gatewayv1.RouteStatus](o.status).Parents, isAccepted) {
 			idle[id] = true
 		}
 	}
@@ -210,10 +220,9 @@ func (f *fleet) failed(t trial, h hold) {
 func (f *fleet) refused(t trial, sent []string, err error) {
 	refusal, _ := errors.AsType[*client.Error](err)
 	located := false
-	for _, e := range refusal.Errors {
-		var i int
-		if _, err := fmt.Sscanf(e.Path, "documents[%d]", &i); err == nil && i < len(sent) && slices.Contains(t.changes, sent[i]) {
-			o := f.plan.postponed[sent[i]]
+	for id, e := range locate(refusal, sent) {
+		if slices.Contains(t.changes, id) {
+			o := f.plan.postponed[id]
 			_, field, _ := strings.Cut(e.Path, "].")
 			message := strings.TrimPrefix(field+": "+strings.TrimPrefix(e.Detail, o.id+": "), ": ")
 			f.hold(o, f.plan.view.fingerprint(o), hold{cmp.Or(e.Reason, reasonUnsupported), message}, release{})
@@ -227,6 +236,18 @@ func (f *fleet) refused(t trial, sent []string, err error) {
 		f.groups = f.groups[1:]
 	}
 	f.failed(t, hold{reasonRefused, describe(refusal)})
+}
+
+// locate returns the first error of each document in a refusal, which may be nil.
+func locate(refusal *client.Error, sent []string) map[string]*wire.FieldError {
+	located := map[string]*wire.FieldError{}
+	for _, e := range cmp.Or(refusal, &client.Error{}).Errors {
+		var i int
+		if _, err := fmt.Sscanf(e.Path, "documents[%d]", &i); err == nil && i < len(sent) && located[sent[i]] == nil {
+			located[sent[i]] = &e
+		}
+	}
+	return located
 }
 
 // isRefusal reports whether the nodes have refused a write because of its content.

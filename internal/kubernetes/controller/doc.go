@@ -14,7 +14,7 @@
 //   - proxies: run a Gateway's Envoys and renew their certificate (proxies.go).
 //
 // Envoy Gateway's policies (policy.go) are selected like other objects, but those that control access
-// fail closed (access.go, definitions.go).
+// fail closed (access.go, definitions.go), as do their held targets (placeholder.go).
 //
 // A new leader needs nothing from the previous one: it compares the cluster with the tenant, and
 // finds the held changes in the labels of the fleets.

@@ -46,6 +46,8 @@ type fleet struct {
 	// refusedStubs is keyed by ID, and sentProviders has the time of each issuer's last written discovery.
 	refusedStubs  map[string]refusedStub
 	sentProviders map[string]time.Time
+	// setbacks is keyed by the ID of a placeholder.
+	setbacks map[string]setback
 }
 
 // needs holds the names of the tenant's resources that a fleet uses, or is about to use.
@@ -240,6 +242,9 @@ func (f *fleet) setPlan(v *view, gateway *object, previous documents) {
 	for id, o := range f.base {
 		f.plan.urgent = f.plan.urgent || !same(o, f.plan.documents[id])
 	}
+	for _, o := range v.placeholders {
+		f.plan.urgent = f.plan.urgent || f.base[o.id] == nil
+	}
 	for id := range v.policies {
 		f.plan.urgent = f.plan.urgent || f.base[id] == nil && f.plan.documents[id] != nil
 	}
@@ -358,11 +363,12 @@ func (f *fleet) write(ctx context.Context, p progress, changes []string) error {
 		f.fleetQueue.Add(f.name)
 		return nil
 	}
-	if refusal, ok := errors.AsType[*client.Error](err); ok && isRefusal(err) && f.refuseStubs(upserted, describe(refusal)) {
+	refusal, _ := errors.AsType[*client.Error](err)
+	if isRefusal(err) && (f.setBack(t, upserted, refusal) || f.refuseStubs(upserted, describe(refusal))) {
 		f.wake()
 		return nil
 	}
-	if len(changes) > 0 && f.tooSlow(ctx, err) {
+	if len(changes)+len(t.placeholders) > 0 && f.tooSlow(ctx, err) {
 		f.timedOut(t)
 		f.fleetQueue.Add(f.name)
 		return nil

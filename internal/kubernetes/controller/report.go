@@ -145,6 +145,7 @@ func (f *fleet) readStatuses(ctx context.Context, r *report) error {
 func (r *report) differs(other *report, id string) bool {
 	kind := kindOf(id)
 	return kind == kindGateway || kind == kindListenerSet && r.pending != other.pending ||
+		r.holds[id].object != nil && !same(r.documents[placeholderID(id)], other.documents[placeholderID(id)]) ||
 		r.documents[id] != other.documents[id] || r.holds[id] != other.holds[id] || !bytes.Equal(r.statuses[id], other.statuses[id])
 }
 
@@ -158,6 +159,9 @@ func (r *report) about(o *object) (status json.RawMessage, held *hold, ok bool) 
 			h.message += "; its targets refuse all requests"
 		case served != nil && !isClosed(served):
 			h.message += "; the previous version is still served"
+		}
+		if r.documents[placeholderID(o.id)] != nil {
+			h.message += "; requests that only this version matches are refused, because it has access control"
 		}
 		return status, &h.hold, true
 	}

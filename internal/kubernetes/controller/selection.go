@@ -37,6 +37,8 @@ type view struct {
 	byTarget          map[string][]string
 	// problems and held say, by ID, why a policy is invalid, and why an access policy is held.
 	problems, held map[string]string
+	// placeholders has those of the held objects, by the ID of the object.
+	placeholders documents
 	// omitted has the policies that are not sent at all, and the routes that are closed because of that.
 	omitted map[string]heldObject
 	// providers has the results of OIDC discovery by issuer.
@@ -191,6 +193,7 @@ func selectDocuments(v *view, gateway *object, previous documents, accept func(i
 		}
 	}
 	s.addStubs()
+	s.addPlaceholders()
 	return s
 }
 
@@ -244,13 +247,14 @@ func (s *selection) addDependencies(o *object) {
 }
 
 // changes returns the IDs of the postponed objects, with each kind before those that need it.
-// Policies come before their targets.
+// Policies come before their targets, and those before the routes that could get their requests.
 func (s *selection) changes() []string {
 	lastFirst := slices.Concat([]string{kindService, kindPolicy, kindListenerSet, kindGateway}, policyKinds,
 		[]string{policyapi.KindHTTPRouteFilter, policyapi.KindBackend, kindConfigMap, kindGrant})
 	rank := func(id string) int { return -slices.Index(lastFirst, kindOf(id)) } // routes are not listed
+	policies := func(id string) int { return len(s.view.byTarget[id]) }
 	return slices.SortedFunc(maps.Keys(s.postponed), func(a, b string) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a, b))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(policies(b), policies(a)), strings.Compare(a, b))
 	})
 }
 

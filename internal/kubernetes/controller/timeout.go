@@ -22,6 +22,10 @@ func (f *fleet) tooSlow(ctx context.Context, err error) bool {
 
 // timedOut holds the change of a write that was too slow, or splits its changes.
 func (f *fleet) timedOut(t trial) {
+	if len(t.changes) == 0 {
+		f.setBack(t, nil, &client.Error{Detail: "the write timed out"})
+		return
+	}
 	if len(f.groups) > 0 {
 		f.groups = f.groups[1:]
 	}
