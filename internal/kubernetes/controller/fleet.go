@@ -38,6 +38,8 @@ type fleet struct {
 	// stored has the documents of the fleet's latest revision, as of the log index.
 	stored          documents
 	index, revision uint64
+	// owner is the UID in the fleet's labels. No other Gateway's secrets or documents may be written.
+	owner string
 	// base is the starting point for the next change. It is stored, except after a failure.
 	base documents
 	plan *plan
@@ -138,7 +140,7 @@ func (f *fleet) fetch(ctx context.Context) (*wire.Fleet, error) {
 		return nil, fmt.Errorf("read the fleet: %w", err)
 	}
 	if f.exists.Store(remote.Labels[labelManagedBy] == f.Name); f.exists.Load() {
-		return remote, nil
+		return f.recordOwner(ctx, remote, gateway)
 	}
 	if gateway == nil {
 		f.forget()
@@ -203,7 +205,11 @@ func (f *fleet) setStored(stored documents, index, revision uint64) {
 // makePlan writes the fleet's secrets, and compares its documents.
 func (f *fleet) makePlan(ctx context.Context) error {
 	f.dependencies.Store(nil)
-	gateway, previous := f.withDefaultBind(f.gatewayOf(f.name)), maps.Clone(f.base)
+	current := f.gatewayOf(f.name)
+	if current != nil && string(current.UID) != f.owner {
+		return errNewOwner
+	}
+	gateway, previous := f.withDefaultBind(current), maps.Clone(f.base)
 	v := f.policyView(gateway, previous)
 	v.readConfigMap = func(o *object) *object { return f.readConfigMap(ctx, o) }
 	if err := f.needCredentials(ctx, v.neededCredentials(previous)); err != nil {

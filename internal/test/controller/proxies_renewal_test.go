@@ -52,6 +52,12 @@ func TestCertificateOfManagedProxies(t *testing.T) {
 	s.patch(identity, "", "data: {tls.key: Y29ycnVwdA==}")
 	s.wantExpiryMetric(s.currentCertificate())
 
+	s.delete("Gateway/edge")
+	s.gateway()
+	uid := string(get[object](s.scenario, "Gateway/edge").UID)
+	s.awaitCertificate("the successor's certificate", func(c *x509.Certificate) bool { return pki.GatewayOf(c) == uid })
+	s.await("the fleet's owner", uid, func() string { return s.state().Labels[pki.LabelGatewayUID] })
+
 	next := t.TempDir()
 	s.ok(nil, pki.Init(next, pki.DefaultTrustDomain))
 	for _, name := range []string{"nodes.crt", "nodes.key", "proxies.crt", "proxies.key"} {
