@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // maxTranslatedBytes is the size of one change, including the resources that it generates from
@@ -63,6 +65,9 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 		}
 		return nil
 	}
+	if st.FeatureLevel() < fsm.LevelAccess && slices.ContainsFunc(ch.plan.Upsert, hasSettings) {
+		return notFinalized(fsm.LevelAccess, st)
+	}
 	// Older nodes cannot load Envoy Gateway's kinds, and would serve the routes without their policies.
 	if st.FeatureLevel() < gateway.FeaturesLevel && slices.ContainsFunc(ch.plan.Upsert, isExtension) {
 		return notFinalized(gateway.FeaturesLevel, st)
@@ -81,6 +86,11 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 func isExtension(res *fsmpb.Resource) bool {
 	kind, _, _ := strings.Cut(res.GetName(), "/")
 	return res.GetTypeUrl() == fsm.TypeDocument && document.IsExtension(kind)
+}
+
+// hasSettings reports whether a resource is a policy with the annotation or the marker for settings.
+func hasSettings(res *fsmpb.Resource) bool {
+	return isExtension(res) && bytes.Contains(res.GetBody(), []byte(`"`+policyapi.AnnotationSettings+`"`))
 }
 
 // checkFleet repeats the first checks of Apply. If the change is for the wrong fleet or revision,

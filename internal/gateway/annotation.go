@@ -37,13 +37,17 @@ func (b *builder) checkAnnotationNames(doc *document.Document) {
 		return
 	}
 	names := kinds.Annotations(kindOf(doc.ID))
-	advice := "only Gateways and Services have such annotations"
+	kind, _ := kinds.Lookup(kindOf(doc.ID))
+	isPolicy := kind.Group == kinds.EnvoyGatewayGroup && kind.Role == kinds.Policy
+	if isPolicy {
+		names = append(names, policyapi.AnnotationSettings)
+	}
+	advice := "only Gateways, Services and policies have such annotations"
 	if names != nil {
 		advice = "a " + kindOf(doc.ID) + " can have " + strings.Join(names, ", ")
 	}
-	kind, _ := kinds.Lookup(kindOf(doc.ID))
 	for _, key := range sortedKeys(values) {
-		if key == policyapi.AnnotationInvalid && kind.Group == kinds.EnvoyGatewayGroup && kind.Role == kinds.Policy {
+		if key == policyapi.AnnotationInvalid && isPolicy {
 			continue
 		}
 		if strings.HasPrefix(strings.ToLower(key), kinds.OwnPrefix) && !slices.Contains(names, key) {

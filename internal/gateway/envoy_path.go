@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -37,6 +38,8 @@ type protection struct {
 	policies string
 	// guarded means that a policy may deny a request.
 	guarded bool
+	// sendsPath means that an authorization server reads the path.
+	sendsPath bool
 }
 
 // with returns the protection of a rule that has policies, which may be nil.
@@ -46,6 +49,7 @@ func (p *protection) with(rp *routePolicies) *protection {
 	}
 	both := *p
 	both.policies, both.guarded = rp.digest, rp.guarded || rp.invalid != ""
+	both.sendsPath = slices.ContainsFunc(rp.settings, func(s *setting) bool { return s.sendsPath })
 	return &both
 }
 
@@ -111,7 +115,17 @@ func (g *generator) ambiguousPathRoute(l *listener, matches []compiledMatch) []b
 	if !escaped {
 		ambiguous += "|%2[Ff]|%5[Cc]"
 	}
-	pattern := &matcherv3.RegexMatcher{Regex: ".*(?:" + ambiguous + ").*"}
+	return g.refusePaths(".*(?:" + ambiguous + ").*")
+}
+
+// hiddenParentSegment matches the paths with a segment that Envoy keeps, but that is ".." to a server
+// which decodes escapes, even repeatedly, or drops parameters. It could lead out of the prefix of an
+// authorization server, or out of a path that the server leaves open.
+const hiddenParentSegment = `(?i).*(?:/|%(?:25)*(?:2f|5c))(?:\.|%(?:25)*2e){2}(?:(?:[/;]|%(?:25)*(?:2f|5c|3b|3f|23|00)).*)?`
+
+// refusePaths returns an encoded route that answers 400.
+func (g *generator) refusePaths(regex string) []byte {
+	pattern := &matcherv3.RegexMatcher{Regex: regex}
 	return g.marshal(&routev3.VirtualHost{Routes: []*routev3.Route{{
 		Name: fsm.GeneratedPrefix + "ambiguous-path", Action: respond(http.StatusBadRequest),
 		Match: &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_SafeRegex{SafeRegex: pattern}},

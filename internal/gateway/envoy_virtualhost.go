@@ -143,6 +143,9 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, 
 	host = append(host, first...)
 	var defaultRetry, buffers bool
 	matches := g.matchesFor(t, l, variant{hostname: hostname})
+	if slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.protection.sendsPath }) {
+		host = append(host, g.refusePaths(hiddenParentSegment)...)
+	}
 	if filtersDependOnPath(matches) {
 		host = append(host, g.ambiguousPathRoute(l, matches)...)
 		matches = g.matchesFor(t, l, variant{hostname: hostname, respell: true})

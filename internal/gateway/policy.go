@@ -28,6 +28,7 @@ type policy struct {
 	// merges means that the policy inherits the settings that it omits from its routes' listeners.
 	merges   bool
 	settings []*setting
+	extended extendedSettings
 	// invalid is the first error, or empty.
 	invalid    string
 	conditions conditions
@@ -53,6 +54,7 @@ func (b *builder) newPolicy(id string, object metav1.Object, targets *policyapi.
 		p.conditions.set(accepted, metav1.ConditionFalse, string(gatewayv1.PolicyReasonInvalid), p.invalid)
 		b.reportError(annotationAt(id, policyapi.AnnotationInvalid), failuref(gatewayv1.PolicyReasonInvalid, "%s", p.invalid))
 	}
+	b.readSettings(p)
 	return p
 }
 

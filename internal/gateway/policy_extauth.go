@@ -32,7 +32,7 @@ func (g *generator) extAuthSlot() *hcmv3.HttpFilter {
 
 func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *setting {
 	auth, at := spec.ExtAuth, specOf(p.id).field("extAuth")
-	s := &setting{name: policyapi.FeatureExtAuth}
+	s := &setting{name: policyapi.FeatureExtAuth, sendsPath: auth.HTTP != nil}
 	timeout := cmp.Or(b.positiveDuration(p, at.field("timeout"), auth.Timeout), loginTimeout)
 	var refs []policyapi.BackendRef
 	if auth.HTTP != nil {
@@ -45,13 +45,23 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 			b.advise(Warning, at.item("headersToBackend", i), "* is not a wildcard here; list each header by its name")
 		}
 	}
-	at = at.item("backendRefs", 0)
-	be, f := b.resolveServer(p.referrer, at, refs, "", auth.GRPC != nil)
+	var url string
+	var urlSettings []*corev3.HeaderValue
+	if in := p.extended.security.ExtAuth; in != nil {
+		url, urlSettings = in.URL, b.authURLSettings(p, in)
+	} else if auth.HTTP != nil && len(refs) == 1 && strings.Trim(auth.HTTP.Path, "/") == "" {
+		b.advise(Warning, at.field("path"), "without a path prefix, clients choose the endpoint of the authorization server, and one "+
+			"such as /ping admits anyone; set a prefix, or a fixed URL with `ecpctl expose --auth-url` or the setting extAuth.url")
+	}
+	server := len(refs) - 1 // it follows the marker for settings
+	refs, at = refs[server:], at.item("backendRefs", server)
+	be, f := b.resolveServer(p.referrer, at, refs, url, auth.GRPC != nil)
 	if f != nil {
 		b.reject(p, at, f)
 		return s
 	}
-	s.summary = "approval by " + be.service.id()
+	endpoint, _, _ := strings.Cut(url, "?")
+	s.summary = "approval by " + cmp.Or(endpoint, be.service.id())
 	if auth.FailOpen {
 		s.summary += ", unless it is unavailable"
 	}
@@ -60,7 +70,13 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 		authority = be.addresses[0].Host
 	}
 	s.filters = func(g *generator, t *routeTable) map[string]proto.Message {
-		config := extAuthz(auth, g.serverCluster(be, t.uses), authority, durationpb.New(timeout))
+		var config *extauthzv3.ExtAuthz
+		if url == "" {
+			config = extAuthz(auth, g.serverCluster(be, t.uses), authority, durationpb.New(timeout))
+		} else {
+			config = extAuthz(auth, g.authURLCluster(p, be, t.uses), authority, durationpb.New(timeout))
+			useAuthURL(config, urlSettings)
+		}
 		always := &xdsmatcherv3.Matcher{OnNoMatch: g.executeFilter("ext_authz", config)}
 		return map[string]proto.Message{routepolicy.ExtAuthFilter: &matchingv3.ExtensionWithMatcherPerRoute{XdsMatcher: always}}
 	}

@@ -84,6 +84,8 @@ type setting struct {
 	secrets []string
 	// strip names the request headers that clients must not set.
 	strip []string
+	// sendsPath means that an HTTP server decides on the path of each request.
+	sendsPath bool
 	// hashesAddress means that the client's address chooses the endpoint, also for a TCPRoute or TLSRoute.
 	hashesAddress bool
 	// cors is the equivalent filter of a rule.
@@ -98,6 +100,7 @@ func (s *setting) restricts() bool {
 func (b *builder) addSecurityPolicy(id string, object *document.SecurityPolicy) {
 	p := b.newPolicy(id, object, &object.Spec.Targets)
 	p.access, p.merges = true, object.Spec.MergeType != ""
+	b.checkAuthURL(p, object.Spec.ExtAuth)
 	buildSettings(b, p, &object.Spec, b.securityFeatures())
 }
 

@@ -121,7 +121,7 @@ type ExtAuth struct {
 
 // HTTPExtAuth is an authorization server that speaks HTTP.
 type HTTPExtAuth struct {
-	BackendRefs      []BackendRef `json:"backendRefs"` // exactly one
+	BackendRefs      []BackendRef `json:"backendRefs"` // exactly one, which may follow [SettingsMarker]
 	Path             string       `json:"path,omitzero"`
 	HeadersToBackend []string     `json:"headersToBackend,omitzero"`
 }

@@ -24,6 +24,9 @@ const closedGroup = "closed." + kinds.OwnGroup
 // stub returns an invalid version of a policy that has nothing but its targets in the fleet.
 func (v *view) stub(o *object, message string) *object {
 	annotations := fields{policyapi.AnnotationInvalid: truncate(message, maxLabelValue)}
+	if policyOf(o).settings != nil { // a BackendTrafficPolicy closes its targets only with the annotation
+		annotations[policyapi.AnnotationSettings] = "{}"
+	}
 	return o.withSpec(annotations, fields{"targetRefs": v.targetsOf(o)})
 }
 
@@ -135,7 +138,7 @@ func (f *fleet) refuseStubs(sent []string, message string) (found bool) {
 
 // readLevel updates l.level, unless the cluster is known to support all that the controller uses.
 func (l *leader) readLevel(ctx context.Context) error {
-	if l.level.Load() >= fsm.LevelOperations {
+	if l.level.Load() >= fsm.LevelAccess {
 		return nil
 	}
 	cluster, err := l.API.Cluster(ctx)
@@ -162,7 +165,10 @@ func (f *fleet) omitUnstorable(v *view, previous documents) {
 		return v.policies[id] == nil || hash(v.policies[id].source) != r.source || time.Since(r.since) > retryRefusedAfter
 	})
 	for id, o := range v.policies {
-		if v.unfinalized {
+		if policyOf(o).settings != nil && f.level.Load() < fsm.LevelAccess {
+			v.omitted[id] = heldObject{o, hold{reasonNotFinalized, fmt.Sprintf(
+				"%s needs feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", policyapi.AnnotationSettings, fsm.LevelAccess)}}
+		} else if v.unfinalized {
 			v.omitted[id] = heldObject{o, hold{reasonNotFinalized, fmt.Sprintf(
 				"policies need feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", fsm.LevelCanaries)}}
 		} else if r, refused := f.refusedStubs[id]; refused {

@@ -170,6 +170,9 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	if kind == kindGateway && len(settings) > 0 {
 		metadata["annotations"] = settings
 	}
+	if value, set := settings[policyapi.AnnotationSettings]; set && slices.Contains(policyKinds, kind) {
+		metadata["annotations"] = fields{policyapi.AnnotationSettings: value}
+	}
 	o.setDocument(resources[kind].APIVersion(), metadata, fields{"spec": spec})
 	o.readSpec(spec)
 	if spec == nil && kind == policyapi.KindBackend { // see [ExternalHosts.restrict]

@@ -23,6 +23,8 @@ type policy struct {
 
 	// access means that the policy's targets must never be served without it.
 	access bool
+	// settings has only [policyapi.AnnotationSettings], or is nil.
+	settings fields
 	// invalid is the message of a stub.
 	invalid string
 	// issuer is set if the policy needs OIDC discovery.
@@ -42,8 +44,11 @@ func readPolicy(o *object, spec fields) *policy {
 		Spec     policyapi.SecurityPolicySpec // the other kinds have the same fields for targets
 	}](o.document)
 	p := &policy{Targets: doc.Spec.Targets, invalid: doc.Metadata.Annotations[policyapi.AnnotationInvalid]}
+	if value, set := doc.Metadata.Annotations[policyapi.AnnotationSettings]; set {
+		p.settings = fields{policyapi.AnnotationSettings: value}
+	}
 	tls, _ := spec["tls"].(fields)
-	p.access = o.kind == policyapi.KindSecurityPolicy || p.invalid != "" ||
+	p.access = o.kind == policyapi.KindSecurityPolicy || p.invalid != "" || p.settings != nil ||
 		spec["clientIPDetection"] != nil || tls["clientValidation"] != nil
 	p.selectors = decode[struct{ Spec selectors }](o.document).Spec.TargetSelectors
 	p.selectorErr = runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(
@@ -155,7 +160,7 @@ func (o *object) withTargets(refs []policyapi.TargetRef) *object {
 	delete(spec, "targetRef")
 	delete(spec, "targetSelectors")
 	spec["targetRefs"] = decode[any](encode(refs))
-	return o.withSpec(nil, spec)
+	return o.withSpec(policyOf(o).settings, spec)
 }
 
 // policiesFor returns the policies that name an object, which may be nil, or one of its parents.

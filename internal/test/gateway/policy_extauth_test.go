@@ -56,16 +56,16 @@ func (policies) ExtAuth() []scenario {
 			authv3.RegisterAuthorizationServer(authorizer, grpcAuthorizer{})
 			f.serve(t, "grpc-auth", authorizer)
 		},
-		documents: httpGateway + `metadata: {annotations: {ecp.internal/allow: underscores}}
+		documents: httpGateway + `metadata: {annotations: {ecp.internal/allow: "underscores,escaped-slashes"}}
 --- Backend grpc-auth
 endpoints: [{ip: {address: 127.0.0.1, port: <port of grpc-auth>}}]
 ` + policy("http", "headersToExtAuth: [X-Token], http: {"+server+", path: /check, headersToBackend: [Remote-User, X-Auth-Groups, Cookie]}") +
 			policy("unlisted", "http: {"+server+", headersToBackend: [X-*]}") +
-			policy("slow", "headersToExtAuth: [X-Token], timeout: 50ms, http: {"+server+"}") +
-			policy("down", "http: {"+down+"}") +
-			policy("open", "failOpen: true, http: {"+down+", headersToBackend: [Remote-User]}") +
+			policy("slow", "headersToExtAuth: [X-Token], timeout: 50ms, http: {"+server+", path: /check}") +
+			policy("down", "headersToExtAuth: [Content-Type], http: {"+down+", path: /check}") +
+			policy("open", "failOpen: true, http: {"+down+", path: /check, headersToBackend: [Remote-User]}") +
 			policy("grpc", "grpc: {backendRefs: [{"+toBackend+"grpc-auth}]}"),
-		warnings: []string{"headersToBackend[0]"},
+		warnings: []string{"headersToBackend[0]", "without a path prefix"},
 		await: []call{
 			{url: "http://http.test/", header: ann, want: "a"},
 			{url: "http://grpc.test/", header: ann, want: "a", sawHeader: headers{"Remote-User: ann"}},
@@ -78,6 +78,12 @@ endpoints: [{ip: {address: 127.0.0.1, port: <port of grpc-auth>}}]
 			{url: "http://http.test/", header: append(forged, "X-Token: anonymous"), want: "a", sawHeader: headers{
 				"Remote-User", "Remote_User", "X-Auth-Groups", "X-Auth_Groups", "Cookie: a=b",
 			}},
+			{url: "http://http.test/admin/x/..%2f..%2f..%2fhealthz", header: ann, want: "400"},
+			{url: "http://http.test/%2e%2E%5Chealthz", header: ann, want: "400"},
+			{url: "http://http.test/%2f..;/healthz", header: ann, want: "400"},
+			{url: "http://http.test/%252e%252e/healthz", header: ann, want: "400"},
+			{url: "http://http.test/%2F..?x", header: ann, want: "400"},
+			{url: "http://http.test/a%2Fb/1..2/...?x=/../", header: ann, want: "a"},
 			{url: "ws://down.test/", want: "403"},
 			{url: "ws://http.test/", header: ann, want: "a"},
 			{url: "http://unlisted.test/", header: ann, want: "302"},

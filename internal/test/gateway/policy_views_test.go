@@ -77,7 +77,7 @@ func (policies) Views() []scenario {
 			"jwt", wire.CauseJWT,
 			call{want: "401"},
 		},
-		{security, "v-server", "extAuth: {http: {backendRefs: [{name: refuser, port: 80}]}}", "ext_auth", wire.CauseExtAuth, call{want: "404"}},
+		{security, "v-server", "extAuth: {http: {backendRefs: [{name: refuser, port: 80}], path: /a}}", "ext_auth", wire.CauseExtAuth, call{want: "404"}},
 		{
 			security, "v-address", "authorization: {rules: [{action: Allow, principal: {clientCIDRs: [192.0.2.0/24]}}]}",
 			"allow_list", wire.CauseDenied,

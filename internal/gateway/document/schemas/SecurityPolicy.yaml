@@ -138,7 +138,14 @@ properties:
             type: object
             required: [backendRefs]
             properties:
-              backendRefs: *backendRefs
+              backendRefs:
+                type: array
+                minItems: 1
+                maxItems: 2
+                items: *backendRef
+                x-kubernetes-validations:
+                  - rule: size(self) < 2 || self[0].name == 'ecp.internal/settings'
+                    message: must have at most 1 item
               path: {type: string, maxLength: 1024, pattern: '^(/[!-~]*)?$'}
               headersToBackend: *tokens
           grpc: {type: object, required: [backendRefs], properties: {backendRefs: *backendRefs}}

@@ -65,7 +65,7 @@ x-definitions:
     type: array
     minItems: 1
     maxItems: 1
-    items:
+    items: &backendRef
       type: object
       required: [name]
       properties:

@@ -1,0 +1,33 @@
+package policyapi
+
+// AnnotationSettings holds the settings of a policy that Envoy Gateway's kinds lack, as a JSON object.
+// They cannot be in the spec, because Kubernetes removes the fields that a CRD does not define.
+//
+// Older controllers and other implementations ignore the annotation. Three rules keep that safe:
+//
+//   - References to other objects stay in the spec.
+//   - A setting that decides who is admitted also needs [SettingsMarker] in the spec.
+//   - A policy with the annotation is an access policy, so an unknown setting closes its targets.
+//
+// A new setting needs a new feature level.
+const AnnotationSettings = "ecp.internal/settings"
+
+// SettingsMarker is the name of a Backend that cannot exist. A reference to it makes a policy invalid
+// wherever [AnnotationSettings] is lost or ignored.
+const SettingsMarker = AnnotationSettings
+
+// SecuritySettings is the value of [AnnotationSettings] on a SecurityPolicy.
+type SecuritySettings struct {
+	ExtAuth *ExtAuthSettings `json:"extAuth,omitzero"`
+}
+
+// TrafficSettings is the value of [AnnotationSettings] on a BackendTrafficPolicy.
+type TrafficSettings struct{}
+
+// ExtAuthSettings makes an HTTP authorization server use the protocol of nginx, Caddy and Traefik.
+type ExtAuthSettings struct {
+	// URL has the Host header, path and query of each check. The spec says where to connect.
+	URL string `json:"url"`
+	// SignIn is the URL or path to which a 401 redirects.
+	SignIn string `json:"signIn,omitzero"`
+}
