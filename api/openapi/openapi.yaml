@@ -2985,7 +2985,9 @@ components:
         access_log: {type: array, description: The access logs of the Gateway, items: {type: string}}
         basic_auth_user: {type: array, description: 'All users of basic authentication', items: {type: string}}
         allow: {type: array, description: 'The only addresses and CIDR ranges whose clients are admitted', items: {type: string}}
-        forward_auth: {type: string, description: 'The URL of a server that must admit each request'}
+        auth_url: {type: string, description: 'The URL that must admit each request with a 2xx, as in nginx, Caddy and Traefik. It excludes `forward_auth`, and needs feature level 16'}
+        auth_signin: {type: string, description: 'The URL or path to which clients are redirected when `auth_url` responds with 401'}
+        forward_auth: {type: string, description: 'Like `auth_url`, with Envoy''s protocol: the request''s path is appended, and only 200 admits'}
         forward_auth_header: {type: array, description: 'The headers of that server''s response that the backend gets, instead of `Remote-User`, `-Groups`, `-Email` and `-Name`', items: {type: string}}
         oidc_issuer: {type: string, description: 'The OpenID Connect provider at which visitors must sign in'}
         oidc_client_id: {type: string}
@@ -3020,7 +3022,9 @@ components:
         access_log: {type: array, nullable: true, description: 'Any of `stdout`, `json` and `otlp`, for all sites of a Gateway that was created for sites', items: {type: string}}
         basic_auth_user: {type: array, nullable: true, description: 'All users of basic authentication. Each new user gets a random password, and the others keep theirs. `null` removes basic authentication', items: {type: string}}
         allow: {type: array, nullable: true, description: 'The only addresses and CIDR ranges whose clients are admitted', items: {type: string}}
-        forward_auth: {type: string, nullable: true, description: 'The URL of a server that must admit each request'}
+        auth_url: {type: string, nullable: true, description: 'The URL that must admit each request with a 2xx, as in nginx, Caddy and Traefik. It excludes `forward_auth`, and needs feature level 16'}
+        auth_signin: {type: string, nullable: true, description: 'The URL or path to which clients are redirected when `auth_url` responds with 401'}
+        forward_auth: {type: string, nullable: true, description: 'Like `auth_url`, with Envoy''s protocol: the request''s path is appended, and only 200 admits'}
         forward_auth_header: {type: array, nullable: true, description: 'The headers of that server''s response that the backend gets, instead of `Remote-User`, `-Groups`, `-Email` and `-Name`', items: {type: string}}
         oidc_issuer: {type: string, nullable: true, description: 'The OpenID Connect provider at which visitors must sign in. A new issuer needs the client ID, the client secret and `oidc_providers`. `null` removes all OIDC settings'}
         oidc_client_id: {type: string, nullable: true}

@@ -50,6 +50,10 @@ type SiteSpec struct {
 	// BackendCA has the PEM certificates that verify https:// targets, in place of the system's.
 	BackendCA       string `json:"backend_ca,omitempty"`
 	BackendInsecure bool   `json:"backend_insecure,omitempty"`
+	// AuthURL is an alternative to ForwardAuth with the protocol of nginx, Caddy and Traefik: every
+	// check is a GET for this URL. If it gets 401, the client is redirected to AuthSignin.
+	AuthURL    string `json:"auth_url,omitempty"`
+	AuthSignin string `json:"auth_signin,omitempty"`
 }
 
 // SiteTLS says how a site gets its certificate.

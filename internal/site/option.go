@@ -89,7 +89,7 @@ func normalizeOptions(patch *wire.SitePatch, fail failFunc) {
 func (s site) readOptions(spec *wire.SiteSpec) {
 	documents := map[string]object{}
 	for _, kind := range []string{security, traffic, backendKind} {
-		documents[kind] = get[object](s.decode(s.id(kind)), "spec")
+		documents[kind] = s.optionSpec(kind)
 	}
 	for _, o := range options() {
 		if from := documents[o.kind]; from != nil {
@@ -102,7 +102,7 @@ func (s site) readOptions(spec *wire.SiteSpec) {
 func (p *Plan) writeOptions() error {
 	v := valuesOf(p.patch)
 	for _, kind := range []string{security, traffic, backendKind} {
-		spec, named := get[object](p.after.decode(p.after.id(kind)), "spec"), false
+		spec, named := p.after.optionSpec(kind), false
 		if spec == nil {
 			spec = object{}
 		}
@@ -137,12 +137,13 @@ func (p *Plan) writeOptions() error {
 // Policies have a label of their own, because a released ecpctl deletes the documents with the
 // site's label that it does not know.
 func (p *Plan) writeSpec(kind string, spec object) error {
+	annotation := takeSettings(spec)
 	id, settings := p.after.id(kind), len(spec)
 	if spec["targetRefs"] != nil {
 		settings--
 	}
 	switch {
-	case settings == 0:
+	case settings == 0 && annotation == "":
 		p.remove(id)
 	case p.after.own(id) != nil:
 		p.edit(id, func(o object) { o["spec"] = spec })
@@ -152,8 +153,11 @@ func (p *Plan) writeSpec(kind string, spec object) error {
 			target["sectionName"] = section
 		}
 		spec["targetRefs"] = []object{target}
-		return p.createWith(policyapi.LabelExposePolicy, id, spec)
+		if err := p.createWith(policyapi.LabelExposePolicy, id, spec); err != nil {
+			return err
+		}
 	}
+	p.annotate(id, policyapi.AnnotationSettings, annotation)
 	return nil
 }
 

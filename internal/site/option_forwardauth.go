@@ -13,14 +13,16 @@ import (
 
 var headerName = regexp.MustCompile(`^[-_A-Za-z0-9]{1,256}$`)
 
-// forwardAuthOption has a server admit each request.
+// forwardAuthOption has a server admit each request, with the protocol of Envoy (forward_auth) or that
+// of nginx (auth_url).
 func forwardAuthOption() option {
 	return option{
-		fields: []string{"forward_auth", "forward_auth_header"}, kind: security, path: "extAuth",
+		fields: []string{"forward_auth", "auth_url", "auth_signin", "forward_auth_header"}, kind: security, path: "extAuth",
 		normalize: func(patch *wire.SitePatch, fail failFunc) {
-			if _, _, err := parseAuthURL(patch.ForwardAuth); patch.ForwardAuth != "" && err != nil {
+			if _, _, err := parseForwardAuth(patch.ForwardAuth); patch.ForwardAuth != "" && err != nil {
 				fail("forward_auth", "%v", err)
 			}
+			checkAuthURL(patch, fail)
 			for _, name := range patch.ForwardAuthHeader {
 				if !headerName.MatchString(name) {
 					fail("forward_auth_header", "must be the whole name of a header, such as Remote-User, not %.60q", name)
@@ -32,7 +34,9 @@ func forwardAuthOption() option {
 			if !s.usesAuthBackend(http) || len(addresses) != 1 {
 				return
 			}
-			if to.ForwardAuth = addresses[0] + get[string](http, "path"); !usesTLS(to.ForwardAuth) {
+			if settings := authURLSettings(from); settings != nil {
+				to.AuthURL, to.AuthSignin = get[string](settings, "url"), get[string](settings, "signIn")
+			} else if to.ForwardAuth = addresses[0] + get[string](http, "path"); !usesTLS(to.ForwardAuth) {
 				to.ForwardAuth = "http://" + to.ForwardAuth
 			}
 			if headers := texts(http, "headersToBackend"); !slices.Equal(headers, defaultAuthHeaders()) {
@@ -51,11 +55,14 @@ func (s site) authBackendID() string { return wire.DocumentID(backendKind, "", s
 
 func (s site) usesAuthBackend(http object) bool {
 	refs := list(http, "backendRefs")
+	if len(refs) == 2 && refs[0]["name"] == policyapi.SettingsMarker {
+		refs = refs[1:]
+	}
 	return len(refs) == 1 && refs[0]["kind"] == backendKind && refs[0]["name"] == s.name("-auth")
 }
 
-// parseAuthURL returns the server as a target, and the prefix for the paths of requests.
-func parseAuthURL(text string) (target, path string, err error) {
+// parseForwardAuth returns the server as a target, and the prefix for the paths of requests.
+func parseForwardAuth(text string) (target, path string, err error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
@@ -71,17 +78,21 @@ func parseAuthURL(text string) (target, path string, err error) {
 }
 
 func (p *Plan) writeForwardAuth(to object) error {
-	in := p.patch
-	if p.resets("forward_auth") {
+	in, stored := p.patch, authField(to)
+	switch {
+	case in.ForwardAuth != "" || in.AuthURL != "":
+		if err := p.writeAuthServer(to, stored); err != nil {
+			return err
+		}
+	case p.resets(stored):
 		delete(to, "extAuth")
+		delete(get[object](to, settingsField), "extAuth")
 		if name := p.after.name("-auth"); !p.isNamedByOthers(name) {
 			p.remove(p.after.authBackendID())
 		}
 	}
-	if in.ForwardAuth != "" {
-		if err := p.writeAuthServer(to); err != nil {
-			return err
-		}
+	if err := p.writeSignIn(authURLSettings(to)); err != nil {
+		return err
 	}
 	switch http := get[object](to, "extAuth", "http"); {
 	case http == nil && in.ForwardAuthHeader != nil:
@@ -104,19 +115,40 @@ func (p *Plan) isNamedByOthers(name string) bool {
 	return false
 }
 
-func (p *Plan) writeAuthServer(to object) error {
-	if !p.after.usesAuthBackend(get[object](to, "extAuth", "http")) {
-		if to["extAuth"] != nil && !p.change.Force {
-			return p.edited("forward_auth", "%s sends its checks to a backend that expose did not create", p.after.id(security))
-		}
-		ref := objectRef{Kind: backendKind, Name: p.after.name("-auth")}
-		to["extAuth"] = object{
-			"headersToExtAuth": []string{"cookie", "accept", "x-forwarded-for", "x-forwarded-proto"},
-			"http":             object{"backendRefs": []object{ref.backendRef()}, "headersToBackend": defaultAuthHeaders()},
+// writeAuthServer writes forward_auth or auth_url. Replacing one with the other keeps the headers that
+// the backend trusts.
+func (p *Plan) writeAuthServer(to object, stored string) error {
+	field, own := "forward_auth", p.after.usesAuthBackend(get[object](to, "extAuth", "http"))
+	if p.patch.AuthURL != "" {
+		field = "auth_url"
+	}
+	switch {
+	case to["extAuth"] == nil || p.resets(stored):
+	case field != stored:
+		return invalid(field, "the site already has forward authentication with the other protocol; to replace it, "+
+			"add --without %s (in the API, set %s to null)", strings.ReplaceAll(stored, "_", "-"), stored)
+	case !own && !p.change.Force:
+		return p.edited(field, "%s sends its checks to a backend that expose did not create", p.after.id(security))
+	}
+	if !own {
+		to["extAuth"] = object{"http": object{"headersToBackend": defaultAuthHeaders()}}
+	}
+	auth, server := at(to, "extAuth"), objectRef{Kind: backendKind, Name: p.after.name("-auth")}.backendRef()
+	http := at(auth, "http")
+	var target, path string // Normalize has checked both URLs
+	if field == "auth_url" {
+		target, _ = authURLTarget(p.patch.AuthURL)
+		at(at(to, settingsField), "extAuth")["url"] = p.patch.AuthURL
+		http["backendRefs"] = []object{objectRef{Kind: backendKind, Name: policyapi.SettingsMarker}.backendRef(), server}
+		delete(auth, "headersToExtAuth")
+	} else {
+		target, path, _ = parseForwardAuth(p.patch.ForwardAuth)
+		delete(get[object](to, settingsField), "extAuth")
+		if !own || field != stored {
+			http["backendRefs"] = []object{server}
+			auth["headersToExtAuth"] = []string{"cookie", "accept", "x-forwarded-for", "x-forwarded-proto"}
 		}
 	}
-	target, path, _ := parseAuthURL(p.patch.ForwardAuth) // Normalize has checked it
-	http := get[object](to, "extAuth", "http")
 	if http["path"] = path; path == "" {
 		delete(http, "path")
 	}

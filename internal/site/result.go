@@ -76,6 +76,9 @@ func (p *Plan) locate(errs []wire.FieldError, byField bool) []wire.FieldError {
 // field returns the field of the request that owns a path in one of the plan's documents, or "".
 func (p *Plan) field(id, path string) string {
 	kind, _, _ := splitID(id)
+	if id == p.after.authBackendID() || id == p.after.id(security) && strings.HasPrefix(path, "spec.extAuth") {
+		return authField(p.after.optionSpec(security))
+	}
 	for _, o := range options() {
 		if id == p.after.id(o.kind) && strings.HasPrefix(path, "spec."+o.path) {
 			return o.fields[0]
@@ -83,8 +86,6 @@ func (p *Plan) field(id, path string) string {
 	}
 	https := slices.IndexFunc(p.after.find(id).Spec.Listeners, func(l listener) bool { return l.Name == httpsListener })
 	switch {
-	case id == p.after.authBackendID():
-		return "forward_auth"
 	case kind == "ConfigMap":
 		return "backend_ca"
 	case kind == backendKind:
