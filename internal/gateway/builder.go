@@ -92,7 +92,7 @@ func sortByPrecedence(docs []*document.Document) {
 	}
 	all := make([]dated, len(docs))
 	for i, doc := range docs {
-		all[i] = dated{created(doc), doc}
+		all[i] = dated{created(doc.Object), doc}
 	}
 	slices.SortFunc(all, func(x, y dated) int {
 		if x.created != y.created {
@@ -107,8 +107,8 @@ func sortByPrecedence(docs []*document.Document) {
 
 // created returns a document's creation time. A document without one counts as the newest, as it
 // would be if it were applied to the cluster that the others came from.
-func created(doc *document.Document) int64 {
-	if t := doc.Object.GetCreationTimestamp(); !t.IsZero() {
+func created(object metav1.Object) int64 {
+	if t := object.GetCreationTimestamp(); !t.IsZero() {
 		return t.Unix()
 	}
 	return math.MaxInt64
@@ -168,6 +168,16 @@ func (b *builder) build() error {
 	}
 	if err := b.attachPolicies(); err != nil {
 		return err
+	}
+	for _, r := range b.routeOrder {
+		b.widenInvalidMatches(r)
+	}
+	for _, doc := range slices.Concat(b.byKind["Gateway"], b.byKind["ListenerSet"]) {
+		p := b.parents[doc.ID]
+		p.summarizeListeners()
+		for _, l := range p.listeners {
+			b.closeHostname(l)
+		}
 	}
 	b.noteUnusedPolicies()
 	b.adviseOnSiteRoutes()

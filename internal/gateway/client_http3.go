@@ -18,22 +18,10 @@ import (
 )
 
 // servesHTTP3 is false for a listener that validates client certificates, which Envoy's QUIC would skip.
-func (l *listener) servesHTTP3() bool { return l.servesHTTP3With(l.clients) }
+func (l *listener) servesHTTP3() bool { return l.servesHTTP3With(l.clients) && !l.udpTaken }
 
 func (l *listener) servesHTTP3With(spec *clientSpec) bool {
 	return spec != nil && spec.HTTP3 != nil && l.Protocol == gatewayv1.HTTPSProtocolType && l.clientCA == nil
-}
-
-// checkHTTP3 rejects a listener's policy and returns false if its UDP port is taken.
-func (b *builder) checkHTTP3(p *policy, l *listener) bool {
-	if !l.servesHTTP3With(clientSpecOf(p)) {
-		return true
-	}
-	other := cmp.Or(b.ports[portKey{"udp", l.port.number}], b.bound[portKey{"udp", l.port.boundPort()}])
-	if other != nil {
-		b.rejectClient(p, "http3", "HTTP/3 needs UDP port %d, which listener %s of %s uses", l.Port, other.first.Name, other.first.parent.id)
-	}
-	return other == nil
 }
 
 // altSvc returns the response header that advertises HTTP/3, or "".
@@ -67,7 +55,9 @@ func (g *generator) addQUICListener(q *quicListener, p *port, tcp *listenerv3.Li
 // addQUICChain converts the TCP chain of an HTTPS listener, so that both have the same routes and filters.
 func (g *generator) addQUICChain(q *quicListener, l *listener, routes *routeTable) {
 	if !l.servesHTTP3() {
-		if l.clients != nil && l.clients.HTTP3 != nil {
+		if l.udpTaken {
+			g.advise(Warning, l.at, "this listener does not serve HTTP/3, because another listener uses UDP port %d", l.Port)
+		} else if l.clients != nil && l.clients.HTTP3 != nil {
 			g.advise(Warning, specOf(firstValid(g.clientPolicies(l)).id).field("http3"),
 				"listener %s of %s does not serve HTTP/3, because it validates client certificates", l.Name, l.parent.id)
 		}

@@ -76,6 +76,12 @@ func (g *generator) filterChains(p *port, uses *usage, quic *quicListener) (chai
 	if p.first.Protocol == gatewayv1.HTTPProtocolType {
 		return []*listenerv3.FilterChain{g.httpChain(p.serving[0], g.addHTTPRoutes(p), uses)}
 	}
+	for hostname, l := range p.closed { // without filters, Envoy closes the connection
+		match := &listenerv3.FilterChainMatch{ServerNames: []string{hostname}}
+		chains = append(chains, &listenerv3.FilterChain{Name: hostname, FilterChainMatch: match})
+		uses.documents = append(uses.documents, l.parent.id)
+		g.chargeMessage(chains[len(chains)-1])
+	}
 	nested := p.nestedHostnames()
 	for _, l := range p.serving {
 		switch {

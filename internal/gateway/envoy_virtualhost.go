@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -73,7 +74,7 @@ func appendField[T string | []byte](to []byte, field protowire.Number, value T) 
 func (g *generator) addHTTPRoutes(p *port) *routeTable {
 	t := g.newRouteTable(p.serving[0], p.resourceName())
 	challenges := g.challengeNames()
-	hostnames := sortedKeys(challenges)
+	hostnames := append(sortedKeys(challenges), sortedKeys(p.closed)...)
 	for _, l := range p.serving {
 		hostnames = append(hostnames, l.hostnames()...)
 	}
@@ -122,7 +123,7 @@ func (g *generator) addHTTPSRoutes(l *listener, nested []string) *routeTable {
 // nestedHostnames maps the wildcard of each serving listener to the other hostnames that it covers.
 func (p *port) nestedHostnames() map[string][]string {
 	nested := map[string][]string{}
-	for _, l := range p.serving {
+	for _, l := range slices.AppendSeq(slices.Clip(p.serving), maps.Values(p.closed)) {
 		for pattern := range covering(l.hostname) {
 			if pattern != l.hostname && p.claims[pattern] != nil {
 				nested[pattern] = append(nested[pattern], l.hostname)
@@ -136,7 +137,7 @@ func (p *port) nestedHostnames() map[string][]string {
 // encoded routes that precede the listener's.
 func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, first []byte) {
 	name := hostname
-	if l != nil && l.port.gateway.routeMetrics {
+	if l != nil && l.parent.gateway.routeMetrics {
 		name = statName(hostname)
 	}
 	host := appendField(appendField(g.scratch[:0], fieldHostName, name), fieldHostDomains, hostname)
@@ -171,7 +172,7 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, 
 // host, so the matches of all wildcards that cover the hostname follow its own. The result is valid
 // until the next call.
 func (g *generator) matchesFor(t *routeTable, l *listener, v variant) (matches []compiledMatch) {
-	if l == nil {
+	if l == nil || !l.serves() {
 		return nil
 	}
 	pending, matches := 0, g.matches[:0]

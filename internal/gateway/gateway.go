@@ -15,6 +15,9 @@ type parent struct {
 	referrer
 
 	id string
+	// order is the position in order of precedence.
+	order   int
+	created int64
 	// gateway is nil for a ListenerSet that no Gateway has admitted.
 	gateway    *gateway
 	listeners  []*listener
@@ -45,7 +48,7 @@ type gateway struct {
 func (b *builder) addGateway(id string, object *gatewayv1.Gateway) {
 	settings, errs := kinds.ParseGateway(object.Annotations)
 	g := &gateway{
-		parent:          parent{referrer: referrer{"Gateway", object.Namespace}, id: id},
+		parent:          parent{referrer: referrer{"Gateway", object.Namespace}, id: id, order: len(b.parents), created: created(object)},
 		GatewaySettings: settings,
 		name:            object.Name, tls: ptr.Deref(object.Spec.TLS, gatewayv1.GatewayTLSConfig{}),
 		passThrough:  object.Labels[kinds.LabelPassThrough] == "true",

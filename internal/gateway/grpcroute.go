@@ -91,6 +91,9 @@ func grpcWebPreflight(call *routev3.RouteMatch) *routev3.RouteMatch {
 	return &routev3.RouteMatch{PathSpecifier: call.PathSpecifier, Headers: headers}
 }
 
+// matchesNothing replaces an invalid pattern for a service or method.
+const matchesNothing = `\b\B`
+
 // namePattern returns the pattern for a service or method as part of the pattern for a path. Anchors
 // could never match there, so they are removed. An invalid pattern matches nothing.
 func (b *builder) namePattern(x *rule, at Location, pattern string) string {
@@ -100,7 +103,7 @@ func (b *builder) namePattern(x *rule, at Location, pattern string) string {
 	inner, err := b.regexes.unanchored.get(pattern, withoutAnchors)
 	if err != nil {
 		b.rejectValue(x, at, "%v; the syntax is that of RE2", err)
-		return `\b\B`
+		return matchesNothing
 	}
 	return "(?:" + inner + ")"
 }

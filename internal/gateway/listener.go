@@ -36,6 +36,8 @@ type listener struct {
 	// clients is the spec of the most specific valid ClientTrafficPolicy, or nil. It is not that of client
 	// while that is an invalid access policy.
 	clients *clientSpec
+	// udpTaken means that a UDP listener has the port that HTTP/3 would need.
+	udpTaken bool
 
 	// routes holds the attached routes by the hostname that they declare, in order of precedence.
 	routes         map[string][]*route
@@ -65,7 +67,6 @@ func (b *builder) addListeners(p *parent, specs []gatewayv1.Listener) {
 		p.listeners = append(p.listeners, l)
 	}
 	b.rejectConflicts(p)
-	var invalid []string
 	for _, l := range p.listeners {
 		if !l.conditions.failed(accepted) && !p.gateway.rejected {
 			b.claimPort(l)
@@ -75,12 +76,22 @@ func (b *builder) addListeners(p *parent, specs []gatewayv1.Listener) {
 			l.conditions.set(programmed, metav1.ConditionFalse, string(gatewayv1.ListenerReasonInvalid), "the listener is not accepted")
 		}
 		if !l.serves() {
-			invalid = append(invalid, string(l.Name))
 			continue
 		}
 		l.port.serving = append(l.port.serving, l)
 		for _, secret := range l.secrets {
 			b.env.lookUpChallenges(secret)
+		}
+	}
+}
+
+// summarizeListeners sets the conditions that depend on a parent's listeners. A Gateway must precede
+// its ListenerSets.
+func (p *parent) summarizeListeners() {
+	var invalid []string
+	for _, l := range p.listeners {
+		if !l.serves() {
+			invalid = append(invalid, string(l.Name))
 		}
 	}
 	if invalid != nil {
@@ -89,6 +100,12 @@ func (b *builder) addListeners(p *parent, specs []gatewayv1.Listener) {
 			status = metav1.ConditionFalse
 		}
 		p.conditions.set(accepted, status, string(gatewayv1.GatewayReasonListenersNotValid), "invalid listeners: "+strings.Join(invalid, ", "))
+	}
+	if p.kind == "ListenerSet" && !p.conditions.failed(accepted) {
+		p.gateway.attachedSets++
+		if c := p.gateway.conditions.find(accepted); c != nil {
+			c.Status = metav1.ConditionTrue // it has valid listeners now, even if none is its own
+		}
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 // addListenerSet appends the listeners of a ListenerSet to those of its Gateway.
 func (b *builder) addListenerSet(id string, object *gatewayv1.ListenerSet) {
-	p := &parent{referrer: referrer{"ListenerSet", object.Namespace}, id: id}
+	p := &parent{referrer: referrer{"ListenerSet", object.Namespace}, id: id, order: len(b.parents), created: created(object)}
 	b.parents[id], b.status[id] = p, p.listenerSetStatus
 	var f *failure
 	if p.gateway, f = b.admitListenerSet(p, object.Spec.ParentRef); f != nil {
@@ -22,12 +22,6 @@ func (b *builder) addListenerSet(id string, object *gatewayv1.ListenerSet) {
 		listeners[i] = gatewayv1.Listener(entry)
 	}
 	b.addListeners(p, listeners)
-	if !p.conditions.failed(accepted) {
-		p.gateway.attachedSets++
-		if c := p.gateway.conditions.find(accepted); c != nil {
-			c.Status = metav1.ConditionTrue // it has valid listeners now, even if none is its own
-		}
-	}
 }
 
 // admitListenerSet returns the Gateway that a ListenerSet may attach to.

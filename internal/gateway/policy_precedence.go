@@ -38,6 +38,7 @@ func (b *builder) inheritPolicies() {
 			l.clients = clientSpecOf(firstValid(b.clientPolicies(l)))
 		}
 	}
+	b.attachInvalidRoutes()
 	for _, r := range b.routeOrder {
 		if len(r.listeners) == 0 {
 			continue

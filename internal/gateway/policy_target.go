@@ -24,7 +24,8 @@ type labelKey struct{ kind, namespace, key, value string }
 // attachPolicies resolves the targets of all policies, and decides which policy applies where.
 func (b *builder) attachPolicies() error {
 	if len(b.policies) == 0 {
-		return nil
+		b.attachInvalidRoutes()
+		return b.checkLimits()
 	}
 	for _, p := range b.policies {
 		b.attachToTargets(p)
@@ -34,7 +35,7 @@ func (b *builder) attachPolicies() error {
 	}
 	b.settleClientPolicies()
 	b.inheritPolicies()
-	return nil
+	return b.checkLimits()
 }
 
 // claim is a target of a policy that exists.
@@ -88,16 +89,6 @@ func (b *builder) attachToTargets(p *policy) {
 			p.under(wire.DocumentID(ref.Kind, p.namespace, ref.Name))
 		}
 	}
-}
-
-// attachInvalidRoute attaches a route that has a SecurityPolicy although all of its rules are invalid, so
-// that its requests fail. Otherwise a less specific route would serve them without the policy.
-func (b *builder) attachInvalidRoute(r *route) {
-	for _, l := range r.skipped {
-		r.protected = true
-		b.attachToListener(r, l, r.hostnames())
-	}
-	r.skipped = nil
 }
 
 // checkTargetKind reports whether a policy can attach to a kind.

@@ -44,16 +44,21 @@ type port struct {
 	// covered counts, for each wildcard, the claims that it covers other than its own.
 	covered map[string]int
 	serving []*listener
+	// closed has, by hostname, the invalid listeners whose traffic is refused; see closeHostname.
+	closed map[string]*listener
 }
 
 // boundPort returns the port that Envoy listens on.
 func (p *port) boundPort() uint32 { return p.number + p.gateway.PortOffset }
 
-// listenerFor returns the most specific listener that serves a hostname, or nil. Only its routes
-// receive that hostname's traffic.
+// listenerFor returns the most specific listener that serves or closes a hostname, or nil. Only its
+// routes receive that hostname's traffic.
 func (p *port) listenerFor(hostname string) *listener {
 	for pattern := range covering(hostname) {
 		if l := p.claims[pattern]; l != nil && l.serves() {
+			return l
+		}
+		if l := p.closed[pattern]; l != nil {
 			return l
 		}
 	}
@@ -70,11 +75,16 @@ func (p *port) overlaps(l *listener) bool {
 	return p.covered[l.hostname] > 0
 }
 
+// sharesPort reports whether the protocols of two listeners can use one port.
+func sharesPort(l, other *listener) bool {
+	return l.Protocol == other.Protocol || l.usesTLS() && other.usesTLS()
+}
+
 // conflict returns why two listeners on one port cannot be told apart, or nil if they can.
 func conflict(l, other *listener) *failure {
 	switch {
 	case other == nil:
-	case l.Protocol != other.Protocol && (!l.usesTLS() || !other.usesTLS()):
+	case !sharesPort(l, other):
 		return failuref(gatewayv1.ListenerReasonProtocolConflict,
 			"listener %s of %s uses port %d for protocol %s", other.Name, other.parent.id, l.Port, other.Protocol)
 	case l.hostname == other.hostname:
@@ -145,7 +155,10 @@ func (b *builder) claimPort(l *listener) {
 	}
 	p := b.ports[key]
 	if p == nil {
-		p = &port{portKey: key, gateway: g, first: l, claims: map[string]*listener{}, covered: map[string]int{}}
+		p = &port{
+			portKey: key, gateway: g, first: l,
+			claims: map[string]*listener{}, covered: map[string]int{}, closed: map[string]*listener{},
+		}
 		b.ports[key], b.bound[bound] = p, p
 	}
 	l.port, p.claims[l.hostname] = p, l
