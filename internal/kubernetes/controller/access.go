@@ -86,7 +86,7 @@ func (s *selection) addStubs() {
 	}
 }
 
-// stubHeldPolicies updates the plan if the holds of access policies have changed.
+// stubHeldPolicies updates the plan if the holds of access policies or of their targets have changed.
 func (f *fleet) stubHeldPolicies() {
 	held := map[string]string{}
 	for id, h := range f.holds.current {
@@ -94,8 +94,9 @@ func (f *fleet) stubHeldPolicies() {
 			held[id] = h.message
 		}
 	}
-	if v := f.plan.view; !maps.Equal(held, v.held) {
-		v.held = held
+	placeholders := f.placeholders()
+	if v := f.plan.view; !maps.Equal(held, v.held) || !placeholders.equal(v.placeholders) {
+		v.held, v.placeholders = held, placeholders
 		f.setPlan(v, f.plan.gateway, f.plan.previous)
 	}
 }

@@ -51,6 +51,8 @@ var resources = func() map[string]resource {
 	for _, k := range append(kinds.All(),
 		kinds.Kind{Group: kinds.GatewayGroup, Version: "v1", Name: kindClass, Plural: "gatewayclasses"},
 		kinds.Kind{Group: kinds.EnvoyGatewayGroup, Version: "v1alpha1", Name: kindEnvoyProxy, Plural: envoyproxy.Plural},
+		kinds.Kind{Group: kinds.EnvoyGatewayGroup, Version: "v1alpha1", Name: kindExtensionPolicy, Plural: "envoyextensionpolicies"},
+		kinds.Kind{Group: kinds.EnvoyGatewayGroup, Version: "v1alpha1", Name: kindPatchPolicy, Plural: "envoypatchpolicies"},
 		kinds.Kind{Group: discoveryv1.GroupName, Version: "v1", Name: kindSlice, Plural: "endpointslices"},
 		kinds.Kind{Version: "v1", Name: kindSecret, Plural: "secrets"},
 		kinds.Kind{Version: "v1", Name: kindOpaque, Plural: "secrets"},

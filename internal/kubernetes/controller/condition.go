@@ -15,7 +15,7 @@ const accepted, programmed, resolvedRefs, partiallyInvalid = "Accepted", "Progra
 // add types of their own, not always with a prefix.
 var ownConditions = []string{
 	accepted, programmed, resolvedRefs, partiallyInvalid, "Conflicted", "OverlappingTLSConfig",
-	"InsecureFrontendValidationMode", "SupportedVersion", "Ready", "Scheduled", "Detached", "Overridden", proxiesReady,
+	"InsecureFrontendValidationMode", "SupportedVersion", "Ready", "Scheduled", "Detached", "Overridden", proxiesReady, policiesApplied,
 }
 
 // maxMessage is the length of a condition's message, well below the API server's limit.

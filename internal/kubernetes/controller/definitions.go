@@ -24,7 +24,8 @@ const relistEvery = 10 * time.Second
 
 // affectsRoutes reports whether a kind is one of Envoy Gateway's that fleets store.
 func affectsRoutes(kind string) bool {
-	return resources[kind].Group == kinds.EnvoyGatewayGroup && kind != kindEnvoyProxy
+	stored, _ := kinds.Lookup(kind)
+	return stored.Group == kinds.EnvoyGatewayGroup
 }
 
 // extensionKinds returns the kinds of Envoy Gateway that the API server serves. Discovery needs no

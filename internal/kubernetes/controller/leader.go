@@ -164,6 +164,11 @@ func (l *leader) changed(old, now *object) {
 		if _, known := l.discovery.result(policyOf(now).issuer); known && edited {
 			l.discovery.queue.Add(policyOf(now).issuer)
 		}
+	case kindExtensionPolicy, kindPatchPolicy:
+		for _, version := range versions {
+			l.queueTargets(version)
+		}
+		return
 	case kindEnvoyProxy:
 		l.settingsChanged()
 		return
@@ -265,6 +270,7 @@ func (l *leader) audit(ctx context.Context) error {
 	if err := l.readLevel(ctx); err != nil {
 		return err
 	}
+	l.warnIfUnwatched()
 	foreign := map[string]bool{}
 	for remote, err := range l.API.Fleets(ctx) {
 		if err != nil {

@@ -202,7 +202,8 @@ func (o *object) readSpec(spec any) {
 	case kindGrant:
 		o.typed = new(decode[gatewayv1.ReferenceGrant](o.document))
 		o.parents = []string{idOf(kindNamespace, "", o.Namespace)}
-	case policyapi.KindSecurityPolicy, policyapi.KindClientTrafficPolicy, policyapi.KindBackendTrafficPolicy:
+	case policyapi.KindSecurityPolicy, policyapi.KindClientTrafficPolicy, policyapi.KindBackendTrafficPolicy,
+		kindExtensionPolicy, kindPatchPolicy:
 		all, _ := spec.(fields)
 		o.typed, o.parents = readPolicy(o, all), []string{idOf(kindNamespace, "", o.Namespace)}
 		if slices.ContainsFunc(policyOf(o).selectors, targetSelector.crossesNamespaces) {

@@ -68,7 +68,7 @@ func (l *leader) syncGateway(ctx context.Context, id string, o *object) error {
 	unlessProgrammed(&wanted.Conditions, r.notAcknowledged())
 	return errors.Join(serviceErr, updateStatus(ctx, l, o, func(o *object, status *gatewayv1.GatewayStatus) {
 		status.Addresses, status.AttachedListenerSets = addresses, wanted.AttachedListenerSets
-		status.Conditions = mergeConditions(status.Conditions, wanted.Conditions, o.Generation)
+		status.Conditions = mergeConditions(status.Conditions, l.withIgnoredPolicies(o, wanted.Conditions), o.Generation)
 		status.Listeners = mergeListeners(status.Listeners, wanted.Listeners, r, o.Generation)
 	}))
 }
@@ -130,7 +130,7 @@ func (l *leader) listenerSetStatus(o *object, status *gatewayv1.ListenerSetStatu
 		meta.SetStatusCondition(&wanted.Conditions, falseCondition(programmed, held.reason, held.message))
 	}
 	unlessProgrammed(&wanted.Conditions, r.notAcknowledged())
-	status.Conditions = mergeConditions(status.Conditions, wanted.Conditions, o.Generation)
+	status.Conditions = mergeConditions(status.Conditions, l.withIgnoredPolicies(o, wanted.Conditions), o.Generation)
 	status.Listeners = mergeListeners(status.Listeners, wanted.Listeners, r, o.Generation)
 }
 

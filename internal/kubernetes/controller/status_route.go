@@ -42,7 +42,7 @@ func (l *leader) routeStatus(o *object, status *gatewayv1.RouteStatus) {
 			}
 			status.Parents = append(status.Parents, gatewayv1.RouteParentStatus{ParentRef: ref, ControllerName: gatewayv1.GatewayController(l.Name)})
 		}
-		status.Parents[i].Conditions = mergeConditions(existing, wanted, o.Generation)
+		status.Parents[i].Conditions = mergeConditions(existing, l.withIgnoredPolicies(o, wanted), o.Generation)
 	}
 }
 

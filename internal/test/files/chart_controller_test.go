@@ -106,8 +106,10 @@ func TestChartControllerPermissions(t *testing.T) {
 func TestChartControllerKinds(t *testing.T) {
 	class := documentkinds.Kind{Group: documentkinds.GatewayGroup, Plural: "gatewayclasses"}
 	parameters := documentkinds.Kind{Group: "gateway.envoyproxy.io", Plural: "envoyproxies"}
+	extensions := documentkinds.Kind{Group: parameters.Group, Plural: "envoyextensionpolicies"}
+	patches := documentkinds.Kind{Group: parameters.Group, Plural: "envoypatchpolicies"}
 	wanted, custom := map[[3]string]bool{}, map[string]bool{}
-	for _, k := range append(documentkinds.All(), class, parameters) {
+	for _, k := range append(documentkinds.All(), class, parameters, extensions, patches) {
 		wanted[[3]string{"list", k.Group, k.Plural}], wanted[[3]string{"watch", k.Group, k.Plural}] = true, true
 		if k.HasStatus() || k == class {
 			wanted[[3]string{"patch", k.Group, k.Plural + "/status"}] = true

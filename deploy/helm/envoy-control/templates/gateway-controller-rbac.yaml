@@ -29,6 +29,8 @@ rules:
   - apiGroups: [gateway.envoyproxy.io]
     resources: [securitypolicies, backendtrafficpolicies, clienttrafficpolicies, httproutefilters, backends, envoyproxies]
     verbs: [list, watch]
+  # These are not supported, which the controller reports on their targets.
+  - {apiGroups: [gateway.envoyproxy.io], resources: [envoyextensionpolicies, envoypatchpolicies], verbs: [list, watch]}
   - apiGroups: [gateway.envoyproxy.io]
     resources: [securitypolicies/status, backendtrafficpolicies/status, clienttrafficpolicies/status]
     verbs: [patch]
