@@ -35,7 +35,8 @@ var apiVersions = map[string]string{
 	"ResourceQuota": "v1", "Deployment": "apps/v1", "PodDisruptionBudget": "policy/v1",
 	"EndpointSlice": "discovery.k8s.io/v1", "CustomResourceDefinition": "apiextensions.k8s.io/v1",
 	"SecurityPolicy": "gateway.envoyproxy.io/v1alpha1", "Backend": "gateway.envoyproxy.io/v1alpha1", "EnvoyProxy": "gateway.envoyproxy.io/v1alpha1",
-	"ClusterRole": "rbac.authorization.k8s.io/v1", "ClusterRoleBinding": "rbac.authorization.k8s.io/v1",
+	"EnvoyExtensionPolicy": "gateway.envoyproxy.io/v1alpha1",
+	"ClusterRole":          "rbac.authorization.k8s.io/v1", "ClusterRoleBinding": "rbac.authorization.k8s.io/v1",
 }
 
 var clusterScoped = []string{"Namespace", "Node", "GatewayClass", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"}

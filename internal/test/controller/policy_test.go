@@ -53,11 +53,12 @@ func (s *scenario) password(password string) {
 	s.apply("Secret/users", "data: "+string(must(json.Marshal(data))))
 }
 
-// wantStatus waits for the status code of a request by the user ann.
+// wantStatus waits for the status code of a request by the user ann. A path may follow the route.
 func (s *scenario) wantStatus(route, password, want string) {
 	s.Helper()
 	s.await("the status for "+route, want, func() string {
-		r := must(http.NewRequest(http.MethodGet, "http://"+local.Loopback(s.port), http.NoBody))
+		route, path, _ := strings.Cut(route, "/")
+		r := must(http.NewRequest(http.MethodGet, "http://"+local.Loopback(s.port)+"/"+path, http.NoBody))
 		r.Host, r.Close = route+".test", true
 		r.SetBasicAuth("ann", password)
 		response, err := http.DefaultTransport.RoundTrip(r)
@@ -103,6 +104,7 @@ func TestPolicies(t *testing.T) {
 	// The CRDs arrive before the permissions.
 	s.define("SecurityPolicy", "securitypolicies")
 	s.define("Backend", "backends")
+	s.define("EnvoyExtensionPolicy", "envoyextensionpolicies")
 	s.password("first")
 	s.apply("SecurityPolicy/wiki", "spec: {targetSelectors: [{kind: HTTPRoute, matchLabels: {login: basic}}], basicAuth: {users: {name: users}}}")
 	s.patch("SecurityPolicy/wiki", "/status", "status: {ancestors: [{controllerName: example.com/other, ancestorRef: {name: old}, conditions: "+
@@ -144,6 +146,36 @@ func TestPolicies(t *testing.T) {
 	s.addRoute("next")
 	s.wantStatus("wiki", "", "401")
 	s.apply("HTTPRoute/wiki", wiki)
+
+	// A protected route that is refused or rejected does not leave its path to the route for "/".
+	s.policy("vault", "authorization: {defaultAction: Deny}")
+	vault := func(rule string) {
+		s.apply("HTTPRoute/vault", "spec: {parentRefs: [{name: edge}], hostnames: [next.test], rules: [{"+to("b")+rule+"}]}")
+	}
+	const admin = ", matches: [{path: {value: /admin}}]"
+	vault(admin + refusedByNodes)
+	s.wantCondition("HTTPRoute/vault", "Accepted=False UnsupportedValue", "sessionPersistence", "are refused")
+	s.wantStatus("next/admin", "", "500")
+	s.wantStatus("next", "", "200")
+	vault(admin)
+	s.wantStatus("next/admin", "", "403")
+	vault(strings.Replace(rejectedByEnvoy, "/x", "/new/x", 1))
+	s.wantCondition("HTTPRoute/vault", "PartiallyInvalid=True RolloutFailed", "are refused")
+	s.wantStatus("next/new/"+strings.Repeat("x", 55), "", "500")
+	s.wantStatus("next/admin", "", "403")
+	vault(strings.Replace(rejectedByEnvoy, "/x", "/both/x", 1) + refusedByNodes) // Envoy rejects the first placeholder
+	s.wantStatus("next/both/x", "", "500")
+	s.delete("HTTPRoute/vault")
+	s.delete("SecurityPolicy/vault")
+	s.wantStatus("next/both/x", "", "200")
+
+	s.apply("EnvoyExtensionPolicy/lua", "spec: {targetRef: {kind: Gateway, name: edge}, targetSelectors: [{kind: HTTPRoute, matchLabels: {login: basic}}]}")
+	for _, id := range []string{"Gateway/edge", "HTTPRoute/wiki"} {
+		s.wantCondition(id, "ecp.internal/PoliciesApplied=False UnsupportedPolicy", "EnvoyExtensionPolicy/"+s.name+"/lua")
+	}
+	s.wantEvent("wiki", "UnsupportedPolicy")
+	s.delete("EnvoyExtensionPolicy/lua")
+	testkit.Until(t, "the condition is removed", func() bool { return !strings.Contains(s.conditions("HTTPRoute/wiki"), "PoliciesApplied") })
 
 	s.password("second")
 	s.wantStatus("wiki", "second", "200")
