@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,10 +78,28 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 			config = extAuthz(auth, g.authURLCluster(p, be, t.uses), authority, durationpb.New(timeout))
 			useAuthURL(config, urlSettings)
 		}
-		always := &xdsmatcherv3.Matcher{OnNoMatch: g.executeFilter("ext_authz", config)}
-		return map[string]proto.Message{routepolicy.ExtAuthFilter: &matchingv3.ExtensionWithMatcherPerRoute{XdsMatcher: always}}
+		matcher := g.extAuthMatcher(auth, config)
+		return map[string]proto.Message{routepolicy.ExtAuthFilter: &matchingv3.ExtensionWithMatcherPerRoute{XdsMatcher: matcher}}
 	}
 	return s
+}
+
+// extAuthMatcher returns the matcher that runs a filter for all requests. An HTTP check never gets the
+// content type of gRPC, because Envoy would then report an unreachable server as a 200, which admits.
+func (g *generator) extAuthMatcher(auth *policyapi.ExtAuth, config *extauthzv3.ExtAuthz) *xdsmatcherv3.Matcher {
+	const contentType = "content-type"
+	matcher := firstMatch()
+	if auth.HTTP != nil && slices.ContainsFunc(auth.HeadersToExtAuth, func(name string) bool { return strings.EqualFold(name, contentType) }) {
+		grpc := &xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Prefix{Prefix: "application/grpc"}, IgnoreCase: true}
+		without := proto.CloneOf(config)
+		without.DisallowedHeaders = headerNames([]string{contentType})
+		matcher = firstMatch(&matcherCase{
+			Predicate: g.inputPredicate(&matcherv3.HttpRequestHeaderMatchInput{HeaderName: contentType}, grpc),
+			OnMatch:   g.executeFilter("ext_authz", without),
+		})
+	}
+	matcher.OnNoMatch = g.executeFilter("ext_authz", config)
+	return matcher
 }
 
 func extAuthz(auth *policyapi.ExtAuth, cluster, authority string, timeout *durationpb.Duration) *extauthzv3.ExtAuthz {

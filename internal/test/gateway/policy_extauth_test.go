@@ -84,6 +84,7 @@ endpoints: [{ip: {address: 127.0.0.1, port: <port of grpc-auth>}}]
 			{url: "http://http.test/%252e%252e/healthz", header: ann, want: "400"},
 			{url: "http://http.test/%2F..?x", header: ann, want: "400"},
 			{url: "http://http.test/a%2Fb/1..2/...?x=/../", header: ann, want: "a"},
+			{url: "http://down.test/", method: "POST", header: headers{"Content-Type: application/grpc"}, want: "200", gotHeader: headers{"Grpc-Status: 7"}},
 			{url: "ws://down.test/", want: "403"},
 			{url: "ws://http.test/", header: ann, want: "a"},
 			{url: "http://unlisted.test/", header: ann, want: "302"},
