@@ -84,7 +84,7 @@ func (b *builder) authURLSettings(p *policy, in *policyapi.ExtAuthSettings) []*c
 func useAuthURL(config *extauthzv3.ExtAuthz, settings []*corev3.HeaderValue) {
 	all := &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: ".*"}}
 	config.AllowedHeaders = &matcherv3.ListStringMatcher{Patterns: []*matcherv3.StringMatcher{{MatchPattern: all}}}
-	// With the content type of gRPC, Envoy would report an unreachable server with the status 200.
+	// See extAuthMatcher for the danger of the content type.
 	config.DisallowedHeaders = headerNames([]string{"content-type", "connection", "upgrade"})
 	config.DisallowedHeaders.Patterns = append(config.DisallowedHeaders.Patterns,
 		&matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: envoyHeaders}})
@@ -96,7 +96,7 @@ func useAuthURL(config *extauthzv3.ExtAuthz, settings []*corev3.HeaderValue) {
 
 // authURLCluster is like [generator.serverCluster], for the cluster with the script.
 func (g *generator) authURLCluster(p *policy, be *backend, uses *usage) string {
-	name := be.cluster.name + "+auth-url"
+	name := be.cluster.name + "/auth-url"
 	uses.refer(fsmpb.Reference_CLUSTER, name)
 	if !g.has(fsm.TypeCluster, name) {
 		g.addCluster(name, be, be.policy, &gateway{}, &routePolicies{settings: []*setting{{policy: p, cluster: addAuthURLScript}}})

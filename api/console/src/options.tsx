@@ -10,6 +10,7 @@ export function optionDraft(spec: SiteSpec = {}) {
     oidc_issuer: spec.oidc_issuer ?? "", oidc_client_id: spec.oidc_client_id ?? "", oidc_client_secret: "", oidc_allow: spec.oidc_allow?.join("\n") ?? "",
     authorization_endpoint: "", token_endpoint: "", jwks_uri: "", end_session_endpoint: "",
     allow: spec.allow?.join(", ") ?? "", forward_auth: spec.forward_auth ?? "", forward_auth_header: spec.forward_auth_header?.join(", ") ?? "",
+    auth_url: spec.auth_url ?? "", auth_signin: spec.auth_signin ?? "",
     rate_limit: spec.rate_limit ?? "", health_check: spec.health_check ?? "", max_body: spec.max_body ?? "", sticky: flag(spec.sticky), compress: flag(spec.compress),
     backend_ca: spec.backend_ca?.trim() ?? "", backend_insecure: flag(spec.backend_insecure),
   };
@@ -41,7 +42,8 @@ export function optionPatch(draft: Draft & { targets: string }, stored: Draft): 
       oidc_providers: Object.values(endpoints).some(Boolean) ? { [text("oidc_issuer")]: endpoints } : undefined,
     }),
     allow: field("allow", list), forward_auth: field("forward_auth", String),
-    forward_auth_header: text("forward_auth") ? field("forward_auth_header", list) : undefined,
+    auth_url: field("auth_url", String), auth_signin: text("auth_url") ? field("auth_signin", String) : undefined,
+    forward_auth_header: text("auth_url") || text("forward_auth") ? field("forward_auth_header", list) : undefined,
     rate_limit: field("rate_limit", String), health_check: field("health_check", String), max_body: field("max_body", String),
     sticky: field("sticky", Boolean), compress: field("compress", Boolean),
     ...(hasTLSTargets(draft) && { backend_ca: field("backend_ca", String), backend_insecure: field("backend_insecure", Boolean) }),
@@ -79,8 +81,10 @@ export function optionFields({ draft, stored, input, select, area, check }: {
         </>
       )}
       {input("allow", "Allowed client addresses", { placeholder: "all" }, "Addresses or ranges such as 203.0.113.0/24, separated by commas.")}
-      {input("forward_auth", "Forward authentication", { placeholder: "none" }, "The URL of a server that must admit each request.")}
-      {draft.forward_auth && input("forward_auth_header", "Headers to copy from its response", { placeholder: "Remote-User, Remote-Groups, Remote-Email, Remote-Name" })}
+      {input("auth_url", "Authentication URL", { placeholder: "none" }, "It must admit each request, as in nginx, Caddy and Traefik. Example: http://10.0.0.9:4180/oauth2/auth.")}
+      {draft.auth_url && input("auth_signin", "Sign-in URL", { placeholder: "none" }, "Where visitors go when the authentication URL responds with 401.")}
+      {(draft.forward_auth || !draft.auth_url) && input("forward_auth", "Forward authentication", { placeholder: "none" }, "An alternative for servers with Envoy's protocol. The request's path is appended to this URL.")}
+      {(draft.auth_url || draft.forward_auth) && input("forward_auth_header", "Headers to copy from its response", { placeholder: "Remote-User, Remote-Groups, Remote-Email, Remote-Name" })}
       <h2>Traffic</h2>
       <div class="fields">
         {input("rate_limit", "Rate limit", { placeholder: "none" }, "Per client, as in 100/s.")}

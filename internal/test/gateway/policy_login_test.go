@@ -30,7 +30,7 @@ import (
 )
 
 // loginDocuments has three sites: wiki.test admits the group ops, blog.test admits every account,
-// and app.test asks oauth2-proxy.
+// and login.app.test is oauth2-proxy.
 const loginDocuments = `
 --- Backend provider
 endpoints: [{ip: {address: 127.0.0.1, port: <port of tls-provider>}}]
@@ -59,14 +59,9 @@ rules: [{to: pages}]
 --- SecurityPolicy blog
 target: blog
 oidc: {<client>}
---- HTTPRoute app
-hostnames: [app.test]
-rules: [{to: pages}]
---- SecurityPolicy app
-target: app
-extAuth:
-  headersToExtAuth: [cookie, accept, x-forwarded-for, x-forwarded-proto]
-  http: {backendRefs: [{` + toBackend + `oauth2-proxy}], headersToBackend: [X-Auth-Request-Email]}
+--- HTTPRoute sign-in
+hostnames: [login.app.test]
+rules: [{backendRefs: [{` + toBackend + `oauth2-proxy}]}]
 `
 
 // TestLoginInBrowser signs in with Chromium, a real OIDC provider and a real oauth2-proxy.
@@ -76,7 +71,7 @@ func TestLoginInBrowser(t *testing.T) {
 	writeFile(t, caFile, []byte(certs["ca"].pem))
 	provider := f.startProvider(t)
 	issuer := provider.issuer
-	f.startOAuth2Proxy(t, issuer, caFile)
+	authURL := f.startOAuth2Proxy(t, issuer, caFile)
 	f.serve(t, "pages", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/expire" {
 			http.SetCookie(w, &http.Cookie{Name: "IdToken", Path: "/", MaxAge: -1, Secure: true})
@@ -94,8 +89,13 @@ func TestLoginInBrowser(t *testing.T) {
 	t.Setenv("SSL_CERT_FILE", caFile)
 	f.ecpctl(t, "apply", "-f", file)
 	f.exposeForOps(t, issuer)
+	f.ecpctl(t, "expose", "app.test", "pages", "--gateway", "edge", "--secret", "site", "--auth-url", authURL,
+		"--auth-signin", "https://login.app.test/oauth2/start", "--forward-auth-header", "X-Auth-Request-Email")
 	signInPage := []call{{url: "https://wiki.test/", want: "302"}, {url: "https://docs.test/", want: "302"}, {url: "https://app.test/", want: "302"}}
 	f.eventually(t, signInPage...)
+	for _, path := range []string{"/ping", "/ready", "/robots.txt"} { // oauth2-proxy serves these to anyone
+		f.check(t, call{url: "https://app.test" + path, method: "POST", want: "302"})
+	}
 
 	bob := f.openBrowser(t)
 	bob.visit("https://wiki.test/", "Cancel")
@@ -222,7 +222,7 @@ func (f *fleet) startProvider(t *testing.T) *provider {
 	}})
 	paths := must(local.Make(t.Context(), "oidc-provider"))
 	args := []string{paths[1], strconv.Itoa(port)}
-	for _, site := range []string{"wiki", "blog", "app", "docs"} {
+	for _, site := range []string{"wiki", "blog", "login.app", "docs"} {
 		args = append(args, "https://"+site+".test/oauth2/callback")
 	}
 	t.Cleanup(must(local.StartProgram(t.Context(), local.ProgramOptions{
@@ -232,18 +232,20 @@ func (f *fleet) startProvider(t *testing.T) *provider {
 	return p
 }
 
-func (f *fleet) startOAuth2Proxy(t *testing.T, issuer, caFile string) {
+func (f *fleet) startOAuth2Proxy(t *testing.T, issuer, caFile string) (authURL string) {
 	port := must(local.FreePorts(1))[0]
 	f.placeholders = append(f.placeholders, "<port of oauth2-proxy>", strconv.Itoa(port))
 	t.Cleanup(must(local.StartProgram(t.Context(), local.ProgramOptions{
 		Path: must(local.Make(t.Context(), "oauth2-proxy"))[0], Dir: t.TempDir(), Ready: local.Answers("http://" + local.Loopback(port) + "/ping"),
 		Args: []string{
-			"--upstream=static://200", "--reverse-proxy", "--skip-provider-button", "--set-xauthrequest",
+			"--reverse-proxy", "--set-xauthrequest", "--redirect-url=https://login.app.test/oauth2/callback",
+			"--cookie-domain=app.test", "--whitelist-domain=.app.test:*",
 			"--http-address=" + local.Loopback(port), "--provider=oidc", "--oidc-issuer-url=" + issuer, "--provider-ca-file=" + caFile,
 			"--client-id=ecp", "--client-secret=s3cret", "--code-challenge-method=S256", "--scope=openid email", "--email-domain=*",
 			"--cookie-secret=" + strings.Repeat("k", 32),
 		},
 	})).Kill)
+	return "http://" + local.Loopback(port) + "/oauth2/auth"
 }
 
 // browser is a Chromium with its own cookies, for which all hosts in .test resolve to a fleet.

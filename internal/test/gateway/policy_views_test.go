@@ -77,6 +77,12 @@ func (policies) Views() []scenario {
 			"jwt", wire.CauseJWT,
 			call{want: "401"},
 		},
+		{
+			security, "v-url", `metadata: {annotations: {ecp.internal/settings: '{"extAuth": {"url": "http://refuser/"}}'}}
+extAuth: {http: {backendRefs: [{` + toBackend + `ecp.internal/settings}, {name: refuser, port: 80}]}}`,
+			"ext_auth", wire.CauseExtAuth,
+			call{want: "404"},
+		},
 		{security, "v-server", "extAuth: {http: {backendRefs: [{name: refuser, port: 80}], path: /a}}", "ext_auth", wire.CauseExtAuth, call{want: "404"}},
 		{
 			security, "v-address", "authorization: {rules: [{action: Allow, principal: {clientCIDRs: [192.0.2.0/24]}}]}",
@@ -112,6 +118,9 @@ func (policies) Views() []scenario {
 				t.Errorf("sites %s: %+v", host, listed)
 			}
 			routes := must(api.RouteMap(t.Context(), f.name, client.RouteMapQuery{Search: host})).Listeners[0].Hosts[0].Routes
+			if site.cause == wire.CauseExtAuth {
+				routes = routes[1:] // the first refuses ambiguous paths
+			}
 			if len(routes) != 1 || !slices.Equal(routes[0].Policies, want) || routes[0].Conditions != nil {
 				t.Errorf("the map of %s: %+v", host, routes)
 			}

@@ -67,7 +67,7 @@ func (x *exchange) whyDirect(response *routev3.DirectResponseAction) string {
 	case x.out.Document != "" && isRuleFailure(response):
 		return `the rule has no valid backend, or an invalid filter; "ecpctl get documents" shows its conditions`
 	case x.route.GetName() == fsm.GeneratedPrefix+"ambiguous-path":
-		return "the host has filters on only some paths, and a backend could take this path for one of those"
+		return "the host has filters on only some paths, or an authorization server, and a server could take this path for another"
 	case status == http.StatusMisdirectedRequest && x.req.isTLS() && x.out.Document == "":
 		return "the host is not served on a connection for this TLS server name"
 	}

@@ -18,8 +18,8 @@ import (
 )
 
 // removable lists the values of --without.
-const removable = "basic-auth allow forward-auth forward-auth-header oidc oidc-allow rate-limit health-check sticky compress max-body " +
-	"backend-ca backend-insecure"
+const removable = "basic-auth allow auth-url auth-signin forward-auth forward-auth-header oidc oidc-allow rate-limit " +
+	"health-check sticky compress max-body backend-ca backend-insecure"
 
 // addOptionFlags adds the flags that become policies.
 func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
@@ -28,9 +28,11 @@ func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
 	flags.StringSliceVar(&s.BasicAuthUser, "basic-auth-user", nil,
 		"require a password; repeat for each user's `NAME`. New users get a random password, and unlisted users are removed")
 	flags.StringSliceVar(&s.Allow, "allow", nil, "admit only clients from the address or range `CIDR`; repeatable")
-	flags.StringVar(&s.ForwardAuth, "forward-auth", "", "admit only the requests for which the server at `URL` responds with 200")
+	flags.StringVar(&s.AuthURL, "auth-url", "", "admit a request only if `URL` responds to its headers with 2xx, as in nginx, Caddy and Traefik")
+	flags.StringVar(&s.AuthSignin, "auth-signin", "", "redirect to this `URL` when --auth-url responds with 401")
+	flags.StringVar(&s.ForwardAuth, "forward-auth", "", "like --auth-url, with Envoy's protocol: append the request's path to `URL`, and require 200")
 	flags.StringSliceVar(&s.ForwardAuthHeader, "forward-auth-header", nil,
-		"copy the header `NAME` from that response to the request; repeatable (default: Remote-User, -Groups, -Email and -Name)")
+		"copy the header `NAME` from the response of either server to the request; repeatable (default: Remote-User, -Groups, -Email and -Name)")
 	flags.StringVar(&s.OIDCIssuer, "oidc-issuer", "", "require a login at the OpenID Connect provider with this `URL`")
 	flags.StringVar(&s.OIDCClientID, "oidc-client-id", "", "the site's client `ID` at that provider")
 	flags.StringVar(&f.clientSecret, "oidc-client-secret-file", "", "`FILE` with the site's client secret")
@@ -77,6 +79,9 @@ func (f *exposeFlags) readOptions(flags *pflag.FlagSet) error {
 			return cli.Misuse("--without takes %s, not %q", strings.ReplaceAll(removable, " ", ", "), name)
 		}
 		for _, field := range site.OptionFields() {
+			if field == "forward_auth_header" && name == "forward-auth" && f.spec.AuthURL != "" {
+				continue
+			}
 			if flag := flagFor(field); (flag == name || strings.HasPrefix(flag, name+"-")) && flags.Changed(flag) {
 				return cli.Misuse("specify either --%s or --without %s, not both", flag, name)
 			}
