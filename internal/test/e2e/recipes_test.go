@@ -99,10 +99,11 @@ func (s *site) startRecipeServers() (provider *strings.Replacer, exports string)
 	serve("127.0.0.1:10089", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	serve("127.0.0.1:4180", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Cookie") != "_oauth2_proxy=valid" {
-			http.Redirect(w, r, "/oauth2/start", http.StatusFound)
+			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
 		w.Header().Set("X-Auth-Request-User", "ann")
+		w.WriteHeader(http.StatusAccepted)
 	})
 	encode, key := base64.RawURLEncoding.EncodeToString, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	// Envoy trusts only the system's CAs, so it gets the keys over plain HTTP.
