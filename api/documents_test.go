@@ -454,6 +454,11 @@ func TestPoliciesBeforeFinalization(t *testing.T) {
 		`"spec":{"targetSelectors":[{"kind":"Gateway"}]}}]}`
 	contains(t, r.post(changePath, set).refused(wire.CodeNotFinalized), "ecpctl cluster finalize")
 	r.post(applyPath+"edge", set).refused(wire.CodeNotFinalized)
+
+	r = newRigOn(t, newNode(newLedgerAt(fsm.LevelAccess-1)), withEnvoy).withFleet()
+	r.post(changePath, set).is(http.StatusCreated)
+	set = strings.Replace(set, `"name":"a"`, `"name":"a","annotations":{"ecp.internal/settings":"{}"}`, 1)
+	r.post(changePath, set).refused(wire.CodeNotFinalized)
 }
 
 // revisionArchive has one revision, without the references and addresses of its resources.

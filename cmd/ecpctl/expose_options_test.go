@@ -55,7 +55,10 @@ func TestExposeOptions(t *testing.T) {
 		x.leavesAlone("expose a.test " + flags).exits(cli.ExitUsage).complains(want)
 	}
 	x.converges("expose a.test --basic-auth " + filepath.Join(dir, "good")).prints("users removed: ann, bob")
-	x.converges("expose a.test --without basic-auth,allow,forward-auth")
+	const authURL = "expose a.test --auth-url http://auth:4180/oauth2/auth --auth-signin /start --forward-auth-header X-User"
+	x.leavesAlone(authURL).exits(cli.ExitUsage).complains("--without forward-auth")
+	x.converges(authURL + " --without forward-auth")
+	x.converges("expose a.test --without basic-auth,allow,auth-url")
 	x.hasDocuments("BackendTrafficPolicy/a.test Gateway/expose HTTPRoute/a.test HTTPRoute/a.test-redirect ListenerSet/a.test Service/a.test")
 	x.run("expose a.test --basic-auth-user cy").prints("password for cy: ") // a removed login does not return
 	x.converges("expose a.test --delete")
