@@ -27,6 +27,8 @@ type record struct {
 	path, originalPath, requestID []byte
 	route, details, failure       []byte
 	client, backend               []byte // encoded addresses
+	// flags is an encoded ResponseFlags.
+	flags []byte
 	// upstreamResponded means that a backend sent response headers.
 	upstreamResponded bool
 	// intermediate marks a periodic entry of a request that has not ended.
@@ -61,6 +63,8 @@ func (r *reader) common(b []byte, out *record) {
 			out.untilHeaders = r.duration(f.bytes)
 		case 13: // upstream_remote_address
 			out.backend = f.bytes
+		case 16: // response_flags
+			out.flags = f.bytes
 		case 18: // upstream_transport_failure_reason
 			out.failure = f.bytes
 		case 19: // route_name
@@ -134,7 +138,7 @@ func (r *reader) entry(x *record, o outcome) *trafficpb.Request {
 	}
 	e := &trafficpb.Request{
 		Time: int64(x.start), DurationMs: x.duration.Milliseconds(), Status: uint32(x.status), GrpcStatus: uint32(x.grpcStatus),
-		Host: text(host), Path: text(path), RequestId: text(x.requestID), Route: text(x.route), Details: text(x.details),
+		Host: text(host), Path: text(path), RequestId: text(x.requestID), Route: text(x.route), Details: text(withoutQuotes(x.details)),
 		Cause: o.cause, Reason: o.reason,
 	}
 	if x.method != 0 {
@@ -145,6 +149,15 @@ func (r *reader) entry(x *record, o outcome) *trafficpb.Request {
 		e.Backend = text([]byte(net.JoinHostPort(ip, strconv.FormatUint(port, 10))))
 	}
 	return e
+}
+
+// withoutQuotes shortens the details of the OAuth2 filter. Unlike others they are sentences, which quote
+// the callback's query or the provider's response after a colon.
+func withoutQuotes(details []byte) []byte {
+	if sentence, _, _ := bytes.Cut(details, []byte(":")); bytes.Contains(sentence, []byte(" ")) {
+		return sentence
+	}
+	return details
 }
 
 // text copies at most maxTextBytes. It replaces invalid UTF-8, and characters that could control a

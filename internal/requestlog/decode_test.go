@@ -46,6 +46,16 @@ func TestOnlyShortPrintableFieldsAreKept(t *testing.T) {
 	}
 }
 
+// A fleet that has not been retranslated still reports these details under the status of its error page.
+func TestSignInCodesAreNotKept(t *testing.T) {
+	f := newFixture(t, "a")
+	s := f.node("n")
+	f.send(s, "a", request("shop.example.com", "/", 403, "Code or state query param does not exist: ?code=secret"))
+	if got := f.log(s, "a", &trafficpb.RequestFilter{}).Items; len(got) != 1 || got[0].Details != "Code or state query param does not exist" {
+		t.Errorf("got %+v", got)
+	}
+}
+
 // FuzzEntry checks the texts of any input, and compares valid entries with the full decoder's.
 func FuzzEntry(f *testing.F) {
 	x := newFixture(f)
@@ -76,7 +86,7 @@ func FuzzEntry(f *testing.F) {
 		want := proto.CloneOf(e)
 		want.Host = text([]byte(cmp.Or(req.GetRequestHeaders()["x-envoy-original-host"], req.GetAuthority())))
 		want.Path, want.RequestId, want.Route = text([]byte(path)), text([]byte(req.GetRequestId())), text([]byte(common.GetRouteName()))
-		want.Status, want.Details = min(full.GetResponse().GetResponseCode().GetValue(), 999), text([]byte(full.GetResponse().GetResponseCodeDetails()))
+		want.Status, want.Details = min(full.GetResponse().GetResponseCode().GetValue(), 999), text(withoutQuotes([]byte(full.GetResponse().GetResponseCodeDetails())))
 		want.Client = text([]byte(common.GetDownstreamRemoteAddress().GetSocketAddress().GetAddress()))
 		want.Time = common.GetStartTime().GetSeconds()*1e9 + int64(common.GetStartTime().GetNanos())
 		want.DurationMs = (common.GetDuration().GetSeconds()*1e9 + int64(common.GetDuration().GetNanos())) / 1e6

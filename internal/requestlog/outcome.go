@@ -49,6 +49,9 @@ func (e effect) has(bits effect) bool { return e&bits == bits }
 // logs WebSockets and other long responses.
 func outcomeOf(x *record) (outcome, bool) {
 	details := string(x.details)
+	if details == "" {
+		details = replacedDetails(x)
+	}
 	// The route statistics count the backend's responses, and those that the router sends instead.
 	counted := x.upstreamResponded || hasPrefix(details, "via_upstream", "upstream_", "response_timeout", "no_healthy_upstream")
 	cutOff := x.status >= 200 && x.status < 400 && x.grpcStatus == 0 &&
@@ -83,6 +86,31 @@ func outcomeOf(x *record) (outcome, bool) {
 	return o, failed || o.has(isSlow)
 }
 
+// flagDetails has typical details for the field numbers of ResponseFlags.
+var flagDetails = [...]string{
+	2: "no_healthy_upstream", 3: "response_timeout", 5: "upstream_reset_before",
+	6: "upstream_reset_before{connection_failure}", 7: "upstream_reset_before", 8: "upstream_reset_before{overflow}",
+	11: "fault_filter_abort", 12: "local_rate_limited", 13: "ext_authz_denied", 17: "stream_idle_timeout",
+	24: "upstream_reset_before{protocol_error}", 25: "cluster_not_found",
+}
+
+// replacedDetails infers the details that Envoy has cleared when it sent an error page, or returns "".
+func replacedDetails(x *record) string {
+	var r reader // corrupt flags explain nothing
+	for num := range r.fields(x.flags) {
+		if num > 0 && int(num) < len(flagDetails) && flagDetails[num] != "" {
+			return flagDetails[num]
+		}
+	}
+	switch {
+	case x.upstreamResponded:
+		return "via_upstream"
+	case x.status == http.StatusRequestEntityTooLarge:
+		return "request_payload_too_large"
+	}
+	return ""
+}
+
 func causeOf(x *record, details string, cutOff bool) (cause, reason string) {
 	switch {
 	case details == "via_upstream" && x.grpcStatus != 0:
@@ -91,6 +119,8 @@ func causeOf(x *record, details string, cutOff bool) (cause, reason string) {
 		return wire.CauseBackendStatus, "the backend responded with " + statusText(x.status)
 	case hasPrefix(details, "upstream_reset_before"):
 		return resetCause(details + string(x.failure))
+	case details == "fault_filter_abort" && x.status == http.StatusRequestEntityTooLarge: // the limit behind a login
+		return localCause("request_payload_too_large")
 	case hasPrefix(details, drained):
 		return wire.CauseOther, "the proxy closed the connection, because its listener was changed or removed"
 	case cutOff && hasPrefix(details, "upstream_reset"):

@@ -93,18 +93,38 @@ func (s *sites) blamePolicy(e *trafficpb.Request) {
 		}
 	}
 	_, oidc := p.Features[policyapi.FeatureOIDC]
+	_, pages := p.Features[policyapi.FeatureErrorPages]
 	switch direct := e.Details == "direct_response"; {
 	case direct && p.Invalid != "":
 		unavailable(`the route's access policy is invalid; "ecpctl get documents" says why`)
 	case direct && p.Unavailable && !p.respond503 && e.Status == http.StatusServiceUnavailable:
 		unavailable("the connection is older than the route's filters; a new connection will work")
-	case p.Unavailable && hasPrefix(e.Details, "fault_filter_abort", "filter_chain_not_found"):
+	case p.Unavailable && e.Cause == wire.CauseOther && hasPrefix(e.Details, "fault_filter_abort", "filter_chain_not_found"):
 		unavailable("the proxy does not have the configuration of the route's policy yet")
 	case oidc && e.Cause == wire.CauseOther && e.Status == http.StatusUnauthorized:
 		// The details are free text, which may quote the callback's query.
 		e.Cause, e.Reason, e.Details = wire.CauseOIDC, reasonOIDC, ""
+	case pages && e.Cause == wire.CauseOther:
+		p.explainErrorPage(e)
 	}
 	if feature, ok := p.Features[featureOf(e.Cause)]; ok {
 		e.Policy = feature.Policy
+	}
+}
+
+// explainErrorPage infers a refusal from its status, since an error page clears the details.
+func (p routePolicies) explainErrorPage(e *trafficpb.Request) {
+	has := func(feature string) bool { return p.Features[feature].Policy != "" }
+	switch {
+	case e.Details != "":
+		if has(policyapi.FeatureOIDC) { // older translations preserve them, partly overwritten
+			e.Details = ""
+		}
+	case e.Status == http.StatusForbidden && has(policyapi.FeatureAuthorization):
+		e.Cause, e.Reason = localCause("rbac_access_denied")
+	case e.Status == http.StatusUnauthorized && has(policyapi.FeatureJWT):
+		e.Cause, e.Reason = wire.CauseJWT, "the request has no JWT that the proxy could verify"
+	case e.Status == http.StatusUnauthorized && has(policyapi.FeatureAPIKey):
+		e.Cause, e.Reason = wire.CauseAPIKey, "the request has no valid API key"
 	}
 }

@@ -39,6 +39,9 @@ const (
 	FeatureBodyLimit     = "body_limit"
 )
 
+// FeatureErrorPages is the name of the feature that replaces responses.
+const FeatureErrorPages = "response_override"
+
 // Keys of the filter state in which a filter chain records its HTTP filters, and on which routes match.
 const (
 	PolicyFiltersState = "ecp.policies"
