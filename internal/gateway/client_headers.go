@@ -88,18 +88,20 @@ func (g *generator) setClientHeaders(m *hcmv3.HttpConnectionManager, h *policyap
 	}
 }
 
-// lateHeaders returns the headers that the listener's lateResponseHeaders add to an empty response.
-func (l *listener) lateHeaders() (headers []*corev3.HeaderValueOption) {
-	if l.clients == nil || l.clients.Headers == nil {
-		return nil
+// lateHeaders returns the headers that a policy, which may be nil, adds to an empty response.
+func (g *generator) lateHeaders(spec *clientSpec) []*corev3.HeaderValueOption {
+	headers, known := g.addedLate[spec]
+	if known || spec == nil || spec.Headers == nil {
+		return headers
 	}
-	for _, m := range headerMutations(l.clients.Headers.LateResponseHeaders) {
+	for _, m := range headerMutations(spec.Headers.LateResponseHeaders) {
 		if h := m.GetAppend(); h != nil {
 			headers = append(headers, h)
 		} else {
 			headers = slices.DeleteFunc(headers, func(h *corev3.HeaderValueOption) bool { return strings.EqualFold(h.Header.Key, m.GetRemove()) })
 		}
 	}
+	g.addedLate[spec] = headers
 	return headers
 }
 

@@ -6,6 +6,7 @@ import (
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	earlymutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/early_header_mutation/header_mutation/v3"
 	customheaderv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/original_ip_detection/custom_header/v3"
 	xffv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/original_ip_detection/xff/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
@@ -50,4 +51,9 @@ func (g *generator) setClientIP(m *hcmv3.HttpConnectionManager, d *policyapi.Cli
 	// Envoy refuses to combine an extension with either setting.
 	m.UseRemoteAddress, m.XffNumTrustedHops = wrapperspb.Bool(false), 0
 	m.OriginalIpDetectionExtensions = []*corev3.TypedExtensionConfig{{Name: fsm.GeneratedPrefix + "client-ip", TypedConfig: g.pack(config)}}
+	// It then keeps these headers from any client, although logs and redirects trust them.
+	remove := headerMutations(&policyapi.HeaderChanges{Remove: []string{originalHost, originalPath}})
+	m.EarlyHeaderMutationExtensions = append(m.EarlyHeaderMutationExtensions, &corev3.TypedExtensionConfig{
+		Name: fsm.GeneratedPrefix + "original-url", TypedConfig: g.pack(&earlymutationv3.HeaderMutation{Mutations: remove}),
+	})
 }

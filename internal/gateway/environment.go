@@ -48,7 +48,7 @@ func Replay(documents []*document.Document, recorded *fsmpb.TranslationInputs) I
 	}
 	return Input{
 		Documents: documents, KubernetesSemantics: recorded.GetKubernetesSemantics(), Features: recorded.GetFeatures(),
-		Environment: a, Grace: true, OIDCProviders: OIDCProviders(recorded, nil),
+		Environment: a, Grace: true, OIDCProviders: OIDCProviders(recorded, nil), RetiredSessionKeys: recorded.GetMissingSecrets(),
 	}
 }
 
@@ -61,6 +61,8 @@ type answers struct {
 	keyedSecrets                    map[string]*KeyedSecret
 	// lackedSecrets is not recorded; see [Result.LacksKeyedSecret].
 	lackedSecrets map[string]bool
+	// retiredKeys is [Input.RetiredSessionKeys].
+	retiredKeys []string
 }
 
 func newAnswers() *answers {
@@ -83,6 +85,15 @@ type recorder struct {
 	*answers
 
 	env Environment
+}
+
+// lookUpSessionKey returns the name of the secret that signs a policy's sessions.
+func (r recorder) lookUpSessionKey(first, own string) string {
+	if _, retired := slices.BinarySearch(r.retiredKeys, first); !retired {
+		return first
+	}
+	r.missingSecrets[first] = true
+	return own
 }
 
 func (r recorder) lookUpSecret(name string) bool {

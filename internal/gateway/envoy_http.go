@@ -87,6 +87,9 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 			Subject: wrapperspb.Bool(verified), Dns: verified, Uri: verified, Cert: !verified,
 		}
 	}
+	if routes.policyFilters {
+		manager.LocalReplyConfig = g.tooLargeReply()
+	}
 	g.configureClients(manager, l)
 	serverName := anyHost
 	if l.usesTLS() {

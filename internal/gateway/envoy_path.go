@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // A backend may read a path differently than Envoy: servlet containers drop parameters such as ";x"
@@ -38,6 +39,8 @@ type protection struct {
 	policies string
 	// guarded means that a policy may deny a request.
 	guarded bool
+	// limited means that a policy has a rate limit.
+	limited bool
 	// sendsPath means that an authorization server reads the path.
 	sendsPath bool
 }
@@ -50,6 +53,7 @@ func (p *protection) with(rp *routePolicies) *protection {
 	both := *p
 	both.policies, both.guarded = rp.digest, rp.guarded || rp.invalid != ""
 	both.sendsPath = slices.ContainsFunc(rp.settings, func(s *setting) bool { return s.sendsPath })
+	both.limited = rp.filters[routepolicy.RateLimitFilter] != nil || rp.filters[routepolicy.ClientLimitFilter] != nil
 	return &both
 }
 
@@ -99,7 +103,8 @@ func filtersDependOnPath(matches []compiledMatch) bool {
 func (g *generator) ambiguousPathRoute(l *listener, matches []compiledMatch) []byte {
 	var raw, regex bool
 	for _, m := range matches {
-		raw, regex = raw || m.protection.raw || m.protection.guarded, regex || m.ignoresParameters
+		raw = raw || m.protection.raw || m.protection.guarded || m.protection.limited && m.ignoresParameters
+		regex = regex || m.ignoresParameters
 	}
 	// Without their parameters, these are dot segments and empty segments.
 	ambiguous := `/\.\.?;|/;[^/]*/`

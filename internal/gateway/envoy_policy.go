@@ -32,14 +32,18 @@ const metadataCredentials = "credentials"
 // credentialsFilter returns the name of the filter that checks the passwords, keys and tokens of a table.
 func (t *routeTable) credentialsFilter() string { return t.name + routepolicy.CredentialsSuffix }
 
-// policyFilters returns the filters of a chain that can enforce policies, in Envoy Gateway's order. The
-// list must not depend on the policies, because changing it drains the chain.
+// policyFilters returns the filters of a chain that can enforce policies. The list must not depend
+// on the policies, because changing it drains the chain; digestFilters is the one exception.
 func (g *generator) policyFilters(t *routeTable, uses *usage) (filters []*hcmv3.HttpFilter) {
 	// Error pages come first, so that they also replace the responses of other filters.
 	filters = append(filters, g.disabledFilter(routepolicy.ErrorPagesFilter, &customresponsev3.CustomResponse{}))
 
 	// Preflight requests carry no credentials.
 	filters = append(filters, g.corsFilter())
+
+	// A client with the wrong address, or with too many requests, must not get to test a password.
+	filters = append(filters, g.disabledFilter(routepolicy.AddressFilter, &rbacfilterv3.RBAC{}),
+		g.disabledFilter(routepolicy.ClientLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
 
 	// Logins that another server checks.
 	filters = append(filters, g.disabledFilter(routepolicy.StripHeadersFilter, &headermutationv3.HeaderMutation{}), g.extAuthSlot(), g.oidcSlot(uses))
@@ -48,12 +52,13 @@ func (g *generator) policyFilters(t *routeTable, uses *usage) (filters []*hcmv3.
 	filters = append(filters, g.credentialsFilters(t, uses)...)
 
 	// The body limit follows the logins, so that strangers cannot make Envoy buffer.
-	filters = append(filters, g.disabledFilter(routepolicy.BodyLimitFilter, g.bodyLimit()))
+	filters = append(filters, g.bodyLimitFilters()...)
 
 	// Rules can refer to the claims of a token.
 	filters = append(filters, g.disabledFilter(routepolicy.AuthorizationFilter, &rbacfilterv3.RBAC{}))
 
-	// Only admitted requests count towards a rate limit.
+	// Only admitted requests count towards the other rate limits.
+	filters = append(filters, g.digestFilters(t)...)
 	filters = append(filters, g.disabledFilter(routepolicy.RateLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
 
 	// Raw filters see responses before they are compressed.
@@ -120,7 +125,7 @@ func (set policySet) combine() *routePolicies {
 
 // compilePolicies returns the effect of a set on the routes of a table, and adds its needs to the table.
 func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies {
-	if rp := t.policies[set]; rp != nil || set == (policySet{}) {
+	if rp := t.policies[set]; rp != nil || set == (policySet{}) || g.err != nil {
 		return rp
 	}
 	rp := set.combine()
@@ -137,8 +142,12 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	for _, s := range rp.settings {
 		features[s.name] = s.metadata()
 		rp.guarded, rp.cors, strip = rp.guarded || s.restricts(), cmp.Or(rp.cors, s.cors), append(strip, s.strip...)
-		if s.filters != nil {
-			for name, config := range s.filters(g, t) {
+		filters := s.filters
+		if s.withLogin != nil && slices.ContainsFunc(rp.settings, (*setting).isLogin) {
+			filters = s.withLogin
+		}
+		if filters != nil {
+			for name, config := range filters(g, t) {
 				if rp.filters[name] = g.enableFilter(); config != nil {
 					rp.filters[name] = g.pack(config)
 				}
@@ -164,7 +173,9 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 		t.policyFilters = t.policyFilters || name != corsFilter // every chain has that one
 	}
 	rp.metadata, t.policyFilters = &structpb.Struct{Fields: fields}, t.policyFilters || rp.guarded
-	sum := sha256.Sum256(g.marshal(&routev3.Route{Metadata: policyMetadata(rp.metadata), TypedPerFilterConfig: rp.filters}))
+	encoded := g.marshal(&routev3.Route{Metadata: policyMetadata(rp.metadata), TypedPerFilterConfig: rp.filters})
+	g.chargePolicies(len(encoded))
+	sum := sha256.Sum256(encoded)
 	rp.digest = string(sum[:])
 	return rp
 }

@@ -57,18 +57,19 @@ func (g *generator) requestLogger() *accesslogv3.AccessLog {
 		AdditionalResponseHeadersToLog:  []string{"grpc-status"},
 		AdditionalResponseTrailersToLog: []string{"grpc-status"},
 	})
-	marked := &accesslogv3.ExtensionFilter{
-		Name: "envoy.access_loggers.extension_filters.cel",
-		ConfigType: &accesslogv3.ExtensionFilter_TypedConfig{
-			TypedConfig: g.pack(&celfilterv3.ExpressionFilter{Expression: "'" + requestLogMark + "' in filter_state"}),
-		},
-	}
 	// CEL is the most expensive test, so successful requests must not reach it.
-	logger.Filter = allOf(failedOrSlow(), &logFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_ExtensionFilter{ExtensionFilter: marked}})
+	logger.Filter = allOf(failedOrSlow(), g.expressionFilter("'"+requestLogMark+"' in filter_state"))
 	return logger
 }
 
 type logFilter = accesslogv3.AccessLogFilter
+
+func (g *generator) expressionFilter(cel string) *logFilter {
+	return &logFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_ExtensionFilter{ExtensionFilter: &accesslogv3.ExtensionFilter{
+		Name:       "envoy.access_loggers.extension_filters.cel",
+		ConfigType: &accesslogv3.ExtensionFilter_TypedConfig{TypedConfig: g.pack(&celfilterv3.ExpressionFilter{Expression: cel})},
+	}}}
+}
 
 func failedOrSlow() *logFilter {
 	atLeast := func(n uint32) *accesslogv3.ComparisonFilter {

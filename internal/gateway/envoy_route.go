@@ -92,7 +92,7 @@ func (g *generator) compileRoute(t *routeTable, l *listener, r *route, v variant
 	return r.matches
 }
 
-// encodeRoute has no side effects, and its result depends only on what [routeCache] compares.
+// encodeRoute has no side effects except errors, and its result depends only on what [routeCache] compares.
 func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 	pending := 0
 	for i, x := range r.rules {
@@ -113,6 +113,9 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 					m.respelled = otherSpellings(m.envoy)
 				}
 				matches = append(matches, m.respelled)
+				if c.protection.limited { // each Envoy route has its own counts, so one must get all spellings
+					slices.Reverse(matches)
+				}
 			}
 			host, rule := &routev3.VirtualHost{}, r.id+"/"+strconv.Itoa(i)
 			for _, match := range matches {
@@ -126,6 +129,9 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 					c.buffers = c.buffers || br.failover || x.retry != nil || len(br.mirrors)+len(br.filters.raw) > 0 ||
 						br.policies != nil && len(br.policies.settings) > 0
 				}
+			}
+			if r.branches[i][0].policies != nil && !g.fits(proto.Size(host)) { // each route repeats them
+				return nil
 			}
 			c.routes = g.marshal(host)
 			out, pending = append(out, c), pending+len(c.routes)

@@ -28,6 +28,9 @@ func (g *generator) downstreamTLS(l *listener, uses *usage) *corev3.TransportSoc
 		if l.insecureFallback {
 			validation.TrustChainVerification = tlsv3.CertificateValidationContext_ACCEPT_UNTRUSTED
 		}
+		// Envoy does not verify the certificate of a resumed session, so it would outlive its expiry.
+		config.SessionTicketKeysType = &tlsv3.DownstreamTlsContext_DisableStatelessSessionResumption{DisableStatelessSessionResumption: true}
+		config.DisableStatefulSessionResumption = true
 		config.RequireClientCertificate = wrapperspb.Bool(!l.insecureFallback)
 		config.CommonTlsContext.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: validation}
 	}

@@ -64,10 +64,17 @@ func (g *generator) charge(size int) bool {
 func (g *generator) fits(size int) bool {
 	if g.exceeds(size) && g.err == nil {
 		g.err = fmt.Errorf("%w: more than %d MiB. Every match is repeated for each hostname and listener of its route, "+
-			"and for each hostname that its wildcards cover, and every CA bundle for each listener and backend that lists it; "+
+			"and for each hostname that its wildcards cover, every policy for each match, and every CA bundle for each listener and backend that lists it; "+
 			"use fewer of these, or split the fleet", ErrTooLarge, g.factor*maxGeneratedBytes>>20)
 	}
 	return g.err == nil
+}
+
+// chargePolicies accounts for the settings of a [policySet] in one table. They have their own count,
+// because they take memory even if no route has a valid match, and are otherwise charged with the routes.
+func (g *generator) chargePolicies(size int) {
+	g.policyBytes += size
+	g.fits(g.policyBytes - g.size)
 }
 
 // exceeds reports whether further bytes would exceed the limit.

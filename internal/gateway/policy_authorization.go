@@ -56,10 +56,38 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 	return &setting{
 		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
 		filters: func(g *generator, _ *routeTable) map[string]proto.Message {
-			config := &rbacfilterv3.RBAC{Matcher: g.authorizationMatcher(a, true)}
-			return map[string]proto.Message{routepolicy.AuthorizationFilter: &rbacfilterv3.RBACPerRoute{Rbac: config}}
+			return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(a, true)}
+		},
+		// The later filter still has all rules, since older connections may lack the earlier one.
+		withLogin: func(g *generator, _ *routeTable) map[string]proto.Message {
+			return map[string]proto.Message{
+				routepolicy.AddressFilter:       g.routeAuthorization(addressRules(a), false),
+				routepolicy.AuthorizationFilter: g.routeAuthorization(a, true),
+			}
 		},
 	}
+}
+
+func (g *generator) routeAuthorization(a *policyapi.Authorization, tokens bool) proto.Message {
+	return &rbacfilterv3.RBACPerRoute{Rbac: &rbacfilterv3.RBAC{Matcher: g.authorizationMatcher(a, tokens)}}
+}
+
+// addressRules assumes the most favorable token: it drops that condition from the rules that allow. Without
+// the other rules for tokens, the result denies only the addresses from which nobody is admitted.
+func addressRules(a *policyapi.Authorization) *policyapi.Authorization {
+	out := &policyapi.Authorization{DefaultAction: a.DefaultAction}
+	for _, r := range a.Rules {
+		switch {
+		case r.Principal.JWT != nil && r.Action != actionAllow:
+		case len(r.Principal.ClientCIDRs) == 0:
+			out.DefaultAction = actionAllow
+			return out
+		default:
+			r.Principal.JWT = nil
+		}
+		out.Rules = append(out.Rules, r)
+	}
+	return out
 }
 
 // securitySpec returns an empty spec for nil, and for other kinds.
@@ -150,9 +178,11 @@ func (g *generator) authorizationMatcher(a *policyapi.Authorization, tokens bool
 		return g.onMatch("action", decision)
 	}
 	var cases []*matcherCase
+	size := 0 // each value of a claim repeats the claim's name
 	for i, r := range a.Rules {
-		if r.Principal.JWT == nil || tokens {
+		if (r.Principal.JWT == nil || tokens) && g.fits(size) {
 			cases = append(cases, &matcherCase{Predicate: g.principal(r.Principal), OnMatch: decide(cmp.Or(r.Name, "rule-"+strconv.Itoa(i)), r.Action)})
+			size += proto.Size(cases[len(cases)-1])
 		}
 	}
 	matcher := firstMatch(cases...)

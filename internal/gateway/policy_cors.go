@@ -25,15 +25,12 @@ func (b *builder) cors(_ *policy, spec *policyapi.SecurityPolicySpec) *setting {
 	if len(c.AllowOrigins) > 0 {
 		summary = "cross-origin requests from " + joinNames(c.AllowOrigins)
 	}
+	config := corsPolicy(f)
+	if c.MaxAge != "" {
+		config.MaxAge = strconv.Itoa(int(c.MaxAge.Value().Seconds()))
+	}
 	return &setting{
-		name: policyapi.FeatureCORS, summary: summary, cors: f,
-		filters: func(*generator, *routeTable) map[string]proto.Message {
-			config := corsPolicy(f)
-			if c.MaxAge != "" {
-				config.MaxAge = strconv.Itoa(int(c.MaxAge.Value().Seconds()))
-			}
-			return map[string]proto.Message{corsFilter: config}
-		},
+		name: policyapi.FeatureCORS, summary: summary, cors: f, filters: fixedFilter(corsFilter, config),
 		route: func(_ *generator, e *routev3.Route, _ *rule) {
 			vary := varyOrigin()
 			if !slices.ContainsFunc(e.ResponseHeadersToAdd, func(h *corev3.HeaderValueOption) bool { return proto.Equal(h, vary) }) {

@@ -56,6 +56,9 @@ func (g *generator) addCredentials(t *routeTable) {
 			uses.references[reference{kind: fsmpb.Reference_SECRET, name: secret, inserted: true}] = true
 		}
 		entries[id], uses.documents = g.executeFilter(name, s.credentials(g, t, uses)), append(uses.documents, id)
+		if !g.charge(len(id) + proto.Size(entries[id])) {
+			return
+		}
 	}
 	// A route can arrive before its entry.
 	matcher := &xdsmatcherv3.Matcher{OnNoMatch: g.executeFilter("unavailable", unavailableFilter())}

@@ -72,6 +72,8 @@ type setting struct {
 	// filters returns the per-route configuration of HTTP filters by their names. A nil value only enables
 	// a filter. It runs once per table, and may generate resources. The route cache compares the result.
 	filters func(g *generator, t *routeTable) map[string]proto.Message
+	// withLogin replaces filters for the routes that also have a login.
+	withLogin func(g *generator, t *routeTable) map[string]proto.Message
 	// route edits a complete route, whose slices and match other routes share. Its effect is cached, so it
 	// may depend only on the documents of the policy and the route.
 	route func(g *generator, e *routev3.Route, x *rule)
@@ -108,6 +110,7 @@ func (b *builder) addBackendTrafficPolicy(id string, object *document.BackendTra
 	p := b.newPolicy(id, object, &object.Spec.Targets)
 	p.merges = object.Spec.MergeType != ""
 	buildSettings(b, p, &object.Spec, b.trafficFeatures())
+	b.checkRateLimitSettings(p, object.Spec.RateLimit)
 }
 
 // buildSettings calls the feature of each field that is set. It starts from the fields, so that one

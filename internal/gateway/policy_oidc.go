@@ -18,10 +18,12 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
@@ -131,12 +133,26 @@ func (b *builder) oidcCredentials(p *policy, o *policyapi.OIDC) *oauth2v3.OAuth2
 	if names.BearerToken == names.IdToken {
 		b.rejectField(p, at.field("cookieNames"), "the two cookies need different names")
 	}
-	sessionKey := policyapi.SessionKeyPrefix(b.fleet) + p.namespace + "/" + p.name
+	sessionKey := b.env.lookUpSessionKey(SessionKey(b.fleet, p.object))
 	return &oauth2v3.OAuth2Credentials{
 		ClientId: clientID, TokenSecret: &tlsv3.SdsSecretConfig{Name: clientSecret, SdsConfig: ads()},
 		TokenFormation: &oauth2v3.OAuth2Credentials_HmacSecret{HmacSecret: &tlsv3.SdsSecretConfig{Name: sessionKey, SdsConfig: ads()}},
 		CookieNames:    names, CookieDomain: o.CookieDomain,
 	}
+}
+
+// SessionKey returns two names for the secret that signs the sessions of an object, or none unless it is
+// a policy with OIDC. A cookie does not say who has issued it, so the first name is only for the policy's
+// first provider and client. The second differs for each.
+func SessionKey(fleet string, object metav1.Object) (first, own string) {
+	p, ok := object.(*document.SecurityPolicy)
+	if !ok || p.Spec.OIDC == nil {
+		return "", ""
+	}
+	o := p.Spec.OIDC
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.Provider.Issuer, o.Provider.TokenEndpoint, o.ClientID))
+	first = policyapi.SessionKeyPrefix(fleet) + p.GetNamespace() + "/" + p.GetName()
+	return first, fmt.Sprintf("%s/%x", first, sum[:8])
 }
 
 // oidcPassThrough returns the headers with which a request skips the sign-in. They are those in which

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 	localratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/local_ratelimit/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	"k8s.io/utils/ptr"
@@ -38,7 +40,8 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 		EnableXRatelimitHeaders:         ratelimitv3.XRateLimitHeadersRFCVersion_DRAFT_VERSION_03,
 		AlwaysConsumeDefaultTokenBucket: wrapperspb.Bool(false), MaxDynamicDescriptors: wrapperspb.UInt32(maxRateLimitClients),
 	}
-	var summaries []string
+	early := proto.CloneOf(config) // the rules that count before logins
+	var summaries, distinct []string
 	for i, r := range spec.RateLimit.Local.Rules {
 		if summary := describeRateLimit(r); !slices.Contains(summaries, summary) {
 			summaries = append(summaries, summary)
@@ -50,14 +53,48 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 			config.TokenBucket = tokenBucket(r.Limit)
 			continue
 		}
-		d := b.rateDescriptor(p, at.item("rules", i), strconv.Itoa(i), r.ClientSelectors)
-		config.RateLimits = append(config.RateLimits, &routev3.RateLimit{Actions: d.actions})
-		config.Descriptors = append(config.Descriptors, &ratelimitv3.LocalRateLimitDescriptor{Entries: d.entries, TokenBucket: tokenBucket(r.Limit)})
+		d := b.rateDescriptor(p, at.item("rules", i), strconv.Itoa(i), r)
+		distinct = append(distinct, d.distinctHeaders...)
+		d.addTo(config, r.Limit) // an early rule too, since it exempts from the rule without selectors
+		if p.extended.traffic.RateLimit.BeforeLogin && countsAddresses(r) {
+			d.addTo(early, r.Limit)
+		}
 	}
-	if config.TokenBucket == nil { // Envoy requires one
-		config.TokenBucket = tokenBucket(policyapi.Rate{Requests: math.MaxUint32, Unit: "Second"})
+	early.TokenBucket = tokenBucket(policyapi.Rate{Requests: math.MaxUint32, Unit: "Second"}) // Envoy requires one
+	config.TokenBucket = cmp.Or(config.TokenBucket, early.TokenBucket)
+	filters := map[string]proto.Message{}
+	if len(early.Descriptors) > 0 {
+		filters[routepolicy.ClientLimitFilter] = early
 	}
-	return &setting{name: policyapi.FeatureRateLimit, summary: strings.Join(summaries, "; "), filters: fixedFilter(routepolicy.RateLimitFilter, config)}
+	if len(early.Descriptors) < len(spec.RateLimit.Local.Rules) { // only one filter may report its count
+		filters[routepolicy.RateLimitFilter], early.EnableXRatelimitHeaders = config, ratelimitv3.XRateLimitHeadersRFCVersion_OFF
+	}
+	if distinct != nil {
+		filters[routepolicy.DigestFilter] = digestHeaders(distinct)
+	}
+	return &setting{
+		name: policyapi.FeatureRateLimit, summary: strings.Join(summaries, "; "),
+		filters: func(*generator, *routeTable) map[string]proto.Message { return filters },
+	}
+}
+
+// countsAddresses reports whether [policyapi.RateLimitSettings] apply to a rule. Strangers could use up any
+// count that is shared, and a header may come from the login.
+func countsAddresses(r policyapi.RateLimitRule) bool {
+	s := r.ClientSelectors
+	return len(s) == 1 && len(s[0].Headers) == 0 && s[0].SourceCIDR != nil && s[0].SourceCIDR.Type == "Distinct"
+}
+
+// checkRateLimitSettings only warns about unused settings, so that a program that does not know them can
+// still remove a limit. limit may be nil.
+func (b *builder) checkRateLimitSettings(p *policy, limit *policyapi.RateLimit) {
+	switch s := p.extended.traffic.RateLimit; {
+	case s == policyapi.RateLimitSettings{}:
+	case s.IPv6Prefix > 128:
+		b.rejectField(p, settingsAt(p.id), "rateLimit.ipv6Prefix must be at most 128")
+	case limit == nil || limit.Local == nil || !slices.ContainsFunc(limit.Local.Rules, countsAddresses):
+		b.advise(Warning, settingsAt(p.id), "rateLimit has no effect without a rule whose only selector is a sourceCIDR of the type Distinct")
+	}
 }
 
 func tokenBucket(rate policyapi.Rate) *typev3.TokenBucket {
@@ -75,18 +112,25 @@ func tokenBucket(rate policyapi.Rate) *typev3.TokenBucket {
 type rateDescriptor struct {
 	actions []*routev3.RateLimit_Action
 	entries []*ratelimitv3.RateLimitDescriptor_Entry
+	// distinctHeaders are the headers whose digests the actions need.
+	distinctHeaders []string
 }
 
 func (d *rateDescriptor) add(key, value string, action *routev3.RateLimit_Action) {
 	d.actions, d.entries = append(d.actions, action), append(d.entries, &ratelimitv3.RateLimitDescriptor_Entry{Key: key, Value: value})
 }
 
-func (b *builder) rateDescriptor(p *policy, at Location, name string, selectors []policyapi.RateLimitSelector) (d rateDescriptor) {
+func (d *rateDescriptor) addTo(config *localratelimitv3.LocalRateLimit, limit policyapi.Rate) {
+	config.RateLimits = append(config.RateLimits, &routev3.RateLimit{Actions: d.actions})
+	config.Descriptors = append(config.Descriptors, &ratelimitv3.LocalRateLimitDescriptor{Entries: d.entries, TokenBucket: tokenBucket(limit)})
+}
+
+func (b *builder) rateDescriptor(p *policy, at Location, name string, r policyapi.RateLimitRule) (d rateDescriptor) {
 	// The name keeps rules with the same selectors apart.
 	d.add("generic_key", name, &routev3.RateLimit_Action{ActionSpecifier: &routev3.RateLimit_Action_GenericKey_{
 		GenericKey: &routev3.RateLimit_Action_GenericKey{DescriptorValue: name},
 	}})
-	for i, s := range selectors {
+	for i, s := range r.ClientSelectors {
 		at := at.item("clientSelectors", i)
 		for j, h := range s.Headers {
 			b.selectHeader(p, at.item("headers", j), &d, h)
@@ -99,25 +143,29 @@ func (b *builder) rateDescriptor(p *policy, at Location, name string, selectors 
 			b.rejectField(p, at.field("sourceCIDR.value"), "%q is not an address range such as 203.0.113.0/24 or 2001:db8::/32", s.SourceCIDR.Value)
 			continue
 		}
-		d.selectAddresses(prefix, s.SourceCIDR.Type == "Distinct")
+		d.selectNetwork(prefix.Masked().String(), prefix.Addr().Is4(), uint32(prefix.Bits()))
+		switch bits := p.extended.traffic.RateLimit.IPv6Prefix; {
+		case bits > 0 && prefix.Addr().Is6() && countsAddresses(r):
+			d.selectNetwork("", false, bits)
+		case s.SourceCIDR.Type == "Distinct":
+			d.add("remote_address", "", &routev3.RateLimit_Action{
+				ActionSpecifier: &routev3.RateLimit_Action_RemoteAddress_{RemoteAddress: &routev3.RateLimit_Action_RemoteAddress{}},
+			})
+		}
 	}
 	return d
 }
 
-func (d *rateDescriptor) selectAddresses(prefix netip.Prefix, distinct bool) {
-	bits := wrapperspb.UInt32(uint32(prefix.Bits()))
+// selectNetwork matches one network, or for "" counts each network of that prefix length separately.
+func (d *rateDescriptor) selectNetwork(network string, ipv4 bool, length uint32) {
+	bits := wrapperspb.UInt32(length)
 	mask := &routev3.RateLimit_Action_MaskedRemoteAddress{V6PrefixMaskLen: bits}
-	if prefix.Addr().Is4() {
+	if ipv4 {
 		mask = &routev3.RateLimit_Action_MaskedRemoteAddress{V4PrefixMaskLen: bits}
 	}
-	d.add("masked_remote_address", prefix.Masked().String(), &routev3.RateLimit_Action{
+	d.add("masked_remote_address", network, &routev3.RateLimit_Action{
 		ActionSpecifier: &routev3.RateLimit_Action_MaskedRemoteAddress_{MaskedRemoteAddress: mask},
 	})
-	if distinct {
-		d.add("remote_address", "", &routev3.RateLimit_Action{
-			ActionSpecifier: &routev3.RateLimit_Action_RemoteAddress_{RemoteAddress: &routev3.RateLimit_Action_RemoteAddress{}},
-		})
-	}
 }
 
 func (b *builder) selectHeader(p *policy, at Location, d *rateDescriptor, h policyapi.RateLimitHeader) {
@@ -128,9 +176,8 @@ func (b *builder) selectHeader(p *policy, at Location, d *rateDescriptor, h poli
 	value := exactString(ptr.Deref(h.Value, ""))
 	switch h.Type {
 	case "Distinct":
-		d.add(name, "", &routev3.RateLimit_Action{ActionSpecifier: &routev3.RateLimit_Action_RequestHeaders_{
-			RequestHeaders: &routev3.RateLimit_Action_RequestHeaders{HeaderName: name, DescriptorKey: name},
-		}})
+		d.add(name, "", digestAction(name))
+		d.distinctHeaders = append(d.distinctHeaders, name)
 		return
 	case "RegularExpression":
 		checked, err := b.regexes.checked.get(value.GetExact(), checkPattern)

@@ -2,13 +2,20 @@ package gateway
 
 import (
 	"fmt"
+	"math"
+	"net/http"
 
 	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matchingv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/matching/v3"
 	actionv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/matcher/action/v3"
 	bufferv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/buffer/v3"
+	faultv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/fault/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -24,9 +31,47 @@ func (b *builder) requestBuffer(p *policy, spec *policyapi.BackendTrafficPolicyS
 	}
 	return &setting{
 		name: policyapi.FeatureBodyLimit, summary: fmt.Sprintf("a request body of at most %d bytes", limit.Value),
-		filters: fixedFilter(routepolicy.BodyLimitFilter, &bufferv3.BufferPerRoute{
-			Override: &bufferv3.BufferPerRoute_Buffer{Buffer: &bufferv3.Buffer{MaxRequestBytes: limit}},
-		}),
+		filters:   fixedFilter(routepolicy.BodyLimitFilter, bufferUpTo(int64(limit.Value))),
+		withLogin: func(*generator, *routeTable) map[string]proto.Message { return limitAfterLogin(int64(limit.Value)) },
+	}
+}
+
+func bufferUpTo(size int64) proto.Message {
+	buffer := &bufferv3.Buffer{MaxRequestBytes: wrapperspb.UInt32(uint32(min(size, math.MaxUint32)))}
+	return &bufferv3.BufferPerRoute{Override: &bufferv3.BufferPerRoute_Buffer{Buffer: buffer}}
+}
+
+// limitAfterLogin limits a body that arrives while a login waits for its server. Envoy holds the start of
+// such a body and stops reading. The buffer filter does not check that part, and Envoy resumes only if it
+// fills at most half of the buffer. So the buffer is larger than the limit, which applies to
+// Content-Length instead: first as the client has declared it, and then as the buffer filter has set it.
+func limitAfterLogin(limit int64) map[string]proto.Message {
+	const held = 2 * (retryBufferBytes + clientStreamWindow) // with a margin
+	refuse := unavailableFilter()
+	refuse.Abort.ErrorType = &faultv3.FaultAbort_HttpStatus{HttpStatus: http.StatusRequestEntityTooLarge}
+	refuse.Headers = []*routev3.HeaderMatcher{{
+		Name:                 "content-length",
+		HeaderMatchSpecifier: &routev3.HeaderMatcher_RangeMatch{RangeMatch: &typev3.Int64Range{Start: limit + 1, End: math.MaxInt64}},
+	}}
+	return map[string]proto.Message{
+		routepolicy.DeclaredSizeFilter: refuse, routepolicy.BodyLimitFilter: bufferUpTo(2 * max(limit, held)), routepolicy.BufferedSizeFilter: refuse,
+	}
+}
+
+// tooLargeReply gives the refusals of [limitAfterLogin] the body of Envoy's own, instead of "fault filter abort".
+func (g *generator) tooLargeReply() *hcmv3.LocalReplyConfig {
+	status := &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusRequestEntityTooLarge}}
+	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Body: inline("Payload Too Large"), Filter: allOf(
+		&logFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: &accesslogv3.StatusCodeFilter{Comparison: status}}},
+		g.expressionFilter("response.code_details == 'fault_filter_abort'"), // not an error page
+	)}}}
+}
+
+func (g *generator) bodyLimitFilters() []*hcmv3.HttpFilter {
+	return []*hcmv3.HttpFilter{
+		g.disabledFilter(routepolicy.DeclaredSizeFilter, &faultv3.HTTPFault{}),
+		g.disabledFilter(routepolicy.BodyLimitFilter, g.bodyLimit()),
+		g.disabledFilter(routepolicy.BufferedSizeFilter, &faultv3.HTTPFault{}),
 	}
 }
 

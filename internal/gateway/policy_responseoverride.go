@@ -23,11 +23,13 @@ import (
 // Envoy keeps the client's host and path in these headers when a route rewrites them.
 const originalHost, originalPath = "x-envoy-original-host", "x-envoy-original-path"
 
+// responseOverride lets Envoy clear the details of the response that it replaces. With
+// preserve_response_code_details, Envoy 1.40 logs garbage instead.
 func (b *builder) responseOverride(p *policy, spec *policyapi.BackendTrafficPolicySpec) *setting {
 	if len(spec.ResponseOverride) == 0 {
 		return nil
 	}
-	s := &setting{name: "response_override"}
+	s := &setting{name: policyapi.FeatureErrorPages}
 	responses, statuses := make([]*localresponsev3.LocalResponsePolicy, len(spec.ResponseOverride)), []string{}
 	for i, o := range spec.ResponseOverride {
 		at := specOf(p.id).item("responseOverride", i)
@@ -37,8 +39,6 @@ func (b *builder) responseOverride(p *policy, spec *policyapi.BackendTrafficPoli
 		} else {
 			responses[i] = b.errorPage(p, at.field("response"), o.Response)
 		}
-		// The request log explains a response by its details. Envoys that lack this field clear them.
-		responses[i].ResponseCodeDetailsAction = &localresponsev3.LocalResponsePolicy_PreserveResponseCodeDetails{PreserveResponseCodeDetails: true}
 		for _, m := range o.Match.StatusCodes {
 			if m.Range != nil {
 				statuses = append(statuses, fmt.Sprintf("%d to %d", m.Range.Start, m.Range.End))
@@ -48,14 +48,22 @@ func (b *builder) responseOverride(p *policy, spec *policyapi.BackendTrafficPoli
 		}
 	}
 	s.summary = "another response for the status " + strings.Join(statuses, ", ")
+	var conditions []*predicate // the same for all tables
 	s.filters = func(g *generator, t *routeTable) map[string]proto.Message {
 		var cases []*matcherCase
+		size := 0
 		for i, o := range spec.ResponseOverride {
 			// The new response passes no other filter.
 			response := proto.CloneOf(responses[i])
-			response.ResponseHeadersToAdd = append(response.ResponseHeadersToAdd, t.listener.lateHeaders()...)
-			when := g.unlessPasswordPrompt(g.statusPredicate(o.Match.StatusCodes))
-			cases = append(cases, &matcherCase{Predicate: when, OnMatch: g.onMatch("action", response)})
+			response.ResponseHeadersToAdd = append(response.ResponseHeadersToAdd, g.lateHeaders(t.listener.clients)...)
+			size += proto.Size(response)
+			if !g.fits(size) {
+				return nil
+			}
+			if i == len(conditions) {
+				conditions = append(conditions, g.unlessPasswordPrompt(g.statusPredicate(o.Match.StatusCodes)))
+			}
+			cases = append(cases, &matcherCase{Predicate: conditions[i], OnMatch: g.onMatch("action", response)})
 		}
 		return map[string]proto.Message{routepolicy.ErrorPagesFilter: &customresponsev3.CustomResponse{CustomResponseMatcher: firstMatch(cases...)}}
 	}

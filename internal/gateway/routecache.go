@@ -61,6 +61,9 @@ func (c *routeCache) lookUp(r *route, l *listener, encode func() []compiledMatch
 	resolved, key := c.scratch[:0], routeKey{object: r.object, gateway: l.port.gateway.id, variant: r.variant}
 	key.metrics, key.widened = l.port.gateway.routeMetrics, r.widened
 	for i := range r.branches {
+		if rp := r.branches[i][0].policies; rp != nil { // all branches of a rule have the same
+			key.policies += rp.digest
+		}
 		for _, br := range r.branches[i] {
 			x := resolution{
 				rule: i, shares: br.shares, mirrors: br.mirrors, raw: br.filters.raw, failover: br.failover, unresolved: br.filters.unresolved,
@@ -70,7 +73,7 @@ func (c *routeCache) lookUp(r *route, l *listener, encode func() []compiledMatch
 				x.mirrorFilters = append(x.mirrorFilters, m.HTTPRequestMirrorFilter)
 			}
 			if br.policies != nil {
-				x.policies, key.policies = br.policies.objects, key.policies+br.policies.digest
+				x.policies = br.policies.objects
 			}
 			resolved = append(resolved, x)
 			if br.filters.redirect != nil {

@@ -33,6 +33,9 @@ type Input struct {
 	Features []string
 	// OIDCProviders are the discovered providers by issuer. Those that policies need are recorded.
 	OIDCProviders map[string]wire.OIDCProvider
+	// RetiredSessionKeys are sorted names from [SessionKey]. Each may have signed the sessions of another
+	// provider, so its policy uses the provider's own key. They are recorded as missing secrets.
+	RetiredSessionKeys []string
 	// Unfinalized means that the cluster is below [FeaturesLevel]. It does not affect the resources.
 	Unfinalized bool
 	// Written has the IDs of the documents in a request. Checks that only warn are limited to them.
@@ -153,7 +156,7 @@ type Translator struct {
 // [ErrTooLarge].
 func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	b := newBuilder(ctx, in)
-	b.regexes = &t.regexes
+	b.regexes, b.env.retiredKeys = &t.regexes, in.RetiredSessionKeys
 	t.regexes.begin()
 	if err := b.build(); err != nil {
 		return nil, err
@@ -173,6 +176,6 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	return &Result{
 		Resources: g.resources, Inputs: b.env.inputs(in), Problems: b.problems,
 		Endpoints: b.endpoints, Certificates: b.certificateUses(), status: b.status, sources: g.sources,
-		coverage: b.measureCoverage(), Oversized: g.size > maxGeneratedBytes || g.references > maxReferences, lackedSecrets: b.env.lackedSecrets,
+		coverage: b.measureCoverage(), Oversized: max(g.size, g.policyBytes) > maxGeneratedBytes || g.references > maxReferences, lackedSecrets: b.env.lackedSecrets,
 	}, nil
 }

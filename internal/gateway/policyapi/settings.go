@@ -22,7 +22,17 @@ type SecuritySettings struct {
 }
 
 // TrafficSettings is the value of [AnnotationSettings] on a BackendTrafficPolicy.
-type TrafficSettings struct{}
+type TrafficSettings struct {
+	RateLimit RateLimitSettings `json:"rateLimit,omitzero"`
+}
+
+// RateLimitSettings applies to the rules whose only selector is a sourceCIDR of the type Distinct.
+type RateLimitSettings struct {
+	// BeforeLogin also counts the requests that a login refuses.
+	BeforeLogin bool `json:"beforeLogin,omitzero"`
+	// IPv6Prefix is the length of the prefix that identifies an IPv6 client. The default is 128.
+	IPv6Prefix uint32 `json:"ipv6Prefix,omitzero"`
+}
 
 // ExtAuthSettings makes an HTTP authorization server use the protocol of nginx, Caddy and Traefik.
 type ExtAuthSettings struct {

@@ -10,12 +10,17 @@ import (
 const (
 	LateHeadersFilter   = fsm.GeneratedPrefix + "late-headers"
 	ErrorPagesFilter    = fsm.GeneratedPrefix + "error-pages"
+	AddressFilter       = fsm.GeneratedPrefix + "address"
+	ClientLimitFilter   = fsm.GeneratedPrefix + "client-limit"
 	StripHeadersFilter  = fsm.GeneratedPrefix + "strip-headers"
 	ExtAuthFilter       = fsm.GeneratedPrefix + "ext-auth"
 	OIDCFilter          = fsm.GeneratedPrefix + "oidc"
 	SelectorFilter      = fsm.GeneratedPrefix + "policy" // selects an entry of the credentials filter
+	DeclaredSizeFilter  = fsm.GeneratedPrefix + "declared-size"
 	BodyLimitFilter     = fsm.GeneratedPrefix + "body-limit"
+	BufferedSizeFilter  = fsm.GeneratedPrefix + "buffered-size"
 	AuthorizationFilter = fsm.GeneratedPrefix + "authorization"
+	DigestFilter        = fsm.GeneratedPrefix + "digest"
 	RateLimitFilter     = fsm.GeneratedPrefix + "rate-limit"
 	ZstdFilter          = fsm.GeneratedPrefix + "zstd"
 	BrotliFilter        = fsm.GeneratedPrefix + "brotli"
@@ -30,6 +35,7 @@ const CredentialsSuffix = "/credentials"
 func IsFilter(name string) bool {
 	switch name {
 	case LateHeadersFilter, ErrorPagesFilter, StripHeadersFilter, ExtAuthFilter, OIDCFilter, SelectorFilter,
+		AddressFilter, ClientLimitFilter, DeclaredSizeFilter, BufferedSizeFilter, DigestFilter,
 		BodyLimitFilter, AuthorizationFilter, RateLimitFilter, ZstdFilter, BrotliFilter, GzipFilter:
 		return true
 	}

@@ -215,9 +215,12 @@ func (l *leader) auditCredentials(ctx context.Context, began time.Time, secrets 
 }
 
 // deleteSessionKey deletes the HMAC secret that the nodes have created for an OIDC policy, once the
-// policy is deleted and no revision needs the secret. policy is NAMESPACE/NAME.
+// policy is deleted and no revision needs the secret. policy is NAMESPACE/NAME[/PROVIDER].
 func (l *leader) deleteSessionKey(ctx context.Context, name, policy string) {
 	const kind = policyapi.KindSecurityPolicy
+	if strings.Count(policy, "/") == 2 {
+		policy = policy[:strings.LastIndexByte(policy, '/')]
+	}
 	if !l.objects[kind].HasSynced() || strings.Count(policy, "/") != 1 || l.objects.get(kind+"/"+policy) != nil {
 		return
 	}

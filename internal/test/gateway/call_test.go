@@ -216,6 +216,9 @@ func (f *fleet) sendHTTP(ctx context.Context, c call) (r result) {
 	request := must(http.NewRequestWithContext(ctx, c.method, c.url, bytes.NewReader(make([]byte, c.body))))
 	request.Host = cmp.Or(c.host, request.Host)
 	addHeaders(request.Header, c.header)
+	if request.Header.Get("Transfer-Encoding") != "" {
+		request.ContentLength = -1
+	}
 	if request.Header.Get("Test-Id") == "" {
 		request.Header.Set("Test-Id", rand.Text())
 	}

@@ -44,7 +44,10 @@ func TestPolicies(t *testing.T) {
 		for feature, scenarios := range policyScenarios() {
 			scenarios = slices.DeleteFunc(scenarios, func(s scenario) bool { return s.newEnvoy })
 			for i := range scenarios {
-				scenarios[i].refused, scenarios[i].then = nil, nil
+				scenarios[i].refused = nil
+				if !scenarios[i].thenOnOldest {
+					scenarios[i].then = nil
+				}
 			}
 			t.Run(feature, func(t *testing.T) { runOn(t, f.name, f.envoy, scenarios) })
 		}

@@ -40,6 +40,8 @@ type scenario struct {
 	newEnvoy bool
 	// then runs last, for what a call cannot express.
 	then func(t *testing.T, f *fleet)
+	// thenOnOldest runs then with the oldest supported Envoy too.
+	thenOnOldest bool
 }
 
 // refusal is a change that strict semantics refuse, with a part of the reason.
