@@ -37,7 +37,9 @@ func rateLimitOption() option {
 			rules := list(at(limit, "local"), "rules")
 			if m := rate.FindStringSubmatch(p.patch.RateLimit); m == nil {
 				rules = slices.DeleteFunc(rules, isPerClient)
+				delete(get[object](to, settingsField), "rateLimit")
 			} else {
+				p.countLoginsAndNetworks(to)
 				requests, _ := strconv.Atoi(m[1]) // it has at most nine digits
 				for _, network := range networks {
 					i := slices.IndexFunc(rules, func(r object) bool { return distinctNetwork(r) == network })
@@ -53,6 +55,17 @@ func rateLimitOption() option {
 			}
 			return nil
 		},
+	}
+}
+
+// countLoginsAndNetworks makes a limit slow down password guessing, also from the many addresses that one
+// IPv6 client has. It keeps settings that the user has edited.
+func (p *Plan) countLoginsAndNetworks(spec object) {
+	_, unreadable := spec[settingsField].(string)
+	if p.change.NoSettings {
+		p.notice("rate_limit", "the limit does not yet count failed logins or group IPv6 addresses; set it again after `ecpctl cluster finalize`")
+	} else if !unreadable && at(spec, settingsField)["rateLimit"] == nil {
+		at(spec, settingsField)["rateLimit"] = object{"beforeLogin": true, "ipv6Prefix": 64}
 	}
 }
 

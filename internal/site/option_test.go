@@ -111,6 +111,22 @@ func TestEditsToPoliciesSurvive(t *testing.T) {
 	f.refuses(`{"tls":{"secret":"cert"}}`, "tls")
 }
 
+func TestRateLimitCountsLoginsAndNetworks(t *testing.T) {
+	f := newFleet(t)
+	change := Change{Host: "a.test", NoSettings: true, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{RateLimit: "5/m"}}}
+	p, err := change.Plan(f.stored)
+	if err != nil || len(p.notices) != 1 || p.edits[trafficID] == nil || strings.Contains(string(p.edits[trafficID]), "settings") {
+		t.Fatalf("below the feature level, the plan is %+v, %v", p, err)
+	}
+	f.patch(`{"rate_limit":"5/m","compress":true}`)
+	f.has(trafficID, `{\"rateLimit\":{\"beforeLogin\":true,\"ipv6Prefix\":64}}`)
+	f.edit(trafficID, ":64", ":56")
+	f.patch(`{"rate_limit":"6/m"}`)
+	f.has(trafficID, ":56")
+	f.patch(`{}`, "rate_limit")
+	f.has(trafficID, "compress", "!settings")
+}
+
 func TestOIDCWithoutTLSGetsAWarning(t *testing.T) {
 	f := newFleet(t)
 	for _, step := range []struct {

@@ -23,6 +23,8 @@ type Change struct {
 	Managed bool
 	// KnownKeys holds the jwks_uri that the fleet has recorded for each OIDC issuer.
 	KnownKeys map[string]string
+	// NoSettings means that the cluster's feature level does not allow extended settings in policies.
+	NoSettings bool
 	// Result records what has been done so far.
 	Result wire.SiteChanged
 }
