@@ -334,6 +334,9 @@ if [ "$level" -ge 15 ]; then
   old_key=$secrets_key secrets_key=$(openssl rand -base64 32)
   printf '%s\n' "$secrets_key" "$old_key" >"$work/secrets.key"
 fi
+if [ "$level" -ge 16 ]; then
+  ecpctl expose app.example.com 10.3.0.2:80 --fleet policies --no-tls --auth-url http://10.3.0.3:4180/oauth2/auth --auth-signin /oauth2/start
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
