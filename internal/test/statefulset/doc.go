@@ -15,16 +15,17 @@
 //   - there is no Job controller: a test runs the containers of the chart's hook itself
 //   - machine failures are detected sooner
 //
-// TestStatefulSet simulates rolling updates, scaling, evictions, machine failures and killing all
-// pods. Meanwhile, clients read and write through the API Service, as in internal/test/faults,
-// proxies stay connected, and HTTP requests pass through a real Envoy. At the end it checks that:
+// TestStatefulSet simulates rolling updates, scaling, and evictions; TestStatefulSetFailures
+// simulates machine failures and kills all pods.
+// Meanwhile, clients read and write through the API Service, as in internal/test/faults,
+// proxies stay connected, and HTTP requests pass through a real Envoy. At the end both check that:
 //
 //   - every acknowledged write is in the state of every node
 //   - the history is linearizable
 //   - no request through the Envoy has failed
 //   - no proxy has been sent an older configuration than it already had
 //
-// If a quorum kept running, it also checks that no API request failed three times and that no proxy
+// If a quorum kept running, they also check that no API request failed three times and that no proxy
 // was resent configuration that it already had. A container must not exit with an error, or be
 // killed after its grace period, unless the scenario requires it.
 //

@@ -39,6 +39,9 @@ func quick(t *testing.T, n int32) *objects {
 // The life of one pod: where its program runs, how it restarts within the pod,
 // and what remains when the pod is deleted.
 func TestPod(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
 	o := quick(t, 1)
 	c := &o.set.Spec.Template.Spec.Containers[0]
 	exec := func(argv ...string) corev1.ProbeHandler {
@@ -113,6 +116,9 @@ func read(t *testing.T, path string) string {
 // The liveness probe detects a program that hangs. The program is killed when its
 // grace period ends.
 func TestHangingProgram(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
 	o := quick(t, 1)
 	grace := int64(2)
 	o.set.Spec.Template.Spec.TerminationGracePeriodSeconds = &grace
@@ -143,6 +149,9 @@ func TestHangingProgram(t *testing.T) {
 // The order of the controller, the disruption budget and the DNS names, with
 // three pods that start one by one.
 func TestOrderedReady(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
 	o := quick(t, 3)
 	o.set.Spec.PodManagementPolicy = appsv1.OrderedReadyPodManagement
 	s := runSet(t, o, time.Second)

@@ -11,8 +11,11 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// All scenarios, with 1000 proxies.
+// Planned changes, with 1000 proxies.
 func TestStatefulSet(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
 	w := newWorld(t, rendered(t), 1000)
 	w.run(
 		scenario{"rolling update while a fourth pod comes", true, func(w *world) {
@@ -24,6 +27,19 @@ func TestStatefulSet(t *testing.T) {
 		scenario{"scaled to 3, four pods deleted at once", true, func(w *world) { w.set.scale(3) }},
 		scenario{"evictions", true, evictAll},
 		scenario{"update to a pod that does not get ready, and back", true, updateWrongly},
+	)
+}
+
+// Crashes and lost machines, with 1000 proxies. The cluster has been larger before, so it has members
+// that no longer run.
+func TestStatefulSetFailures(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
+	w := newWorld(t, rendered(t), 1000)
+	w.run(
+		scenario{"scaled to 4", true, func(w *world) { w.set.scale(4) }},
+		scenario{"scaled back to 3", true, func(w *world) { w.set.scale(3) }},
 		scenario{"leader's program killed", true, func(w *world) { w.again(w.leader(), syscall.SIGKILL) }},
 		scenario{"leader's machine lost", true, func(w *world) { w.lose(w.leader(), false) }},
 		scenario{"leader's machine lost with its volume", true, func(w *world) { w.lose(w.leader(), true) }},

@@ -20,6 +20,9 @@ import (
 // The number of voters in the chart changes while the cluster is in use. As with
 // Helm, the hook runs first, then the rest is applied.
 func TestChartChangesVoters(t *testing.T) {
+	if !isolate(t) {
+		return
+	}
 	three, five := chart(t, 3), chart(t, 5)
 	w := newWorld(t, chart(t, 3), 100)
 	w.run(

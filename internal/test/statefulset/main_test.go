@@ -3,8 +3,6 @@
 package statefulset
 
 import (
-	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,53 +13,34 @@ import (
 	"github.com/org/envoy-control-plane/deploy/namespace"
 )
 
-// binEnv names the folder of the binaries. It is set only inside the namespaces.
-const binEnv = "ECP_STATEFULSET_BIN"
-
-// hub is the bridge that connects all pods and the test.
+// hub is the bridge that connects all pods and the test. Each test has its own process and bridge.
 var hub *namespace.Bridge
 
-func TestMain(m *testing.M) {
-	run := outside
-	if os.Getenv(binEnv) != "" {
-		run = func() (int, error) { return inside(m) }
+// isolate runs the test in parallel with the others, in a network where every program resolves names
+// with the test's own DNS server. If it returns false, the test is over and must return.
+func isolate(t *testing.T) bool {
+	t.Helper()
+	t.Parallel()
+	prepare := func() error {
+		if _, err := local.Binaries(t.Context()); err != nil {
+			return err
+		}
+		_, err := local.Make(t.Context(), "helm")
+		return err
 	}
-	code, err := run()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
+	if !namespace.Enter(t, prepare, "ECP_BUILT=1") {
+		return false
 	}
-	os.Exit(code)
-}
-
-// outside prepares what needs the host, then runs the tests in their namespaces.
-func outside() (code int, err error) {
-	bin, err := local.Binaries(context.Background())
-	if err != nil {
-		return 1, err
-	}
-	return namespace.Run(binEnv + "=" + bin)
-}
-
-// inside sets up the network. Every program in it resolves names with the test's
-// own DNS server.
-func inside(m *testing.M) (code int, err error) {
-	if err := namespace.Settle(); err != nil {
-		return 1, err
-	}
+	var err error
 	if hub, err = namespace.NewBridge("br0", hubIP+"/16"); err != nil {
-		return 1, err
+		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("", "ecp-statefulset-")
-	if err != nil {
-		return 1, err
-	}
-	defer os.RemoveAll(dir)
-	file := filepath.Join(dir, "resolv.conf")
+	file := filepath.Join(t.TempDir(), "resolv.conf")
 	if err := os.WriteFile(file, []byte(resolvConf("default")), 0o644); err != nil {
-		return 1, err
+		t.Fatal(err)
 	}
 	if err := unix.Mount(file, "/etc/resolv.conf", "", unix.MS_BIND, ""); err != nil {
-		return 1, fmt.Errorf("bind resolv.conf: %w", err)
+		t.Fatalf("bind resolv.conf: %v", err)
 	}
-	return m.Run(), nil
+	return true
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/deploy/history"
+	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -61,7 +62,11 @@ func runSet(t *testing.T, o *objects, ttl time.Duration) *set {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	image, err := readImage("../../../Dockerfile", os.Getenv(binEnv))
+	bin, err := local.Binaries(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	image, err := readImage("../../../Dockerfile", bin)
 	if err != nil {
 		t.Fatal(err)
 	}
