@@ -204,6 +204,8 @@ func TestPolicies(t *testing.T) {
 	if !strings.Contains(s.secrets(), "gateway/oidc/") {
 		t.Errorf("the policy has no session key: %s", s.secrets())
 	}
+	s.policy("steady", "oidc: {provider: {issuer: '"+issuer+"'}, clientID: other, clientSecret: {name: client}}")
+	testkit.Until(t, "the new client has its own key", func() bool { return strings.Count(s.secrets(), "gateway/oidc/") == 2 })
 	s.setStrategy("1ms")
 	s.delete("SecurityPolicy/steady")
 	s.wantStatus("steady", "", "200")
