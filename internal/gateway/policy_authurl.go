@@ -30,6 +30,9 @@ var authURLScript string
 // envoyHeaders starts the names of the headers that control Envoy's router, and of the script's settings.
 const envoyHeaders = "x-envoy-"
 
+// maxCopiedNameBytes keeps the script's list of headersToBackend within Envoy's limit for a header value.
+const maxCopiedNameBytes = 8192
+
 func isSettingsMarker(ref policyapi.BackendRef) bool {
 	return ref == policyapi.BackendRef{Group: kinds.EnvoyGatewayGroup, Kind: policyapi.KindBackend, Name: policyapi.SettingsMarker}
 }
@@ -52,18 +55,28 @@ func (b *builder) checkAuthURL(p *policy, auth *policyapi.ExtAuth) {
 }
 
 // authURLSettings checks the settings of a policy, and returns them as the script reads them.
-func (b *builder) authURLSettings(p *policy, in *policyapi.ExtAuthSettings) []*corev3.HeaderValue {
+func (b *builder) authURLSettings(p *policy, in *policyapi.ExtAuthSettings, toBackend []string) []*corev3.HeaderValue {
 	u, err := policyapi.ParseAuthURL(in.URL)
 	if err != nil {
 		b.rejectField(p, settingsAt(p.id), "extAuth.url %v", err)
 		return nil
 	}
-	headers := []*corev3.HeaderValue{{Key: envoyHeaders + "ecp-client", Value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}}
+	headers := []*corev3.HeaderValue{
+		{Key: envoyHeaders + "ecp-client", Value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"},
+		// The server may close an idle connection just as a check is sent. Envoy retries once.
+		{Key: envoyHeaders + "retry-on", Value: "reset"},
+	}
 	add := func(name, text string) {
 		headers = append(headers, &corev3.HeaderValue{Key: envoyHeaders + "ecp-" + name, Value: strings.ReplaceAll(text, "%", "%%")})
 	}
 	add("host", u.Host)
 	add("path", u.RequestURI())
+	copied := strings.ToLower(strings.Join(toBackend, ","))
+	if len(copied) > maxCopiedNameBytes {
+		b.rejectField(p, specOf(p.id).field("extAuth.http.headersToBackend"),
+			"with the setting extAuth.url, the names can have at most %d characters in total", maxCopiedNameBytes)
+	}
+	add("copy", copied)
 	if in.SignIn == "" {
 		return headers
 	}

@@ -49,7 +49,7 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 	var url string
 	var urlSettings []*corev3.HeaderValue
 	if in := p.extended.security.ExtAuth; in != nil {
-		url, urlSettings = in.URL, b.authURLSettings(p, in)
+		url, urlSettings = in.URL, b.authURLSettings(p, in, s.strip)
 	} else if auth.HTTP != nil && len(refs) == 1 && strings.Trim(auth.HTTP.Path, "/") == "" {
 		b.advise(Warning, at.field("path"), "without a path prefix, clients choose the endpoint of the authorization server, and one "+
 			"such as /ping admits anyone; set a prefix, or a fixed URL with `ecpctl expose --auth-url` or the setting extAuth.url")

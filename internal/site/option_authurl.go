@@ -1,6 +1,9 @@
 package site
 
 import (
+	"net/url"
+	"strings"
+
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -35,6 +38,20 @@ func authField(spec object) string {
 		return "auth_url"
 	}
 	return "forward_auth"
+}
+
+// warnOfProtectedURL warns if a URL that must work without a login belongs to the site. Another route
+// of the site may exempt it.
+func (p *Plan) warnOfProtectedURL(field, text, remedy string) {
+	own, err := url.Parse(URL(p.after.host, p.after.Lookup))
+	if text == "" || err != nil {
+		return
+	}
+	if u, err := own.Parse(text); err == nil && strings.EqualFold(u.Host, own.Host) && !p.isShared(p.after.id("ListenerSet")) {
+		p.warnings = append(p.warnings, wire.FieldError{
+			Path: field, Detail: "nobody can sign in, because " + u.EscapedPath() + " on this site requires a login itself; " + remedy,
+		})
+	}
 }
 
 func (p *Plan) writeSignIn(settings object) error {

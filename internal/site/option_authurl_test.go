@@ -2,12 +2,31 @@ package site
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
+
+func TestProtectedAuthURLGetsAWarning(t *testing.T) {
+	const signIn = `"auth_url":"http://auth/","auth_signin":`
+	for fields, want := range map[string]bool{
+		`"auth_url":"https://a.test/verify"`:     true,
+		`"auth_url":"http://a.test:4180/verify"`: false,
+		signIn + `"/start"`:                      true,
+		signIn + `"https://A.test/start"`:        true,
+		signIn + `"https://login.a.test/start"`:  false,
+	} {
+		f := newFleet(t)
+		f.patch("{" + fields + "}")
+		if strings.Contains(fmt.Sprint(f.result.Notices), "nobody can sign in") != want {
+			t.Errorf("%s: the notices are %v", fields, f.result.Notices)
+		}
+	}
+}
 
 func TestAuthURL(t *testing.T) {
 	const (

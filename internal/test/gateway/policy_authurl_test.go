@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -17,12 +18,23 @@ func urlAuthorizer(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Saw-"+name] = values
 	}
 	w.Header().Set("X-Checked", r.Method+" "+r.Host+r.RequestURI)
-	w.Header()["Set-Cookie"], w.Header()["Remote-User"] = []string{"a=1", "b=2"}, r.Header["X-Name"]
+	w.Header()["Set-Cookie"], w.Header()["Remote-User"] = []string{"a=1", "b=2"}, strings.Fields(r.Header.Get("X-Name"))
 	if r.Header.Get("X-Status") == "none" {
 		<-r.Context().Done()
 		return
 	}
 	w.WriteHeader(must(strconv.Atoi(cmp.Or(r.Header.Get("X-Status"), "401"))))
+}
+
+// dropFirstAttempt closes the connection when it first sees a request that has X-Drop.
+func dropFirstAttempt(next http.HandlerFunc) http.HandlerFunc {
+	var ids sync.Map
+	return func(w http.ResponseWriter, r *http.Request) {
+		if _, retry := ids.LoadOrStore(r.Header.Get("X-Request-Id"), true); !retry && r.Header.Get("X-Drop") != "" {
+			panic(http.ErrAbortHandler)
+		}
+		next(w, r)
+	}
 }
 
 func withSettings(kind, name, settings, spec string) string {
@@ -38,7 +50,7 @@ func (policies) AuthURL() []scenario {
 	policy := func(name, settings string, edits ...string) string {
 		return withSettings("SecurityPolicy", name, `{"extAuth": {`+settings+`}}`, strings.NewReplacer(edits...).Replace(spec))
 	}
-	setup := func(t *testing.T, f *fleet) { f.serve(t, "url-auth", http.HandlerFunc(urlAuthorizer)) }
+	setup := func(t *testing.T, f *fleet) { f.serve(t, "url-auth", dropFirstAttempt(urlAuthorizer)) }
 	ok, cookies := headers{"X-Status: 200"}, headers{"Set-Cookie: a=1,b=2"}
 	forged := headers{"Cookie: s=1"}
 	for name := range strings.FieldsSeq("Remote-User Remote_User X-Forwarded-Uri X_Forwarded_Uri X-Forwarded-Method X-Forwarded-Host " +
@@ -50,6 +62,8 @@ func (policies) AuthURL() []scenario {
 		documents: httpGateway + `metadata: {annotations: {ecp.internal/allow: "underscores,escaped-slashes"}}` + policy("app", url) +
 			policy("portal", url+`, "signIn": "https://login.test/?a=%20"`) + policy("local", url+`, "signIn": "/start"`) +
 			policy("fixed", url+`, "signIn": "/start?rd=/"`) + policy("down", url, "url-auth", "empty") +
+			policy("self", `"url": "http://self.test/verify", "signIn": "http://self.test/start"`, ", headersToBackend: [Remote-User]", "") +
+			policy("token", url, "Remote-User", "Authorization, Cookie") +
 			policy("slow", url, "{http:", "{timeout: 50ms, http:"),
 		await: []call{{url: "http://app.test/", header: ok, want: "a"}},
 		calls: []call{
@@ -76,6 +90,20 @@ func (policies) AuthURL() []scenario {
 			{url: "http://app.test/", header: headers{"X-Status: 503"}, want: "500"},
 			{url: "http://app.test/public/..%2fadmin", header: ok, want: "400"},
 			{url: "http://app.test/", host: "app.test:x", header: ok, want: "400"}, // a script error
+			{url: "http://app.test/", host: "APP.test", want: "401", gotHeader: headers{"Saw-X-Forwarded-Host: app.test"}},
+			{url: "http://app.test/", header: append(ok, "X-Name: ann bob"), want: "a", sawHeader: headers{"Remote-User: ann,bob"}},
+			{url: "http://app.test/", header: append(ok, "Authorization: x"), want: "a", sawHeader: headers{"Authorization: x"}},
+			{url: "http://token.test/", header: append(ok, "Authorization: x", "Cookie: s=1"), want: "a", sawHeader: headers{"Authorization", "Cookie"}},
+			{url: "http://app.test/", method: "POST", body: 10, header: append(ok, "X-Drop: 1"), want: "a"},
+			{url: "http://fixed.test/x", method: "POST", header: headers{"X-Drop: 1"}, want: "302", gotHeader: headers{
+				"X-Checked: GET auth.test:81/a%2Fb?c=%REQ(x)%&d=']]", "Saw-X-Forwarded-Uri: /x", "Saw-X-Forwarded-Method: POST",
+			}},
+			{url: "http://local.test/start?rd=x", want: "401"},
+			{url: "http://fixed.test/start?rd=/", want: "401"},
+			{url: "http://self.test/start?rd=x", want: "401"},
+			{url: "http://self.test/started", want: "302"},
+			{url: "http://self.test/verify", header: ok, want: "a"},
+			{url: "http://self.test/verify", header: append(ok, "X-Original-Url: http://self.test/"), want: "403"}, // its own check
 			{url: "http://down.test/", want: "500"},
 			{url: "grpc://down.test/a.B/C", want: "Unknown"},
 			{url: "http://slow.test/", header: headers{"X-Status: none", "X-Envoy-Upstream-Rq-Timeout-Alt-Response: 1"}, want: "500"},
