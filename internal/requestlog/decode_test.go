@@ -138,6 +138,7 @@ func TestOutcomes(t *testing.T) {
 		{431, "http1.headers_too_large", record{}, wire.CauseBadRequest, "too large", isClientError | local},
 		{0, "http2.too_many_headers", record{}, wire.CauseBadRequest, "too many", 0},
 		{500, "direct_response", record{}, wire.CauseOther, "fixed", isError | local},
+		{404, "ext_authz_denied", record{}, wire.CauseExtAuth, "check the path", isClientError | local},
 		{403, "ext_authz_error", record{}, wire.CauseExtAuth, "authorization service failed", isError | local},
 		{401, "jwt_authn_access_denied{Jwks_remote_fetch_is_failed}", record{}, wire.CauseJWT, "fetch", isError | local},
 		{0, drained + ")", record{}, wire.CauseOther, "listener", 0},

@@ -113,6 +113,8 @@ func replacedDetails(x *record) string {
 
 func causeOf(x *record, details string, cutOff bool) (cause, reason string) {
 	switch {
+	case x.status == http.StatusNotFound && hasPrefix(details, "ext_authz_denied"):
+		return wire.CauseExtAuth, "the external authorization service responded with 404; check the path in its URL"
 	case details == "via_upstream" && x.grpcStatus != 0:
 		return wire.CauseGRPCError, "the backend responded with gRPC status " + grpcStatusName(uint32(x.grpcStatus))
 	case details == "via_upstream":
