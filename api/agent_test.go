@@ -84,7 +84,8 @@ func TestJoinTokens(t *testing.T) {
 
 func TestAgentsOfOtherFleets(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, withSecret, withEnrolment)
+	// At later levels, a proxy with the ID of another fleet's agent gets no record at all.
+	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelAccess-1)), withSecret, withEnrolment)
 	root := mint(t, "root", "", "admin")
 	for _, fleet := range []string{"edge", "mesh"} {
 		path := "/api/v1/tenants/default/fleets/" + fleet + "/join-tokens/k?create=true"
