@@ -195,7 +195,7 @@ lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Check for
 
 .PHONY: api-check
 api-check: ## Check that the Go API is compatible with earlier releases; needs the git history
-	@$(TEST) $(FULL) -run TestGoAPICompatibility ./deploy/released
+	@$(TEST) $(FULL) -timeout 40m -run TestGoAPICompatibility ./deploy/released
 
 .PHONY: format
 format: $(GOLANGCI_LINT) ## Format the Go source

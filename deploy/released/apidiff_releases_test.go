@@ -56,18 +56,23 @@ func TestGoAPICompatibility(t *testing.T) {
 // importablePackages loads the packages of the module in dir that another module can import.
 func importablePackages(t *testing.T, dir string) goPackages {
 	t.Helper()
-	all, err := packages.Load(&packages.Config{
-		Context: t.Context(), Dir: dir, Mode: packages.NeedName | packages.NeedFiles | packages.NeedModule | packages.NeedTypes,
-	}, "./...")
-	if err != nil || packages.PrintErrors(all) > 0 {
-		t.Fatalf("load the packages in %s: %v", dir, err)
+	load := func(mode packages.LoadMode, patterns ...string) []*packages.Package {
+		all, err := packages.Load(&packages.Config{Context: t.Context(), Dir: dir, Mode: packages.NeedName | mode}, patterns...)
+		if err != nil || packages.PrintErrors(all) > 0 {
+			t.Fatalf("load the packages in %s: %v", dir, err)
+		}
+		return all
+	}
+	// Loading the types compiles a package, so the others are excluded first.
+	var paths []string
+	for _, p := range load(packages.NeedFiles, "./...") {
+		if p.Name != "main" && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(p.PkgPath, "/"), "internal") {
+			paths = append(paths, p.PkgPath)
+		}
 	}
 	importable := goPackages{}
-	for _, p := range all {
-		path := strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")
-		if p.Name != "main" && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(path, "/"), "internal") {
-			importable[path] = p.Types
-		}
+	for _, p := range load(packages.NeedModule|packages.NeedTypes, paths...) {
+		importable[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p.Types
 	}
 	return importable
 }
