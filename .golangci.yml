@@ -166,6 +166,8 @@ linters:
         # deploy/local starts processes: only commands, generators and tests do that.
         local:
           files: ["!**/cmd/**/*.go", "!**/deploy/**/*.go", "!**/internal/test/**/*.go", "!**/gen/*.go", "!$test"]
+          list-mode: lax
+          allow: [github.com/org/envoy-control-plane/deploy/bootstrap]
           deny:
             - {pkg: github.com/org/envoy-control-plane/deploy, desc: "deploy/local is for cmd, generators and tests"}
         everywhere:

@@ -55,7 +55,10 @@ func (f *fleet) resumes(url string, version uint16) (resumed bool) {
 	transport.TLSClientConfig.MaxVersion, transport.TLSClientConfig.ClientSessionCache = version, tls.NewLRUClientSessionCache(1)
 	for range 2 {
 		response, err := transport.RoundTrip(must(http.NewRequest(http.MethodGet, url, nil)))
-		resumed = must(response, err).TLS.DidResume
+		if err != nil {
+			panic(err)
+		}
+		resumed = response.TLS.DidResume
 		response.Body.Close()
 	}
 	return resumed

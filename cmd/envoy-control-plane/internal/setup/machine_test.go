@@ -99,8 +99,11 @@ func (h *testHost) systemctl(_ context.Context, args ...string) (string, error) 
 		}
 		if verb != "stop" {
 			ctx, cancel := context.WithCancel(context.Background())
-			done := make(chan error)
-			go func() { done <- h.serve(ctx) }()
+			done := make(chan struct{})
+			go func() {
+				defer close(done)
+				_ = h.serve(ctx) // as with systemd, a failure shows as a node that does not respond
+			}()
 			h.stop = func() { cancel(); <-done }
 		}
 	}
