@@ -130,7 +130,7 @@ test-all: test test-race coverage test-long ## Run every test, including the lon
 
 .PHONY: test-long
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
-	@$(LONG_TEST) -p 3 -parallel 6 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
+	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
 	@ECP_SCHEDULES=5 $(TEST) -run '^Test(Simulation|Model|AgreesWithEnvoyOn.*|AllocationsFollowInputAndOutputLimit)$$' \
 	  ./cluster ./cluster/rollout ./xds ./internal/traffic/explain ./internal/gateway
 	@$(LONG_TEST) -p 1 $(SOLO_SUITES)
