@@ -339,6 +339,7 @@ func newReader(t *testing.T, nodes, tools string) *reader {
 	for link, to := range map[string]string{
 		"deploy": filepath.Join(root, "deploy"), ".tools": filepath.Join(root, ".tools"), "edge.pem": cert, "edge-key.pem": key,
 		"root.pem": authority.CA, "pki": filepath.Join(r.dev.dir, "pki"), "ecpctl": filepath.Join(tools, "ecpctl"),
+		"internal": filepath.Join(root, "internal"),
 	} {
 		if err := os.Symlink(to, filepath.Join(r.dir, link)); err != nil {
 			t.Fatal(err)
