@@ -401,6 +401,7 @@ func TestKeyRotation(t *testing.T) {
 		}
 		c.export(must(n.setUp("init", "--restore", backup)))
 		n.start()
+		n.waitReady()
 		c.awaitNeeds(wire.KeySecrets) // Only values that can be decrypted are encrypted again.
 		must("", says("shop")(must(c.ecpctl("secrets", "list"))))
 		n.kill()

@@ -235,7 +235,13 @@ func TestFailingRouteStopsInTheFirstStep(t *testing.T) {
 	}
 	had := 0
 	for _, p := range o.proxies {
-		if !strings.Contains(p.admin("/stats?filter=^http.edge.downstream_rq_5xx$"), ": 0") {
+		var counter string
+		testkit.Until(t, p.id+" reports its errors", func() bool {
+			counter = p.admin("/stats?filter=^http.edge.downstream_rq_5xx$")
+			return counter != ""
+		})
+		if !strings.Contains(counter, ": 0") {
+			t.Logf("%s: %s", p.id, counter)
 			had++
 		}
 	}
