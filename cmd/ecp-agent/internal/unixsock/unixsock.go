@@ -37,7 +37,19 @@ func Listen(path string) (net.Listener, error) {
 	if err := os.Chmod(path, 0o666); err != nil { //nolint:gosec // see above
 		return nil, errors.Join(err, l.Close())
 	}
-	return l, nil
+	return listener{l}, nil
+}
+
+type listener struct{ *net.UnixListener }
+
+// Close refuses new connections immediately. A child process holds a copy of the descriptor between
+// fork and exec, so closing ours alone would let clients connect, and then reset them.
+func (l listener) Close() error {
+	if raw, err := l.SyscallConn(); err == nil {
+		// These fail only if the listener is already closed, which the last step reports.
+		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RD) })
+	}
+	return l.UnixListener.Close()
 }
 
 // Dial connects to the socket at path. It refuses a symbolic link, with which the owner of the
