@@ -41,7 +41,8 @@ func FreePorts(n int) ([]int, error) {
 		if tried == allPorts {
 			return nil, errors.New("no free ports")
 		}
-		if port := firstPort + next%allPorts; isFree(port) {
+		port := firstPort + next%allPorts
+		if canBind(syscall.SOCK_STREAM, port) && canBind(syscall.SOCK_DGRAM, port) {
 			ports = append(ports, port)
 		}
 		next++
@@ -53,17 +54,16 @@ func FreePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-func isFree(port int) bool {
-	loopback := net.IPv4(127, 0, 0, 1)
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: loopback, Port: port})
+// canBind reports whether a socket of the given type can bind a loopback port. It blocks forks,
+// because a child process would hold the port until it executes its program. Package net cannot be
+// used here: on macOS, it takes the same lock.
+func canBind(socketType, port int) bool {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err := syscall.Socket(syscall.AF_INET, socketType, 0)
 	if err != nil {
 		return false
 	}
-	defer l.Close()
-	u, err := net.ListenUDP("udp", &net.UDPAddr{IP: loopback, Port: port})
-	if err != nil {
-		return false
-	}
-	defer u.Close()
-	return true
+	defer func() { _ = syscall.Close(fd) }()
+	return syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port}) == nil
 }

@@ -1,6 +1,8 @@
 package launch_test
 
 import (
+	"net"
+	"os/exec"
 	"sync"
 	"testing"
 
@@ -28,4 +30,32 @@ func TestNobodyGetsTheSamePort(t *testing.T) {
 		})
 	}
 	group.Wait()
+}
+
+// Until it executes its program, a child process holds copies of its parent's sockets, including
+// those with which FreePorts probes a port.
+func TestPortIsFreeWhileProcessesStart(t *testing.T) {
+	var starting sync.WaitGroup
+	t.Cleanup(starting.Wait)
+	for range 4 {
+		starting.Go(func() {
+			for t.Context().Err() == nil {
+				if err := exec.Command("true").Run(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 200 {
+		ports, err := launch.FreePorts(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := net.Listen("tcp", launch.Loopback(ports[0]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Close()
+	}
 }
