@@ -3,7 +3,6 @@ package archive_test
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -196,12 +195,7 @@ func TestDatabaseDownAndBack(t *testing.T) {
 func TestDatabaseThatComesLate(t *testing.T) {
 	t.Parallel()
 	l := newLog(t, "c", "e")
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = closed.Close()
-	w := l.start("postgres://nobody@"+closed.Addr().String()+"/none", 1)
+	w := l.start("postgres://nobody@127.0.0.1:1/none", 1)
 	testkit.Until(t, "down", func() bool { return w.Status().State == wire.ArchiveDown })
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"slices"
 	"sync"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -32,30 +32,24 @@ type site struct {
 	done chan error
 }
 
-// nextPort stays below the range for outgoing connections, so that a node gets its port
-// again after a restart.
-var nextPort atomic.Int64
+// lastPort counts the ports that tests have used on the simulated network.
+var lastPort atomic.Int64
 
-// ports returns ports of 127.0.0.1 that are free for TCP and UDP.
+// ports returns unused ports. Only benchmarks use the real network.
 func ports(t testing.TB, count int) []int {
 	t.Helper()
-	nextPort.CompareAndSwap(0, 20000+int64(os.Getpid()*37%10000))
-	var out []int
-	for len(out) < count {
-		address := fmt.Sprintf("127.0.0.1:%d", nextPort.Add(1))
-		l, err := net.Listen("tcp", address)
+	if _, bench := t.(*testing.B); bench {
+		free, err := launch.FreePorts(count)
 		if err != nil {
-			continue
+			t.Fatal(err)
 		}
-		l.Close()
-		u, err := net.ListenPacket("udp", address)
-		if err != nil {
-			continue
-		}
-		u.Close()
-		out = append(out, l.Addr().(*net.TCPAddr).Port)
+		return free
 	}
-	return out
+	simulated := make([]int, count)
+	for i := range simulated {
+		simulated[i] = 20000 + int(lastPort.Add(1)%40000)
+	}
+	return simulated
 }
 
 func logger(t testing.TB, node string) *slog.Logger {

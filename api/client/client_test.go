@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -98,16 +97,9 @@ func hangUp(w http.ResponseWriter) {
 	}
 }
 
-// deafAddress is an address that nothing listens at.
-func deafAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return "http://" + l.Addr().String()
-}
+// deafAddress is an address that nothing listens at. The port of a closed listener would not do,
+// because the system can give it to another test's server.
+const deafAddress = "http://127.0.0.1:1"
 
 func sameKey(t *testing.T, list []seen) {
 	t.Helper()

@@ -89,7 +89,7 @@ func TestFailoverWhenANodeCannotAnswerNow(t *testing.T) {
 	good, goodRec := serve(t, func(w http.ResponseWriter, _ *http.Request, _ int) {
 		reply(w, http.StatusOK, 5, map[string]any{})
 	})
-	c := newClient(t, Options{Servers: []string{deafAddress(t), busy, good}})
+	c := newClient(t, Options{Servers: []string{deafAddress, busy, good}})
 	start := time.Now()
 	for range 2 {
 		if _, err := c.PutTenant(t.Context(), "acme", wire.TenantPut{}); err != nil {
@@ -260,7 +260,7 @@ func TestADefectIsNotAskedForEver(t *testing.T) {
 }
 
 func TestNobodyListens(t *testing.T) {
-	c := newClient(t, Options{Servers: []string{deafAddress(t), deafAddress(t)}})
+	c := newClient(t, Options{Servers: []string{deafAddress, deafAddress}})
 	_, err := c.PutTenant(t.Context(), "acme", wire.TenantPut{})
 	if err == nil || errors.Is(err, ErrOutcomeUnknown) {
 		t.Fatalf("error is %v; want one that is certain", err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
+	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -40,7 +41,11 @@ func serve(t *testing.T, otherwise int, records ...string) (address string) {
 		}
 		_ = w.WriteMsg(m)
 	}
-	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	ports, err := launch.FreePorts(1) // free for UDP too
+	if err != nil {
+		t.Fatal(err)
+	}
+	tcp, err := net.Listen("tcp", launch.Loopback(ports[0]))
 	if err != nil {
 		t.Fatal(err)
 	}
