@@ -27,8 +27,10 @@ var ErrLocked = errors.New("locked by another process")
 // Lock is a lock that this process holds.
 type Lock struct{ file *os.File }
 
-// Close releases the lock.
-func (l *Lock) Close() error { return l.file.Close() }
+// Close releases the lock. Closing the file is not enough while a starting child process shares it.
+func (l *Lock) Close() error {
+	return errors.Join(syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN), l.file.Close())
+}
 
 // Lost reports whether the lock's file was deleted, so that it no longer excludes anyone.
 func (l *Lock) Lost() bool {

@@ -149,6 +149,7 @@ func (m *machine) close(ctx context.Context) {
 		}
 	}
 	if m.lock != nil {
+		_ = syscall.Flock(int(m.lock.Fd()), syscall.LOCK_UN) // a starting child process may share the file
 		m.lock.Close()
 	}
 }
