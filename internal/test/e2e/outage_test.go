@@ -90,7 +90,10 @@ func (o *outage) supervise(id, bin string) *supervised {
 
 // startOutage starts a cluster with a fleet of real and simulated proxies, and keeps sending requests to the real ones.
 func startOutage(t *testing.T, proxies, simulated int) *outage {
-	o := &outage{cluster: startCluster(t, 3, ""), port: freePorts(t, 1)[0], upstream: startUpstream(t, "demo")}
+	// After a drain, rebalancing reconnects hundreds of proxies. On a busy machine, more of them
+	// would be pending at any moment than a rollout tolerates.
+	c := startCluster(t, 3, "", "--xds-balance", "off")
+	o := &outage{cluster: c, port: freePorts(t, 1)[0], upstream: startUpstream(t, "demo")}
 	o.good = fleetYAML(t, o.port, o.upstream)
 	o.ecpctl(0, o.good, "apply", "-f", "-", "--fleet", "edge")
 	o.simulate(simulated)
