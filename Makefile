@@ -122,7 +122,7 @@ LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
 LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip TestGoAPICompatibility -timeout 60m
 FAULT_SUITES := ./internal/test/statefulset/ ./internal/test/faults/
-SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/kubernetes/
+SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/kubernetes/ ./internal/test/monitoring/ ./internal/test/scripts/
 SOLO_SUITES  := ./internal/test/controller/
 
 .PHONY: test-all
