@@ -7,6 +7,8 @@ import (
 	"math/big"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc/codes"
 )
 
 func TestRevocationCoversEveryEncoding(t *testing.T) {
@@ -32,9 +34,7 @@ func TestRevocationCoversEveryEncoding(t *testing.T) {
 		other := asn1.BitString{Bytes: mirrored, BitLength: 8 * len(mirrored)}
 		check(t, open(other))
 		f.revoke(original)
-		if open(other) == nil {
-			t.Error("the certificate is accepted with the other form of its signature")
-		}
+		wantCode(t, open(other), codes.Unauthenticated, "revoked")
 		if open(fields[2], "more") == nil {
 			t.Error("the certificate is accepted with data after its signature")
 		}

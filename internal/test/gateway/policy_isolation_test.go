@@ -107,6 +107,7 @@ listeners: [{name: quic, port: 443, protocol: UDP}, {name: dns, port: 53, protoc
 		calls: []call{
 			{url: "http://shop.test/", header: basicLogin("ann", "one"), want: "a"},
 			{url: "http://small.test/", header: headers{"Key: key"}, want: "500"}, // admitted, to a rule without backends
+			{url: "http://small.test/", header: headers{"Key: wrong"}, want: "401"},
 		},
 	}}
 }
