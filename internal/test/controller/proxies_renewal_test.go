@@ -56,7 +56,13 @@ func TestCertificateOfManagedProxies(t *testing.T) {
 	s.gateway()
 	uid := string(get[object](s.scenario, "Gateway/edge").UID)
 	s.awaitCertificate("the successor's certificate", func(c *x509.Certificate) bool { return pki.GatewayOf(c) == uid })
-	s.await("the fleet's owner", uid, func() string { return s.state().Labels[pki.LabelGatewayUID] })
+	s.await("the fleet's owner", uid, func() string {
+		fleet, err := s.api.GetFleet(s.Context(), s.fleet)
+		if err != nil { // the predecessor's fleet may have been deleted
+			return err.Error()
+		}
+		return fleet.Labels[pki.LabelGatewayUID]
+	})
 
 	next := t.TempDir()
 	s.ok(nil, pki.Init(next, pki.DefaultTrustDomain))

@@ -96,7 +96,8 @@ func checkChangeOfIssuer(t *testing.T, f *fleet) {
 		t.Errorf("a retranslation changes %v", again.Changed)
 	}
 
-	must(api.Rollback(t.Context(), f.name, wire.Rollback{To: original.Revision, Strategy: &wire.Strategy{Preset: "now"}}, client.ChangeOptions{}))
+	rollback := wire.Rollback{To: original.Revision, Strategy: &wire.Strategy{Preset: "now"}}
+	f.awaitRevision(t, must(api.Rollback(t.Context(), f.name, rollback, client.ChangeOptions{})).Revision)
 	await("first.test")
 	f.check(t, visit(first, "a"), visit(second, "302"))
 

@@ -151,11 +151,17 @@ func (f *fleet) change(t testing.TB, set wire.ChangeSet) *wire.Changed {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.envoy == nil {
-		return changed
+	if f.envoy != nil {
+		f.awaitRevision(t, changed.Revision)
 	}
+	return changed
+}
+
+// awaitRevision waits until Envoy serves a revision.
+func (f *fleet) awaitRevision(t testing.TB, revision uint64) {
+	t.Helper()
 	testkit.Eventually(t, "Envoy serves the change", func() error {
-		query := client.StatusQuery{Revision: changed.Revision, Wait: time.Second}
+		query := client.StatusQuery{Revision: revision, Wait: time.Second}
 		status, err := api.FleetStatus(t.Context(), f.name, query)
 		switch {
 		case err != nil:
@@ -167,7 +173,6 @@ func (f *fleet) change(t testing.TB, set wire.ChangeSet) *wire.Changed {
 		}
 		return f.warm(t)
 	})
-	return changed
 }
 
 // warm returns nil if Envoy uses all the resources that it has acknowledged.

@@ -30,7 +30,7 @@ func quick(t *testing.T, n int32) *objects {
 	c := &o.set.Spec.Template.Spec.Containers[0]
 	c.Lifecycle = nil
 	for _, p := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
-		p.PeriodSeconds, p.TimeoutSeconds = 1, 1
+		p.PeriodSeconds, p.TimeoutSeconds = 1, 10 // a busy machine must not fail a probe
 	}
 	c.LivenessProbe.FailureThreshold, c.ReadinessProbe.FailureThreshold = 2, 2
 	return o
