@@ -39,6 +39,7 @@ func quick(t *testing.T, n int32) *objects {
 // The life of one pod: where its program runs, how it restarts within the pod,
 // and what remains when the pod is deleted.
 func TestPod(t *testing.T) {
+	t.Parallel()
 	if !isolate(t) {
 		return
 	}
@@ -116,6 +117,7 @@ func read(t *testing.T, path string) string {
 // The liveness probe detects a program that hangs. The program is killed when its
 // grace period ends.
 func TestHangingProgram(t *testing.T) {
+	t.Parallel()
 	if !isolate(t) {
 		return
 	}
@@ -149,6 +151,7 @@ func TestHangingProgram(t *testing.T) {
 // The order of the controller, the disruption budget and the DNS names, with
 // three pods that start one by one.
 func TestOrderedReady(t *testing.T) {
+	t.Parallel()
 	if !isolate(t) {
 		return
 	}

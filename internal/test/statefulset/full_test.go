@@ -11,6 +11,9 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
+// The tests in this file are not parallel. They allow no failed request, and two clusters with 1000
+// proxies saturate two cores, which delays elections by several seconds.
+
 // Planned changes, with 1000 proxies.
 func TestStatefulSet(t *testing.T) {
 	if !isolate(t) {

@@ -20,6 +20,7 @@ import (
 // The number of voters in the chart changes while the cluster is in use. As with
 // Helm, the hook runs first, then the rest is applied.
 func TestChartChangesVoters(t *testing.T) {
+	t.Parallel()
 	if !isolate(t) {
 		return
 	}

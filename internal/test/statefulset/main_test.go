@@ -16,11 +16,10 @@ import (
 // hub is the bridge that connects all pods and the test. Each test has its own process and bridge.
 var hub *namespace.Bridge
 
-// isolate runs the test in parallel with the others, in a network where every program resolves names
-// with the test's own DNS server. If it returns false, the test is over and must return.
+// isolate runs the test in a network where every program resolves names with the test's own DNS
+// server. If it returns false, the test is over and must return.
 func isolate(t *testing.T) bool {
 	t.Helper()
-	t.Parallel()
 	prepare := func() error {
 		if _, err := local.Binaries(t.Context()); err != nil {
 			return err
