@@ -1,0 +1,63 @@
+// Package impact compares two revisions of a fleet by site and rule. It reads only Envoy resources,
+// so it also works for fleets without documents. Its functions are pure and safe for concurrent use.
+package impact
+
+// Diff is the difference between two revisions, as visitors notice it.
+type Diff struct {
+	// Changes has the added, removed and changed rules.
+	Changes []Change
+	// Unsafe names a difference that must not be reverted automatically, as in "it also changes the
+	// login of wiki.example.com". It is empty only if every difference is known to be a backend, a
+	// rewrite, a timeout, or a new site that shadows nothing.
+	Unsafe string
+}
+
+// Change is a rule that differs. Rules are identified by their match, because inserting one
+// renumbers the others.
+type Change struct {
+	Site, Rule string
+	// Old is nil for an added rule, and New for a removed one.
+	Old, New *Route
+	Aspects  Aspect
+	// SiteDeleted is set if the whole site is gone, and no added site has taken over its backends.
+	// A renamed site may be a typing error.
+	SiteDeleted bool
+	// Detail describes the change, as in "backend 10.0.0.5:8080 -> 10.0.0.5:8088".
+	Detail string
+	// Peers are some of the unchanged rules that use one of this rule's old backends.
+	Peers []Peer
+}
+
+// Peer is an unchanged rule. Its names may still differ between the revisions.
+type Peer struct {
+	Site     string
+	Old, New Route
+}
+
+// Route has the names under which proxies report a rule's requests in one revision.
+type Route struct {
+	// Stats are the names of its statistics (see traffic.RouteName), and Logs its route names in the
+	// request log. Other rules may share them.
+	Stats, Logs []string
+	// Fixed marks a redirect or a fixed response that the author asked for. The error response that
+	// replaces an invalid backend or policy is not one.
+	Fixed bool
+}
+
+// Aspect is a set of the ways in which a rule differs.
+type Aspect uint8
+
+// The aspects of a rule.
+const (
+	// Backend covers addresses, services, weights and health checks, and a backend that has become
+	// invalid.
+	Backend Aspect = 1 << iota
+	// Protocol covers TLS and the HTTP version towards the backend.
+	Protocol
+	// Rewrite covers the path and host that the backend receives.
+	Rewrite
+	Timeout
+	// Protection covers logins, allow lists, limits and client certificates.
+	Protection
+	Other
+)
