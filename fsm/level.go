@@ -50,8 +50,10 @@ const (
 	// LevelAccess keeps a proxy's record from the proxies of other fleets, and allows documents with
 	// settings that Envoy Gateway's kinds lack.
 	LevelAccess = 16
+	// LevelSites rolls back changes that break a site or stall Envoy.
+	LevelSites = 17
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 16
+	SupportedLevel = 17
 )
 
 // FeatureLevel returns the level that decides how commands behave.
