@@ -40,6 +40,7 @@ type series struct {
 	grpcTotal uint32
 	hosts     hostView
 	amounts
+	restarts
 }
 
 type hostView struct {
@@ -98,6 +99,13 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 			}
 		}
 	}
+	for i := range samples {
+		// A batched report has its histograms after all counters.
+		x := &samples[i]
+		if (x.Kind == Cluster || x.Kind == Route) && (x.Metric == Latency || x.Metric == Attempts && !s.batched) {
+			s.recoverRestarts(s.fleet.rows[x.Kind][string(x.Name)])
+		}
+	}
 }
 
 // Close ends the stream. Its latest report stays current while the proxy reconnects.
@@ -140,6 +148,7 @@ func (s *Stream) beginReport(stamp int64, now time.Time) {
 		s.interval, s.delay = sent, max(0, s.delay+s.interval-sent)
 	}
 	for r, x := range s.series {
+		x.endReport(!s.lossyFor(r))
 		x.amounts, x.hosts.excluded = amounts{}, 0
 		x.totals[GRPCErrors], x.grpcTotal = x.grpcTotal, 0
 		if x.report != s.reports {
@@ -253,6 +262,8 @@ func (s *Stream) drop(onlyRoutes bool) {
 	}
 }
 
+func (s *Stream) lossyFor(r *row) bool { return s.lossy || r.route && s.lossyRoutes }
+
 // looksCumulative tells totals from deltas when RuntimeLoads is zero, which it also is after a POST
 // to Envoy's /reset_counters. Histograms are always deltas, so it checks which reading fits them.
 func (s *Stream) looksCumulative(samples []Sample) bool {
@@ -291,7 +302,11 @@ func (s *Stream) addTraffic(sample *Sample) {
 		s.spread(r, func(a *amounts, share float64) { addScaled(a.latency[:], sample.Latency[:], share) })
 		return
 	}
-	n := float64(s.increase(r, x, m, uint32(uint64(sample.Value)&math.MaxUint32)))
+	s.count(r, x, m, float64(s.increase(r, x, m, uint32(uint64(sample.Value)&math.MaxUint32))))
+}
+
+// count adds n events to the latest report and the history.
+func (s *Stream) count(r *row, x *series, m Metric, n float64) {
 	if n == 0 || s.interval == 0 {
 		return
 	}
@@ -306,6 +321,7 @@ func (s *Stream) addTraffic(sample *Sample) {
 func (s *Stream) increase(r *row, x *series, m Metric, value uint32) uint32 {
 	before, known := x.totals[m], x.known&(1<<m) != 0
 	x.known |= 1 << m
+	x.reported |= 1 << m
 	if s.deltas {
 		x.totals[m] = value
 		return value
@@ -318,10 +334,14 @@ func (s *Stream) increase(r *row, x *series, m Metric, value uint32) uint32 {
 	}
 	switch {
 	case known && value < before: // it was reset
+		x.decreased = true
 		return value
 	case known:
+		if m <= Responses5xx {
+			x.subtracted[m] = before
+		}
 		return value - before
-	case s.lossy || r.route && s.lossyRoutes || s.batched && s.reports <= 2: // it may have been ignored before
+	case s.lossyFor(r) || s.batched && s.reports <= 2: // it may have been ignored before
 		return 0
 	}
 	return value // Envoy omits a counter until its first increment
