@@ -1,0 +1,77 @@
+package explain
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// PlaceholderPrefix starts the common name of the certificate that is served until ACME has issued one.
+const PlaceholderPrefix = "waits for "
+
+// clockSkew is how far the clock of a certificate's issuer may be ahead.
+const clockSkew = 5 * time.Minute
+
+// CertificateProblem returns why clients cannot use the site's certificate, or "" if they can or the
+// site has none. pending means that the certificate has not been stored or issued yet.
+func (s *Site) CertificateProblem(st *fsm.State, tenant, fleet string, now time.Time) (problem string, pending bool) {
+	best := 0
+	for _, name := range s.Secrets {
+		secret, ok := st.Secret(tenant, name)
+		if !ok || !fsm.Serves(secret, fleet) {
+			return "the certificate is missing, so TLS handshakes fail", true
+		}
+		chain := secret.GetInfo().GetCertificates()
+		if len(chain) == 0 { // a file on the proxies, for example
+			return "", false
+		}
+		// Envoy may serve any of the certificates that match best.
+		if match := nameMatch(chain[0].GetDnsNames(), s.Host); match > best || match == best && problem == "" {
+			best = match
+			problem, pending = chainProblem(chain, now)
+		}
+	}
+	if best == 0 && len(s.Secrets) > 0 {
+		return fmt.Sprintf("the certificate is not valid for %s, so clients refuse to connect", s.Host), false
+	}
+	return problem, pending
+}
+
+// nameMatch returns 2 if a certificate's names include a site's host, 1 if they may cover it, and
+// otherwise 0. The IP addresses of certificates are not recorded.
+func nameMatch(names []string, host string) int {
+	_, parent, _ := strings.Cut(host, ".")
+	suffix, wildcard := strings.CutPrefix(host, "*")
+	_, notIP := netip.ParseAddr(strings.Trim(host, "[]"))
+	switch {
+	case slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) }):
+		return 2
+	case notIP == nil, strings.HasSuffix(host, "*"), slices.ContainsFunc(names, func(name string) bool {
+		return strings.EqualFold(name, "*."+parent) || wildcard && strings.HasSuffix(strings.ToLower(name), suffix)
+	}):
+		return 1
+	}
+	return 0
+}
+
+// chainProblem checks the leaf and its issuer. Clients often have their own path from there to a root.
+func chainProblem(chain []*fsmpb.Certificate, now time.Time) (problem string, pending bool) {
+	if strings.HasPrefix(chain[0].GetSubject(), "CN="+PlaceholderPrefix) {
+		return "the certificate is missing, so TLS handshakes fail", true
+	}
+	for _, c := range chain[:min(len(chain), 2)] {
+		overflowed := c.GetNotAfter() < max(c.GetNotBefore(), 0) // a date after 2262
+		switch {
+		case c.GetNotAfter() <= now.UnixNano() && !overflowed:
+			return "the certificate has expired, so clients refuse to connect", false
+		case c.GetNotBefore() > now.Add(clockSkew).UnixNano():
+			return "the certificate is not valid yet, so clients refuse to connect", false
+		}
+	}
+	return "", false
+}
