@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 const (
@@ -32,7 +33,7 @@ const (
 	// standInLife is the lifetime of the placeholder certificate that listeners start with.
 	standInLife = 90 * 24 * time.Hour
 	// standInPrefix begins its common name.
-	standInPrefix = "waits for "
+	standInPrefix = explain.PlaceholderPrefix
 )
 
 func certificateJSON(st *fsm.State, x *fsmpb.ManagedCertificate) wire.ManagedCertificate {

@@ -97,8 +97,9 @@ func (c *call) lostHostnames(st *fsm.State, secret string, chain []*fsmpb.Certif
 	if len(lost) == 0 {
 		return nil
 	}
-	return []wire.FieldError{{Detail: fmt.Sprintf("unlike the previous certificate, this one is not valid for %.300s, which a Gateway "+
-		"serves with it; clients will reject it until you change the listener or the certificate", strings.Join(sortedSet(lost), ", "))}}
+	return []wire.FieldError{{Code: wire.CodeUnusableCertificate, Detail: fmt.Sprintf("unlike the previous certificate, "+
+		"this one is not valid for %.300s, which a Gateway serves with it; "+
+		"clients will reject it until you change the listener or the certificate", strings.Join(sortedSet(lost), ", "))}}
 }
 
 // serverNamesOf returns the server names for which a secret is a listener's only certificate.

@@ -24,7 +24,10 @@ func selfSigned(t *testing.T, template x509.Certificate) (chain, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if template.NotBefore = time.Now().Add(-1000 * time.Hour); template.NotAfter.IsZero() {
+	if template.NotBefore.IsZero() {
+		template.NotBefore = time.Now().Add(-1000 * time.Hour)
+	}
+	if template.NotAfter.IsZero() {
 		template.NotAfter = time.Now().Add(time.Hour)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, &template, private.Public(), private)
@@ -156,7 +159,7 @@ func TestReplacedCertificateLosesAHostname(t *testing.T) {
 	t.Parallel()
 	r := newShop(t, plainListener)
 	put := func(status int, names ...string) string {
-		answer := r.put(secretsPath+"/mine", tlsSecret(selfSigned(t, x509.Certificate{DNSNames: names})))
+		answer := r.put(secretsPath+"/mine?force=true", tlsSecret(selfSigned(t, x509.Certificate{DNSNames: names})))
 		return fmt.Sprint(decoded[wire.SecretWritten](answer, status).Notices)
 	}
 	put(201, "a.example.com", "shop.example.com", "unused.example.com")

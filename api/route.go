@@ -203,7 +203,7 @@ func liveRoutes() []Route {
 
 		{get, secretsPath, "listSecrets", viewer, ScopeWithin, KindPlain, with(listing, "used_by"), sealing(read(listSecrets))},
 		{get, secretPath, "getSecret", viewer, ScopeWithin, KindPlain, reading, sealing(read(getSecret))},
-		{put, secretPath, "putSecret", operator, ScopeWithin, KindPlain, []string{"fleets", "dry_run"}, sealing((*Server).putSecret)},
+		{put, secretPath, "putSecret", operator, ScopeWithin, KindPlain, []string{"fleets", "dry_run", "force"}, sealing((*Server).putSecret)},
 		{del, secretPath, "deleteSecret", operator, ScopeWithin, KindPlain, []string{"force"}, sealing((*Server).deleteSecret)},
 	}
 }

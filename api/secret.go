@@ -167,6 +167,11 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	trial := &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}}
+	trial.Idempotency, _ = c.idempotency(sum) // the write reports an invalid key
+	if err := s.guardCertificates(c, trial, nil); err != nil {
+		return nil, err
+	}
 	return s.writeSecret(c, sum, command, notes, notices)
 }
 

@@ -230,7 +230,7 @@ func TestSiteWithExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	r := newShop(t, `{"name":"https","port":443,"protocol":"HTTPS","tls":{"certificateRefs":[{"name":"site"}]}}`)
 	expired := x509.Certificate{DNSNames: []string{"shop.example.com"}, NotAfter: time.Now().Add(-time.Hour)}
-	r.put(secretsPath+"/site", tlsSecret(selfSigned(t, expired))).is(200)
+	r.put(secretsPath+"/site?force=true", tlsSecret(selfSigned(t, expired))).is(200)
 	got := decoded[wire.Sites](r.get(siteListPath), 200).Items[0]
 	if !strings.HasPrefix(got.Traffic.Reason, "the certificate has expired") {
 		t.Errorf("%+v", got)

@@ -113,13 +113,16 @@ func (ch *changeRequest) checkFleet(c *call, st *fsm.State) error {
 // proposeChange is like propose, for a command that is or contains the change set ch, which may be
 // nil. It translates the change if necessary, and again whenever another write gets in between.
 func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *changeRequest) (*fsmpb.Result, error) {
-	if ch == nil || !ch.request.MayTranslate(s.deps.Cluster.State()) {
-		r, err := s.propose(c, raw, command)
-		return r, ch.relocateError(err)
-	}
 	var err error
 	if command.Idempotency, err = c.idempotency(raw); err != nil {
 		return nil, err
+	}
+	if ch == nil || !ch.request.MayTranslate(s.deps.Cluster.State()) {
+		if err := s.guardCertificates(c, command, ch); err != nil {
+			return nil, err
+		}
+		r, err := s.send(c, command)
+		return r, ch.relocateError(err)
 	}
 	c.endTurn()
 	done, err := s.translations.Serialize(c.ctx, ch.request.Tenant, ch.request.Fleet)
@@ -141,6 +144,9 @@ func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *
 		}
 		complete, err := s.withSessionKeys(c, st, command, ch)
 		if err != nil {
+			return nil, err
+		}
+		if err := s.guardCertificates(c, complete, ch); err != nil {
 			return nil, err
 		}
 		if r, err := s.send(c, complete); fsm.CodeOf(err) != fsm.CodeTranslationStale {
@@ -210,6 +216,9 @@ func (s *Server) previewChange(c *call, ch *changeRequest, commands ...*fsmpb.Co
 		}
 	}
 	after, r, err = c.simulate(before, commands...)
+	if err == nil {
+		err = s.guardCertificates(c, commands[len(commands)-1], ch)
+	}
 	return before, after, r, ch.relocateError(err)
 }
 

@@ -40,6 +40,13 @@ func (c *Client) PutSecret(ctx context.Context, name string, secret json.RawMess
 	return put(nil)
 }
 
+// ForceSecret repeats a [Client.PutSecret] that has failed with [wire.CodeUnusableCertificate], and
+// overrides that check. Nodes without the check reject the request.
+func (c *Client) ForceSecret(ctx context.Context, name string, secret json.RawMessage, fleets ...string) (*wire.SecretWritten, error) {
+	query := queryOf("fleets", strings.Join(fleets, ","), "force", flag(true))
+	return send[wire.SecretWritten](ctx, c, http.MethodPut, c.ofTenant("secrets", name), query, secret)
+}
+
 func refusesFleets(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.Code == wire.CodeInvalidParameter &&

@@ -48,6 +48,7 @@ const (
 	CodeWouldEmpty          Code = "would_empty"           // the fleet would lose its last listener or cluster; force allows it
 	CodeWouldGrow           Code = "would_grow"            // the fleet's configuration would become much larger; force allows it
 	CodeWouldShrink         Code = "would_shrink"          // the fleet would lose most of its listeners, clusters or routes; force allows it
+	CodeUnusableCertificate Code = "unusable_certificate"  // a site's valid certificate would be replaced by one that is expired, not yet valid or for other names; force allows it
 	CodeRejectedBefore      Code = "rejected_before"       // the same change was already rejected by a proxy, or took proxies down; use force or retry the rollout
 	CodeInUse               Code = "in_use"                // a currently served revision or a source needs the endpoints or secret (force deletes them anyway), or a certificate needs the issuer
 	CodeNoRollout           Code = "no_rollout"            // there is no rollout to act on; a GET returns 404
@@ -135,7 +136,7 @@ func (c Code) Status() int {
 	case CodeRequestTimeout, CodeTooSlow:
 		return http.StatusRequestTimeout
 	case CodeTenantNotEmpty, CodeTenantProtected, CodeFleetHasProxies, CodeRevisionConflict,
-		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout,
+		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout, CodeUnusableCertificate,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

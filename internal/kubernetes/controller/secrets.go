@@ -107,15 +107,20 @@ func (l *leader) syncSecret(ctx context.Context, name string, stored *storedSecr
 	}
 	// A certificate that Envoy would reject is only a notice while no listener uses it.
 	tried, err := l.API.TrySecret(ctx, name, c.secret, fleets...)
-	if err == nil && len(tried.Notices) > 0 {
-		l.refuseSecret(o, stored, tried.Notices[0].Detail)
-		return nil
+	var objection wire.FieldError
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		objection = wire.FieldError{Code: refusal.Code, Detail: describe(refusal)}
+	} else if err == nil && len(tried.Notices) > 0 {
+		objection = tried.Notices[0]
 	}
-	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == wire.CodeInvalidResource {
-		l.refuseSecret(o, stored, describe(refusal))
+	switch {
+	case objection.Code == wire.CodeUnusableCertificate: // the Gateway's edit may follow
+		l.recorder.Event(o.reference(), corev1.EventTypeWarning, "UnusableCertificate", objection.Detail)
+		_, err = l.API.ForceSecret(ctx, name, c.secret, fleets...)
+	case objection.Code == wire.CodeInvalidResource, err == nil && objection.Detail != "":
+		l.refuseSecret(o, stored, objection.Detail)
 		return nil
-	}
-	if err == nil {
+	case err == nil:
 		_, err = l.API.PutSecret(ctx, name, c.secret, fleets...)
 	}
 	if err != nil {

@@ -157,6 +157,10 @@ func TestCertificateLifecycle(t *testing.T) {
 	s.wantCertificate("first")
 	s.wantCondition("Gateway/edge", "https.Programmed=True")
 	revision := s.state().Revision
+	misnamed, itsKey := selfSignedFor("other.test", "misnamed", must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))
+	s.secret("$NS", misnamed, itsKey)
+	s.wantEvent("site", "UnusableCertificate")
+	s.wantCertificate("misnamed")
 	s.certificate("$NS", "second")
 	s.wantCertificate("second")
 	if now := s.state().Revision; now != revision {

@@ -250,8 +250,12 @@ func (s *scenario) certificate(namespace, commonName string) string {
 }
 
 func selfSigned(commonName string, key *ecdsa.PrivateKey) (certificatePEM, keyPEM string) {
+	return selfSignedFor("steady.test", commonName, key)
+}
+
+func selfSignedFor(host, commonName string, key *ecdsa.PrivateKey) (certificatePEM, keyPEM string) {
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: commonName}, DNSNames: []string{"steady.test"},
+		Subject: pkix.Name{CommonName: commonName}, DNSNames: []string{host},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 	}
 	der := must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))

@@ -42,10 +42,13 @@ func sayEndpoints(env *cli.Env, w *wire.EndpointsWritten) {
 
 // PutSecrets writes secrets one by one, prints each outcome and records it in done. A non-empty
 // list of fleets restricts the secrets to them.
-func PutSecrets(ctx context.Context, env *cli.Env, c *client.Client, all []manifest.Live, fleets []string, done *Result) error {
+func PutSecrets(ctx context.Context, env *cli.Env, c *client.Client, all []manifest.Live, fleets []string, force bool, done *Result) error {
 	for _, s := range all {
 		origin := s.Origin.Locate
 		written, err := c.PutSecret(ctx, s.Name, s.Raw, fleets...)
+		if force && client.CodeOf(err) == wire.CodeUnusableCertificate {
+			written, err = c.ForceSecret(ctx, s.Name, s.Raw, fleets...)
+		}
 		if err != nil {
 			return RelocateError(err, origin)
 		}

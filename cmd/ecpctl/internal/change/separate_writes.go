@@ -45,12 +45,12 @@ func writeSequence(
 		}
 	}
 	shared, own := p.splitSecrets()
-	if err := PutSecrets(ctx, env, c, shared, nil, done); err != nil {
+	if err := PutSecrets(ctx, env, c, shared, nil, f.Force, done); err != nil {
 		return err
 	}
 	for _, s := range own { // only a bundle can restrict a secret just if it is new
 		part := &Plan{Secrets: []manifest.Live{s}, fleetSecrets: p.fleetSecrets}
-		w, err := part.send(ctx, c.Apply, f.Fleet, wire.ChangeSet{}, client.ChangeOptions{})
+		w, err := part.send(ctx, c.Apply, f.Fleet, wire.ChangeSet{}, client.ChangeOptions{Force: f.Force})
 		if err != nil {
 			return err
 		}

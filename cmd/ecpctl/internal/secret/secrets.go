@@ -120,6 +120,7 @@ func secretsPut(env *cli.Env) *cobra.Command {
 	var cert, key string
 	var fleets []string
 	var credential credentialFlags
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "put {NAME --cert FILE --key FILE | NAME --from-file KEY=FILE... | -f FILE | NAME --credential-file FILE --for URL}",
 		Short: "Create or replace a secret",
@@ -150,6 +151,7 @@ consists of a token (--credential-file), a client certificate (--cert and --key)
 	flags.StringVar(&cert, "cert", "", "PEM `FILE` with the certificate chain")
 	flags.StringVar(&key, "key", "", "PEM `FILE` with the private key")
 	flags.StringSliceVar(&fleets, "fleets", nil, "restrict the secret to these fleets; '*' allows all fleets for which you have the operator role")
+	flags.BoolVar(&force, "force", false, "replace a site's valid certificate even with one that is expired, not yet valid or for other names")
 	flags.StringVar(&credential.file, "credential-file", "", "`FILE` with a token, or a PEM client certificate and key, for the --for server")
 	flags.StringVar(&credential.ca, "credential-ca", "", "PEM `FILE` with the CA certificates that verify the --for server (default: the control plane's system trust store)")
 	flags.StringVar(&credential.scheme, "credential-scheme", "", "HTTP authentication `SCHEME` for the token, such as Token or Basic; with Basic, --credential-file must contain USER:PASSWORD (default: Bearer, or the service registry's own header)")
@@ -171,7 +173,7 @@ consists of a token (--credential-file), a client certificate (--cert and --key)
 			return err
 		}
 		done := &change.Result{Tenant: c.Tenant()}
-		err = change.PutSecrets(cmd.Context(), env, c, p.Secrets, fleets, done)
+		err = change.PutSecrets(cmd.Context(), env, c, p.Secrets, fleets, force, done)
 		return cli.ShowWritten(env, done.Secrets, err)
 	})
 	return cmd
