@@ -29,11 +29,14 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 	r, open := t.openRollout(f)
 	r = proto.CloneOf(r)
 	promotes := c.Action == fsmpb.ControlRollout_PROMOTE || c.Action == fsmpb.ControlRollout_PROMOTE_FULL
+	held := proto.CloneOf(t.HeldRollout(f.Tenant, f.Name))
 	switch paused := r.GetState() == fsmpb.Rollout_PAUSED; {
 	case c.Action == fsmpb.ControlRollout_RETRY && last.GetState() == fsmpb.Rollout_DEGRADED:
 		return t.retryRollout(f, last)
+	case held != nil && !open:
+		return t.controlHeld(f, held, c.Action), nil
 	case c.Action == fsmpb.ControlRollout_ABORT && last.GetTo() == f.Revision && last.EndedAt == 0 && f.Proof.Stable > 0:
-		return t.abort(f, proto.CloneOf(last)), nil
+		return t.abort(f, proto.CloneOf(last), last.From), nil
 	case !open:
 		return nil, Refusal(CodeNoRollout, "no rollout of fleet %q is under way", f.Name)
 	case c.Action == fsmpb.ControlRollout_PAUSE && (!paused || r.Recovers):
@@ -78,9 +81,9 @@ func (t *transition) skipStable(r *fsmpb.Rollout) {
 	t.putRollout(r)
 }
 
-// abort rolls a fleet back to the revision that preceded a rollout. r must be a copy.
-func (t *transition) abort(f *fsmpb.Fleet, r *fsmpb.Rollout) *fsmpb.Result {
-	why, to, result := "aborted by "+t.by, r.From, &fsmpb.Result{}
+// abort rolls a fleet back to a revision that preceded a rollout. r must be a copy.
+func (t *transition) abort(f *fsmpb.Fleet, r *fsmpb.Rollout, to uint64) *fsmpb.Result {
+	why, result := "aborted by "+t.by, &fsmpb.Result{}
 	if _, kept := t.Revision(f.Tenant, f.Name, to); !kept && t.level >= LevelCanaries {
 		gone := fmt.Sprintf("revision %d is no longer in the history, so the fleet returns to the stable revision %d", to, f.Proof.Stable)
 		why, to = why+"; "+gone, f.Proof.Stable
@@ -89,6 +92,9 @@ func (t *transition) abort(f *fsmpb.Fleet, r *fsmpb.Rollout) *fsmpb.Result {
 		to = f.Proof.Stable
 	}
 	t.degrade(f, r, fsmpb.Rollout_ABORTED, why, to)
+	if t.level >= LevelSites {
+		t.degradeAfter(f, to, fsmpb.Rollout_ABORTED, why)
+	}
 	t.goBack(f, to, why)
 	now, _ := t.Revision(f.Tenant, f.Name, 0)
 	result.Revision, result.Restored, result.RevertedThrough = now.Info.Revision, r.Restored, r.RevertedThrough
@@ -113,5 +119,6 @@ func (t *transition) retryRollout(f *fsmpb.Fleet, failed *fsmpb.Rollout) (*fsmpb
 	if err := r.commit(next, failed.Strategy); err != nil {
 		return nil, err
 	}
+	t.checkRetry(f, failed)
 	return &fsmpb.Result{Created: true, Revision: next.Info.Revision, Changed: next.Info.Changed}, nil
 }

@@ -148,6 +148,9 @@ func knownFrom(c *fsmpb.Command) uint32 {
 			return LevelRollout
 		}
 	case *fsmpb.Command_PutFleet:
+		if op.PutFleet.GetSettings().GetSiteCheck() != fsmpb.SiteCheck_MODE_UNSPECIFIED {
+			return LevelSites
+		}
 		if op.PutFleet.GetKeep() != nil {
 			return LevelBounds
 		}

@@ -128,12 +128,17 @@ func (t *transition) failRevision(f *fsmpb.Fleet, revision uint64, cause fsmpb.R
 		t.fail(f, proto.CloneOf(r), cause, why, false)
 		return
 	}
+	t.degradeAfter(f, f.Proof.Stable, cause, why)
+	t.goBack(f, f.Proof.Stable, why)
+}
+
+// degradeAfter ends all rollouts that a rollback to a revision is about to revert.
+func (t *transition) degradeAfter(f *fsmpb.Fleet, to uint64, cause fsmpb.Rollout_Cause, why string) {
 	for r := range t.Rollouts(f.Tenant, f.Name) {
-		if r.EndedAt == 0 && r.To > f.Proof.Stable {
-			t.degrade(f, proto.CloneOf(r), cause, cutReason(why), f.Proof.Stable)
+		if r.EndedAt == 0 && r.To > to {
+			t.degrade(f, proto.CloneOf(r), cause, cutReason(why), to)
 		}
 	}
-	t.goBack(f, f.Proof.Stable, why)
 }
 
 // rejectedBefore returns an error if exactly the same change was already rejected by a proxy, or took

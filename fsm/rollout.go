@@ -45,6 +45,7 @@ import (
 //   - A change that needs a missing secret waits for it (waiting.go). Meanwhile, no proxy receives
 //     the change and no proxy is rolled back.
 //   - Crashing proxies are detected when they restart (restart.go) or stay away (trial.go).
+//   - A change that breaks a site can fail after it has reached all proxies (sitecheck.go).
 //   - Revisions that are being served are retained when the history evicts them (hold).
 //   - In a read-only cluster, rollouts neither advance nor roll back: that mode guarantees that no
 //     tenant's configuration changes after the log entry that enabled it.
@@ -99,7 +100,7 @@ func (t *transition) beginRollout(f *fsmpb.Fleet, next *Revision, s *fsmpb.Strat
 	}
 	r := &fsmpb.Rollout{
 		Tenant: f.Tenant, Fleet: f.Name, From: proof.Spread, To: f.Revision, Strategy: s,
-		StartedAt: t.stamp, By: t.by,
+		StartedAt: t.stamp, By: t.by, Sites: t.newSiteCheck(f, next, s),
 	}
 	before, open := t.Rollout(f.Tenant, f.Name, f.Revision-1)
 	if open = open && isOpen(before); open {
@@ -228,6 +229,7 @@ func (t *transition) openRollout(f *fsmpb.Fleet) (*fsmpb.Rollout, bool) {
 
 // putRollout stores a rollout, and deletes the oldest one if there are too many.
 func (t *transition) putRollout(r *fsmpb.Rollout) {
+	endSiteCheck(r)
 	old, _ := t.rollouts.Get(revisionKey(r.Tenant, r.Fleet, r.To))
 	t.budget.replace(r.Tenant, Usage{History: t.rolloutBytes(old)}, Usage{History: t.rolloutBytes(r)})
 	t.rollouts = t.rollouts.Insert(revisionKey(r.Tenant, r.Fleet, r.To), r)
@@ -242,9 +244,10 @@ func (t *transition) putRollout(r *fsmpb.Rollout) {
 	}
 }
 
-// dropRollout deletes a rollout, unless it still determines which revision proxies have.
+// dropRollout deletes a rollout, unless it still determines which revision proxies have, or which
+// one is stable.
 func (t *transition) dropRollout(r *fsmpb.Rollout) {
-	if last, _ := t.Rollout(r.Tenant, r.Fleet, 0); last.GetBehind() == r.To {
+	if last, _ := t.Rollout(r.Tenant, r.Fleet, 0); last.GetBehind() == r.To || isHeld(r) {
 		return
 	}
 	t.budget.free(r.Tenant, Usage{History: t.rolloutBytes(r)})
@@ -286,8 +289,12 @@ func (t *transition) stepRollouts(c *fsmpb.StepRollouts) (*fsmpb.Result, *Error)
 
 // applyVerdict applies a verdict. It returns false if the rollout has moved on since.
 func (t *transition) applyVerdict(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) bool {
+	if v.Sites != nil && t.level >= LevelSites {
+		return t.applySiteVerdict(f, v)
+	}
 	if v.Action == fsmpb.RolloutVerdict_BAKED {
-		return t.makeStable(f, v.To)
+		held := t.HeldRollout(f.Tenant, f.Name)
+		return (held == nil || held.Sites.LastGood >= v.To) && t.makeStable(f, v.To)
 	}
 	r, ok := t.openRollout(f)
 	// Canaries outlive revisions, and frequent changes must not keep them from being replaced.

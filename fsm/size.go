@@ -129,6 +129,9 @@ func (s *State) rolloutBytes(r *fsmpb.Rollout) uint64 {
 	for _, step := range r.Steps {
 		items += messageItems*(3+len(step.Gates)) + len(step.Silent) + len(step.GetReach().GetProxies()) + len(step.GetReach().GetSelectors())
 	}
+	if r.Sites != nil {
+		items += messageItems * (1 + len(r.Sites.Findings))
+	}
 	if r.Trial != nil {
 		items += messageItems*(1+len(r.Trial.Absent)) + len(r.Trial.Canaries) + len(r.Lost)
 	}

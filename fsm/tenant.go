@@ -133,6 +133,7 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 		}
 		labels, settings = keep(c, old)
 	}
+	settings = t.withSiteCheck(settings, c.GetSettings().GetSiteCheck(), old)
 	row := &fsmpb.Fleet{
 		Tenant: c.Tenant, Name: c.Name, Labels: labels, Settings: settings,
 		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(),

@@ -34,6 +34,12 @@ type Cluster interface {
 
 // Driver drives the rollouts while its node leads.
 type Driver struct {
+	// BeforeStable, if set before Run, gives another check its last chance to propose a verdict on a
+	// revision.
+	BeforeStable interface {
+		Conclude(ctx context.Context, tenant, fleet string, revision uint64)
+	}
+
 	log     *slog.Logger
 	cluster Cluster
 	asked   chan struct{}
@@ -171,8 +177,12 @@ func (d *Driver) drive(ctx context.Context, key fleet) (next time.Time) {
 	if st.ReadOnly() != nil && f.GetProof().GetUnprovedSince() > 0 {
 		return time.Now().Add(minRecheck) // Apply would ignore every verdict
 	}
-	if baking := f.GetProof().GetBaking(); baking > 0 {
+	held := st.HeldRollout(key.tenant, key.name)
+	if baking := f.GetProof().GetBaking(); baking > 0 && (held == nil || baking <= held.Sites.LastGood) {
 		if next = bakedAt(st, f); !next.IsZero() && !next.After(time.Now()) {
+			if d.BeforeStable != nil {
+				d.BeforeStable.Conclude(ctx, key.tenant, key.name, baking)
+			}
 			return d.propose(ctx, &fsmpb.RolloutVerdict{Tenant: key.tenant, Fleet: key.name, To: baking, Action: fsmpb.RolloutVerdict_BAKED})
 		}
 	}

@@ -4330,7 +4330,13 @@ type RolloutVerdict struct {
 	// Overdue proxies that are not connected.
 	Gone []string `protobuf:"bytes,15,rep,name=gone,proto3" json:"gone,omitempty"`
 	// The step has passed every check but the approval.
-	Passed        bool `protobuf:"varint,16,opt,name=passed,proto3" json:"passed,omitempty"`
+	Passed bool `protobuf:"varint,16,opt,name=passed,proto3" json:"passed,omitempty"`
+	// The remaining fields are ignored below LevelSites. With sites, this is a verdict of the site
+	// check, which also applies to a completed rollout. FAIL then allows a rollback, and RECOVERED
+	// ends a hold.
+	Sites *SiteCheck `protobuf:"bytes,17,opt,name=sites,proto3" json:"sites,omitempty"`
+	// The fleet's newest revision when the leader decided that.
+	Newest        uint64 `protobuf:"varint,18,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4475,6 +4481,20 @@ func (x *RolloutVerdict) GetPassed() bool {
 		return x.Passed
 	}
 	return false
+}
+
+func (x *RolloutVerdict) GetSites() *SiteCheck {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+func (x *RolloutVerdict) GetNewest() uint64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
 }
 
 // ControlRollout is what people ask of a rollout.
@@ -5399,7 +5419,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\bR\x05token\"F\n" +
 	"\fStepRollouts\x126\n" +
-	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\xbd\x04\n" +
+	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\x82\x05\n" +
 	"\x0eRolloutVerdict\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x0e\n" +
@@ -5417,7 +5437,9 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\brecovers\x18\r \x01(\bR\brecovers\x12/\n" +
 	"\x05cause\x18\x0e \x01(\x0e2\x19.ecp.fsm.v1.Rollout.CauseR\x05cause\x12\x12\n" +
 	"\x04gone\x18\x0f \x03(\tR\x04gone\x12\x16\n" +
-	"\x06passed\x18\x10 \x01(\bR\x06passed\"i\n" +
+	"\x06passed\x18\x10 \x01(\bR\x06passed\x12+\n" +
+	"\x05sites\x18\x11 \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\x12\x16\n" +
+	"\x06newest\x18\x12 \x01(\x04R\x06newest\"i\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aADVANCE\x10\x01\x12\t\n" +
@@ -5549,8 +5571,9 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*Grant)(nil),                    // 88: ecp.fsm.v1.Grant
 	(*Gate)(nil),                     // 89: ecp.fsm.v1.Gate
 	(Rollout_Cause)(0),               // 90: ecp.fsm.v1.Rollout.Cause
-	(*Locality)(nil),                 // 91: ecp.fsm.v1.Locality
-	(*Certificate)(nil),              // 92: ecp.fsm.v1.Certificate
+	(*SiteCheck)(nil),                // 91: ecp.fsm.v1.SiteCheck
+	(*Locality)(nil),                 // 92: ecp.fsm.v1.Locality
+	(*Certificate)(nil),              // 93: ecp.fsm.v1.Certificate
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	4,  // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
@@ -5645,15 +5668,16 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	1,  // 89: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
 	89, // 90: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
 	90, // 91: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	2,  // 92: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	91, // 93: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	62, // 94: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	92, // 95: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	96, // [96:96] is the sub-list for method output_type
-	96, // [96:96] is the sub-list for method input_type
-	96, // [96:96] is the sub-list for extension type_name
-	96, // [96:96] is the sub-list for extension extendee
-	0,  // [0:96] is the sub-list for field type_name
+	91, // 92: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
+	2,  // 93: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	92, // 94: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	62, // 95: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	93, // 96: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	97, // [97:97] is the sub-list for method output_type
+	97, // [97:97] is the sub-list for method input_type
+	97, // [97:97] is the sub-list for extension type_name
+	97, // [97:97] is the sub-list for extension extendee
+	0,  // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }

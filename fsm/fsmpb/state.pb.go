@@ -142,6 +142,115 @@ func (Rollout_Cause) EnumDescriptor() ([]byte, []int) {
 	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{6, 1}
 }
 
+type SiteCheck_Mode int32
+
+const (
+	SiteCheck_MODE_UNSPECIFIED SiteCheck_Mode = 0
+	SiteCheck_ROLLBACK         SiteCheck_Mode = 1
+	// Treats BROKEN as SUSPECT.
+	SiteCheck_REPORT SiteCheck_Mode = 2
+	SiteCheck_OFF    SiteCheck_Mode = 3
+)
+
+// Enum value maps for SiteCheck_Mode.
+var (
+	SiteCheck_Mode_name = map[int32]string{
+		0: "MODE_UNSPECIFIED",
+		1: "ROLLBACK",
+		2: "REPORT",
+		3: "OFF",
+	}
+	SiteCheck_Mode_value = map[string]int32{
+		"MODE_UNSPECIFIED": 0,
+		"ROLLBACK":         1,
+		"REPORT":           2,
+		"OFF":              3,
+	}
+)
+
+func (x SiteCheck_Mode) Enum() *SiteCheck_Mode {
+	p := new(SiteCheck_Mode)
+	*p = x
+	return p
+}
+
+func (x SiteCheck_Mode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SiteCheck_Mode) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsm_fsmpb_state_proto_enumTypes[2].Descriptor()
+}
+
+func (SiteCheck_Mode) Type() protoreflect.EnumType {
+	return &file_fsm_fsmpb_state_proto_enumTypes[2]
+}
+
+func (x SiteCheck_Mode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SiteCheck_Mode.Descriptor instead.
+func (SiteCheck_Mode) EnumDescriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{7, 0}
+}
+
+// Every result but PENDING is final. Higher ones are worse.
+type SiteCheck_Result int32
+
+const (
+	SiteCheck_PENDING SiteCheck_Result = 0
+	SiteCheck_PASSED  SiteCheck_Result = 1
+	SiteCheck_UNKNOWN SiteCheck_Result = 2
+	SiteCheck_SUSPECT SiteCheck_Result = 3
+	SiteCheck_BROKEN  SiteCheck_Result = 4
+)
+
+// Enum value maps for SiteCheck_Result.
+var (
+	SiteCheck_Result_name = map[int32]string{
+		0: "PENDING",
+		1: "PASSED",
+		2: "UNKNOWN",
+		3: "SUSPECT",
+		4: "BROKEN",
+	}
+	SiteCheck_Result_value = map[string]int32{
+		"PENDING": 0,
+		"PASSED":  1,
+		"UNKNOWN": 2,
+		"SUSPECT": 3,
+		"BROKEN":  4,
+	}
+)
+
+func (x SiteCheck_Result) Enum() *SiteCheck_Result {
+	p := new(SiteCheck_Result)
+	*p = x
+	return p
+}
+
+func (x SiteCheck_Result) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SiteCheck_Result) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsm_fsmpb_state_proto_enumTypes[3].Descriptor()
+}
+
+func (SiteCheck_Result) Type() protoreflect.EnumType {
+	return &file_fsm_fsmpb_state_proto_enumTypes[3]
+}
+
+func (x SiteCheck_Result) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SiteCheck_Result.Descriptor instead.
+func (SiteCheck_Result) EnumDescriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{7, 1}
+}
+
 type Gate_Result int32
 
 const (
@@ -178,11 +287,11 @@ func (x Gate_Result) String() string {
 }
 
 func (Gate_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[2].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[4].Descriptor()
 }
 
 func (Gate_Result) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[2]
+	return &file_fsm_fsmpb_state_proto_enumTypes[4]
 }
 
 func (x Gate_Result) Number() protoreflect.EnumNumber {
@@ -191,7 +300,7 @@ func (x Gate_Result) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Gate_Result.Descriptor instead.
 func (Gate_Result) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{11, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{12, 0}
 }
 
 type Reference_Kind int32
@@ -246,11 +355,11 @@ func (x Reference_Kind) String() string {
 }
 
 func (Reference_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[3].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[5].Descriptor()
 }
 
 func (Reference_Kind) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[3]
+	return &file_fsm_fsmpb_state_proto_enumTypes[5]
 }
 
 func (x Reference_Kind) Number() protoreflect.EnumNumber {
@@ -259,7 +368,7 @@ func (x Reference_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reference_Kind.Descriptor instead.
 func (Reference_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{13, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14, 0}
 }
 
 type Change_Op int32
@@ -298,11 +407,11 @@ func (x Change_Op) String() string {
 }
 
 func (Change_Op) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[4].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[6].Descriptor()
 }
 
 func (Change_Op) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[4]
+	return &file_fsm_fsmpb_state_proto_enumTypes[6]
 }
 
 func (x Change_Op) Number() protoreflect.EnumNumber {
@@ -311,7 +420,7 @@ func (x Change_Op) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_Op.Descriptor instead.
 func (Change_Op) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15, 0}
 }
 
 type EndpointsPart_Place int32
@@ -348,11 +457,11 @@ func (x EndpointsPart_Place) String() string {
 }
 
 func (EndpointsPart_Place) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[5].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[7].Descriptor()
 }
 
 func (EndpointsPart_Place) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[5]
+	return &file_fsm_fsmpb_state_proto_enumTypes[7]
 }
 
 func (x EndpointsPart_Place) Number() protoreflect.EnumNumber {
@@ -361,7 +470,7 @@ func (x EndpointsPart_Place) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use EndpointsPart_Place.Descriptor instead.
 func (EndpointsPart_Place) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{17, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18, 0}
 }
 
 type SourceStatus_State int32
@@ -401,11 +510,11 @@ func (x SourceStatus_State) String() string {
 }
 
 func (SourceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[6].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[8].Descriptor()
 }
 
 func (SourceStatus_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[6]
+	return &file_fsm_fsmpb_state_proto_enumTypes[8]
 }
 
 func (x SourceStatus_State) Number() protoreflect.EnumNumber {
@@ -414,7 +523,7 @@ func (x SourceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SourceStatus_State.Descriptor instead.
 func (SourceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23, 0}
 }
 
 type SourceServiceStatus_State int32
@@ -454,11 +563,11 @@ func (x SourceServiceStatus_State) String() string {
 }
 
 func (SourceServiceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[7].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[9].Descriptor()
 }
 
 func (SourceServiceStatus_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[7]
+	return &file_fsm_fsmpb_state_proto_enumTypes[9]
 }
 
 func (x SourceServiceStatus_State) Number() protoreflect.EnumNumber {
@@ -467,7 +576,7 @@ func (x SourceServiceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SourceServiceStatus_State.Descriptor instead.
 func (SourceServiceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24, 0}
 }
 
 // A higher role includes the lower ones.
@@ -507,11 +616,11 @@ func (x Grant_Role) String() string {
 }
 
 func (Grant_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[8].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[10].Descriptor()
 }
 
 func (Grant_Role) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[8]
+	return &file_fsm_fsmpb_state_proto_enumTypes[10]
 }
 
 func (x Grant_Role) Number() protoreflect.EnumNumber {
@@ -520,7 +629,7 @@ func (x Grant_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Grant_Role.Descriptor instead.
 func (Grant_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42, 0}
 }
 
 type Member_Role int32
@@ -556,11 +665,11 @@ func (x Member_Role) String() string {
 }
 
 func (Member_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[9].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[11].Descriptor()
 }
 
 func (Member_Role) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[9]
+	return &file_fsm_fsmpb_state_proto_enumTypes[11]
 }
 
 func (x Member_Role) Number() protoreflect.EnumNumber {
@@ -569,7 +678,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50, 0}
 }
 
 // Refuse configuration writes (block) or leave an explicit gap when the
@@ -604,11 +713,11 @@ func (x ArchiveSettings_Overflow) String() string {
 }
 
 func (ArchiveSettings_Overflow) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[10].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[12].Descriptor()
 }
 
 func (ArchiveSettings_Overflow) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[10]
+	return &file_fsm_fsmpb_state_proto_enumTypes[12]
 }
 
 func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
@@ -617,7 +726,7 @@ func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveSettings_Overflow.Descriptor instead.
 func (ArchiveSettings_Overflow) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52, 0}
 }
 
 // Tenant owns everything below it; nothing crosses tenants.
@@ -919,7 +1028,10 @@ type FleetSettings struct {
 	// ones are in the archive.
 	RevisionHistoryLimit uint32 `protobuf:"varint,1,opt,name=revision_history_limit,json=revisionHistoryLimit,proto3" json:"revision_history_limit,omitempty"`
 	// Which proxies get a change when; absent: the preset "prove".
-	Strategy      *Strategy `protobuf:"bytes,2,opt,name=strategy,proto3" json:"strategy,omitempty"`
+	Strategy *Strategy `protobuf:"bytes,2,opt,name=strategy,proto3" json:"strategy,omitempty"`
+	// Needs LevelSites. PutFleet keeps the old value if this is unspecified, and gives a new fleet
+	// ROLLBACK. An older fleet has no value, which acts as REPORT.
+	SiteCheck     SiteCheck_Mode `protobuf:"varint,3,opt,name=site_check,json=siteCheck,proto3,enum=ecp.fsm.v1.SiteCheck_Mode" json:"site_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -966,6 +1078,13 @@ func (x *FleetSettings) GetStrategy() *Strategy {
 		return x.Strategy
 	}
 	return nil
+}
+
+func (x *FleetSettings) GetSiteCheck() SiteCheck_Mode {
+	if x != nil {
+		return x.SiteCheck
+	}
+	return SiteCheck_MODE_UNSPECIFIED
 }
 
 // Strategy is how a change reaches the proxies of a fleet.
@@ -1207,7 +1326,9 @@ type Rollout struct {
 	Restored        uint64 `protobuf:"varint,27,opt,name=restored,proto3" json:"restored,omitempty"`
 	RevertedThrough uint64 `protobuf:"varint,28,opt,name=reverted_through,json=revertedThrough,proto3" json:"reverted_through,omitempty"`
 	// Starting proxies skip the stable revision, because an operator has declared it bad.
-	SkipsStable   bool `protobuf:"varint,29,opt,name=skips_stable,json=skipsStable,proto3" json:"skips_stable,omitempty"`
+	SkipsStable bool `protobuf:"varint,29,opt,name=skips_stable,json=skipsStable,proto3" json:"skips_stable,omitempty"`
+	// Needs LevelSites. Absent if the rollout's sites are not checked.
+	Sites         *SiteCheck `protobuf:"bytes,30,opt,name=sites,proto3" json:"sites,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1445,6 +1566,93 @@ func (x *Rollout) GetSkipsStable() bool {
 	return false
 }
 
+func (x *Rollout) GetSites() *SiteCheck {
+	if x != nil {
+		return x.Sites
+	}
+	return nil
+}
+
+// SiteCheck says whether the sites that a rollout changes still work.
+type SiteCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ROLLBACK or REPORT.
+	Mode   SiteCheck_Mode   `protobuf:"varint,1,opt,name=mode,proto3,enum=ecp.fsm.v1.SiteCheck_Mode" json:"mode,omitempty"`
+	Result SiteCheck_Result `protobuf:"varint,2,opt,name=result,proto3,enum=ecp.fsm.v1.SiteCheck_Result" json:"result,omitempty"`
+	Detail string           `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The worst few.
+	Findings []*SiteCheck_Finding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The last revision in which the rules of the worst findings worked.
+	LastGood      uint64 `protobuf:"varint,5,opt,name=last_good,json=lastGood,proto3" json:"last_good,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteCheck) Reset() {
+	*x = SiteCheck{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteCheck) ProtoMessage() {}
+
+func (x *SiteCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteCheck.ProtoReflect.Descriptor instead.
+func (*SiteCheck) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SiteCheck) GetMode() SiteCheck_Mode {
+	if x != nil {
+		return x.Mode
+	}
+	return SiteCheck_MODE_UNSPECIFIED
+}
+
+func (x *SiteCheck) GetResult() SiteCheck_Result {
+	if x != nil {
+		return x.Result
+	}
+	return SiteCheck_PENDING
+}
+
+func (x *SiteCheck) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *SiteCheck) GetFindings() []*SiteCheck_Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *SiteCheck) GetLastGood() uint64 {
+	if x != nil {
+		return x.LastGood
+	}
+	return 0
+}
+
 // Trial tracks the canaries and losses of a rollout's current step. A revision that supersedes a
 // first step inherits it.
 type Trial struct {
@@ -1471,7 +1679,7 @@ type Trial struct {
 
 func (x *Trial) Reset() {
 	*x = Trial{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[7]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1691,7 @@ func (x *Trial) String() string {
 func (*Trial) ProtoMessage() {}
 
 func (x *Trial) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[7]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1704,7 @@ func (x *Trial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trial.ProtoReflect.Descriptor instead.
 func (*Trial) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{7}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Trial) GetFirst() uint64 {
@@ -1566,7 +1774,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[8]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1786,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[8]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1799,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{8}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Absence) GetProxy() string {
@@ -1628,7 +1836,7 @@ type RolloutStep struct {
 
 func (x *RolloutStep) Reset() {
 	*x = RolloutStep{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[9]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1848,7 @@ func (x *RolloutStep) String() string {
 func (*RolloutStep) ProtoMessage() {}
 
 func (x *RolloutStep) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[9]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1861,7 @@ func (x *RolloutStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutStep.ProtoReflect.Descriptor instead.
 func (*RolloutStep) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{9}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RolloutStep) GetStep() *StrategyStep {
@@ -1726,7 +1934,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[10]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1946,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[10]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1959,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{10}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Reach) GetAll() bool {
@@ -1794,7 +2002,7 @@ type Gate struct {
 
 func (x *Gate) Reset() {
 	*x = Gate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[11]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +2014,7 @@ func (x *Gate) String() string {
 func (*Gate) ProtoMessage() {}
 
 func (x *Gate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[11]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +2027,7 @@ func (x *Gate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gate.ProtoReflect.Descriptor instead.
 func (*Gate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{11}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Gate) GetName() string {
@@ -1871,7 +2079,7 @@ type Resource struct {
 
 func (x *Resource) Reset() {
 	*x = Resource{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[12]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2091,7 @@ func (x *Resource) String() string {
 func (*Resource) ProtoMessage() {}
 
 func (x *Resource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[12]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2104,7 @@ func (x *Resource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resource.ProtoReflect.Descriptor instead.
 func (*Resource) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{12}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Resource) GetTypeUrl() string {
@@ -1986,7 +2194,7 @@ type Reference struct {
 
 func (x *Reference) Reset() {
 	*x = Reference{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2206,7 @@ func (x *Reference) String() string {
 func (*Reference) ProtoMessage() {}
 
 func (x *Reference) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2219,7 @@ func (x *Reference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reference.ProtoReflect.Descriptor instead.
 func (*Reference) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{13}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Reference) GetKind() Reference_Kind {
@@ -2063,7 +2271,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2283,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2296,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Change) GetOp() Change_Op {
@@ -2140,7 +2348,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2360,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2373,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Revision) GetTenant() string {
@@ -2255,7 +2463,7 @@ type Endpoints struct {
 
 func (x *Endpoints) Reset() {
 	*x = Endpoints{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2475,7 @@ func (x *Endpoints) String() string {
 func (*Endpoints) ProtoMessage() {}
 
 func (x *Endpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2488,7 @@ func (x *Endpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoints.ProtoReflect.Descriptor instead.
 func (*Endpoints) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{16}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Endpoints) GetTenant() string {
@@ -2373,7 +2581,7 @@ type EndpointsPart struct {
 
 func (x *EndpointsPart) Reset() {
 	*x = EndpointsPart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2385,7 +2593,7 @@ func (x *EndpointsPart) String() string {
 func (*EndpointsPart) ProtoMessage() {}
 
 func (x *EndpointsPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2398,7 +2606,7 @@ func (x *EndpointsPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsPart.ProtoReflect.Descriptor instead.
 func (*EndpointsPart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{17}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EndpointsPart) GetSource() string {
@@ -2470,7 +2678,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2482,7 +2690,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2495,7 +2703,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Source) GetTenant() string {
@@ -2596,7 +2804,7 @@ type SourceSpec struct {
 
 func (x *SourceSpec) Reset() {
 	*x = SourceSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2816,7 @@ func (x *SourceSpec) String() string {
 func (*SourceSpec) ProtoMessage() {}
 
 func (x *SourceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2829,7 @@ func (x *SourceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceSpec.ProtoReflect.Descriptor instead.
 func (*SourceSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SourceSpec) GetKind() string {
@@ -2754,7 +2962,7 @@ type SourceService struct {
 
 func (x *SourceService) Reset() {
 	*x = SourceService{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2974,7 @@ func (x *SourceService) String() string {
 func (*SourceService) ProtoMessage() {}
 
 func (x *SourceService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2987,7 @@ func (x *SourceService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceService.ProtoReflect.Descriptor instead.
 func (*SourceService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SourceService) GetName() string {
@@ -2883,7 +3091,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +3103,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +3116,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Pair) GetKey() string {
@@ -2940,7 +3148,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +3160,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +3173,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SourceStatus) GetState() SourceStatus_State {
@@ -3008,7 +3216,7 @@ type SourceServiceStatus struct {
 
 func (x *SourceServiceStatus) Reset() {
 	*x = SourceServiceStatus{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3020,7 +3228,7 @@ func (x *SourceServiceStatus) String() string {
 func (*SourceServiceStatus) ProtoMessage() {}
 
 func (x *SourceServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3033,7 +3241,7 @@ func (x *SourceServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceServiceStatus.ProtoReflect.Descriptor instead.
 func (*SourceServiceStatus) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SourceServiceStatus) GetName() string {
@@ -3090,7 +3298,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3310,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3323,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Secret) GetTenant() string {
@@ -3212,7 +3420,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3432,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3445,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Account) GetTenant() string {
@@ -3297,7 +3505,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3517,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3530,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Issuer) GetTenant() string {
@@ -3389,7 +3597,7 @@ type IssuerSpec struct {
 
 func (x *IssuerSpec) Reset() {
 	*x = IssuerSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3401,7 +3609,7 @@ func (x *IssuerSpec) String() string {
 func (*IssuerSpec) ProtoMessage() {}
 
 func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3414,7 +3622,7 @@ func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSpec.ProtoReflect.Descriptor instead.
 func (*IssuerSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IssuerSpec) GetDirectory() string {
@@ -3492,7 +3700,7 @@ type DNSProof struct {
 
 func (x *DNSProof) Reset() {
 	*x = DNSProof{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3712,7 @@ func (x *DNSProof) String() string {
 func (*DNSProof) ProtoMessage() {}
 
 func (x *DNSProof) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3725,7 @@ func (x *DNSProof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProof.ProtoReflect.Descriptor instead.
 func (*DNSProof) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DNSProof) GetServer() string {
@@ -3606,7 +3814,7 @@ type ManagedCertificate struct {
 
 func (x *ManagedCertificate) Reset() {
 	*x = ManagedCertificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3618,7 +3826,7 @@ func (x *ManagedCertificate) String() string {
 func (*ManagedCertificate) ProtoMessage() {}
 
 func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3631,7 +3839,7 @@ func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManagedCertificate.ProtoReflect.Descriptor instead.
 func (*ManagedCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ManagedCertificate) GetTenant() string {
@@ -3700,7 +3908,7 @@ type CertificateSpec struct {
 
 func (x *CertificateSpec) Reset() {
 	*x = CertificateSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3920,7 @@ func (x *CertificateSpec) String() string {
 func (*CertificateSpec) ProtoMessage() {}
 
 func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3933,7 @@ func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateSpec.ProtoReflect.Descriptor instead.
 func (*CertificateSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CertificateSpec) GetNames() []string {
@@ -3784,7 +3992,7 @@ type CertificateProgress struct {
 
 func (x *CertificateProgress) Reset() {
 	*x = CertificateProgress{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +4004,7 @@ func (x *CertificateProgress) String() string {
 func (*CertificateProgress) ProtoMessage() {}
 
 func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +4017,7 @@ func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateProgress.ProtoReflect.Descriptor instead.
 func (*CertificateProgress) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CertificateProgress) GetSealed() []byte {
@@ -3901,7 +4109,7 @@ type SecretInfo struct {
 
 func (x *SecretInfo) Reset() {
 	*x = SecretInfo{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4121,7 @@ func (x *SecretInfo) String() string {
 func (*SecretInfo) ProtoMessage() {}
 
 func (x *SecretInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4134,7 @@ func (x *SecretInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretInfo.ProtoReflect.Descriptor instead.
 func (*SecretInfo) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SecretInfo) GetKind() string {
@@ -3983,7 +4191,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3995,7 +4203,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4008,7 +4216,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Credential) GetCa() string {
@@ -4071,7 +4279,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4083,7 +4291,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4096,7 +4304,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Certificate) GetSubject() string {
@@ -4158,7 +4366,7 @@ type ProxyKey struct {
 
 func (x *ProxyKey) Reset() {
 	*x = ProxyKey{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4378,7 @@ func (x *ProxyKey) String() string {
 func (*ProxyKey) ProtoMessage() {}
 
 func (x *ProxyKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4391,7 @@ func (x *ProxyKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyKey.ProtoReflect.Descriptor instead.
 func (*ProxyKey) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ProxyKey) GetTenant() string {
@@ -4250,7 +4458,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4470,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4483,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Proxy) GetTenant() string {
@@ -4457,7 +4665,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4677,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4690,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Locality) GetRegion() string {
@@ -4531,7 +4739,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4751,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4764,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Stream) GetNode() string {
@@ -4637,7 +4845,7 @@ type Beginning struct {
 
 func (x *Beginning) Reset() {
 	*x = Beginning{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4649,7 +4857,7 @@ func (x *Beginning) String() string {
 func (*Beginning) ProtoMessage() {}
 
 func (x *Beginning) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4662,7 +4870,7 @@ func (x *Beginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beginning.ProtoReflect.Descriptor instead.
 func (*Beginning) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Beginning) GetStream() *Stream {
@@ -4704,7 +4912,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4716,7 +4924,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4729,7 +4937,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Rejection) GetTypeUrl() string {
@@ -4793,7 +5001,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4805,7 +5013,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4818,7 +5026,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Grant) GetRole() Grant_Role {
@@ -4861,7 +5069,7 @@ type Binding struct {
 
 func (x *Binding) Reset() {
 	*x = Binding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4873,7 +5081,7 @@ func (x *Binding) String() string {
 func (*Binding) ProtoMessage() {}
 
 func (x *Binding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4886,7 +5094,7 @@ func (x *Binding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Binding.ProtoReflect.Descriptor instead.
 func (*Binding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Binding) GetName() string {
@@ -4963,7 +5171,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4975,7 +5183,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4988,7 +5196,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Token) GetName() string {
@@ -5060,7 +5268,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5280,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5293,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Revocation) GetFingerprint() string {
@@ -5152,7 +5360,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5372,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5385,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Origin) GetAddress() string {
@@ -5213,7 +5421,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5433,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5446,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeStart) GetNode() string {
@@ -5277,7 +5485,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5289,7 +5497,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5302,7 +5510,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Identity) GetClusterId() string {
@@ -5355,7 +5563,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5575,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5588,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Membership) GetLeader() string {
@@ -5419,7 +5627,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5639,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5652,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Member) GetNode() string {
@@ -5490,7 +5698,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5502,7 +5710,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5515,7 +5723,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReadOnly) GetIndex() uint64 {
@@ -5559,7 +5767,7 @@ type ArchiveSettings struct {
 
 func (x *ArchiveSettings) Reset() {
 	*x = ArchiveSettings{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5571,7 +5779,7 @@ func (x *ArchiveSettings) String() string {
 func (*ArchiveSettings) ProtoMessage() {}
 
 func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5584,7 +5792,7 @@ func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSettings.ProtoReflect.Descriptor instead.
 func (*ArchiveSettings) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ArchiveSettings) GetEnabled() bool {
@@ -5631,7 +5839,7 @@ type Remembered struct {
 
 func (x *Remembered) Reset() {
 	*x = Remembered{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5851,7 @@ func (x *Remembered) String() string {
 func (*Remembered) ProtoMessage() {}
 
 func (x *Remembered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5864,7 @@ func (x *Remembered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remembered.ProtoReflect.Descriptor instead.
 func (*Remembered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Remembered) GetTenant() string {
@@ -5732,7 +5940,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5744,7 +5952,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5757,7 +5965,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Result) GetIndex() uint64 {
@@ -5882,7 +6090,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +6102,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +6115,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FieldError) GetPath() string {
@@ -5956,7 +6164,7 @@ type Convergence struct {
 
 func (x *Convergence) Reset() {
 	*x = Convergence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5968,7 +6176,7 @@ func (x *Convergence) String() string {
 func (*Convergence) ProtoMessage() {}
 
 func (x *Convergence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5981,7 +6189,7 @@ func (x *Convergence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convergence.ProtoReflect.Descriptor instead.
 func (*Convergence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Convergence) GetTenant() string {
@@ -6085,7 +6293,7 @@ type Reached struct {
 
 func (x *Reached) Reset() {
 	*x = Reached{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6097,7 +6305,7 @@ func (x *Reached) String() string {
 func (*Reached) ProtoMessage() {}
 
 func (x *Reached) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6110,7 +6318,7 @@ func (x *Reached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reached.ProtoReflect.Descriptor instead.
 func (*Reached) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Reached) GetWithinMs() uint32 {
@@ -6137,7 +6345,7 @@ type SlowProxy struct {
 
 func (x *SlowProxy) Reset() {
 	*x = SlowProxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6149,7 +6357,7 @@ func (x *SlowProxy) String() string {
 func (*SlowProxy) ProtoMessage() {}
 
 func (x *SlowProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6162,7 +6370,7 @@ func (x *SlowProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowProxy.ProtoReflect.Descriptor instead.
 func (*SlowProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SlowProxy) GetProxy() string {
@@ -6177,6 +6385,75 @@ func (x *SlowProxy) GetAfterMs() uint32 {
 		return x.AfterMs
 	}
 	return 0
+}
+
+// Finding is a suspect or broken rule.
+type SiteCheck_Finding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Site          string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Rule          string                 `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	Result        SiteCheck_Result       `protobuf:"varint,3,opt,name=result,proto3,enum=ecp.fsm.v1.SiteCheck_Result" json:"result,omitempty"`
+	Detail        string                 `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteCheck_Finding) Reset() {
+	*x = SiteCheck_Finding{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteCheck_Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteCheck_Finding) ProtoMessage() {}
+
+func (x *SiteCheck_Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteCheck_Finding.ProtoReflect.Descriptor instead.
+func (*SiteCheck_Finding) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{7, 0}
+}
+
+func (x *SiteCheck_Finding) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *SiteCheck_Finding) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *SiteCheck_Finding) GetResult() SiteCheck_Result {
+	if x != nil {
+		return x.Result
+	}
+	return SiteCheck_PENDING
+}
+
+func (x *SiteCheck_Finding) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
 }
 
 var File_fsm_fsmpb_state_proto protoreflect.FileDescriptor
@@ -6214,10 +6491,12 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x06baking\x18\x03 \x01(\x04R\x06baking\x12!\n" +
 	"\fbaking_since\x18\x04 \x01(\x03R\vbakingSince\x12%\n" +
 	"\x0eunproved_since\x18\x05 \x01(\x03R\runprovedSince\x12\x1a\n" +
-	"\brestarts\x18\x06 \x01(\rR\brestarts\"w\n" +
+	"\brestarts\x18\x06 \x01(\rR\brestarts\"\xb2\x01\n" +
 	"\rFleetSettings\x124\n" +
 	"\x16revision_history_limit\x18\x01 \x01(\rR\x14revisionHistoryLimit\x120\n" +
-	"\bstrategy\x18\x02 \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\"\xc9\x01\n" +
+	"\bstrategy\x18\x02 \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\x129\n" +
+	"\n" +
+	"site_check\x18\x03 \x01(\x0e2\x1a.ecp.fsm.v1.SiteCheck.ModeR\tsiteCheck\"\xc9\x01\n" +
 	"\bStrategy\x12\x16\n" +
 	"\x06preset\x18\x01 \x01(\tR\x06preset\x12.\n" +
 	"\x05steps\x18\x02 \x03(\v2\x18.ecp.fsm.v1.StrategyStepR\x05steps\x12\x1d\n" +
@@ -6233,7 +6512,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\apercent\x18\x04 \x01(\x01R\apercent\x12\x1b\n" +
 	"\teach_zone\x18\x05 \x01(\bR\beachZone\x12\x17\n" +
 	"\abake_ms\x18\x06 \x01(\x03R\x06bakeMs\x12\x1a\n" +
-	"\bapproval\x18\a \x01(\bR\bapproval\"\xaa\b\n" +
+	"\bapproval\x18\a \x01(\bR\bapproval\"\xd7\b\n" +
 	"\aRollout\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x12\n" +
@@ -6265,7 +6544,8 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x04lost\x18\x1a \x03(\tR\x04lost\x12\x1a\n" +
 	"\brestored\x18\x1b \x01(\x04R\brestored\x12)\n" +
 	"\x10reverted_through\x18\x1c \x01(\x04R\x0frevertedThrough\x12!\n" +
-	"\fskips_stable\x18\x1d \x01(\bR\vskipsStable\"?\n" +
+	"\fskips_stable\x18\x1d \x01(\bR\vskipsStable\x12+\n" +
+	"\x05sites\x18\x1e \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\"?\n" +
 	"\x05State\x12\x0f\n" +
 	"\vPROGRESSING\x10\x00\x12\n" +
 	"\n" +
@@ -6279,7 +6559,32 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\tRESTARTED\x10\x03\x12\v\n" +
 	"\aCRASHED\x10\x04\x12\v\n" +
 	"\aTRAFFIC\x10\x05\x12\v\n" +
-	"\aABORTED\x10\x06\"\xe8\x01\n" +
+	"\aABORTED\x10\x06\"\xec\x03\n" +
+	"\tSiteCheck\x12.\n" +
+	"\x04mode\x18\x01 \x01(\x0e2\x1a.ecp.fsm.v1.SiteCheck.ModeR\x04mode\x124\n" +
+	"\x06result\x18\x02 \x01(\x0e2\x1c.ecp.fsm.v1.SiteCheck.ResultR\x06result\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x129\n" +
+	"\bfindings\x18\x04 \x03(\v2\x1d.ecp.fsm.v1.SiteCheck.FindingR\bfindings\x12\x1b\n" +
+	"\tlast_good\x18\x05 \x01(\x04R\blastGood\x1a\x7f\n" +
+	"\aFinding\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x124\n" +
+	"\x06result\x18\x03 \x01(\x0e2\x1c.ecp.fsm.v1.SiteCheck.ResultR\x06result\x12\x16\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\"?\n" +
+	"\x04Mode\x12\x14\n" +
+	"\x10MODE_UNSPECIFIED\x10\x00\x12\f\n" +
+	"\bROLLBACK\x10\x01\x12\n" +
+	"\n" +
+	"\x06REPORT\x10\x02\x12\a\n" +
+	"\x03OFF\x10\x03\"G\n" +
+	"\x06Result\x12\v\n" +
+	"\aPENDING\x10\x00\x12\n" +
+	"\n" +
+	"\x06PASSED\x10\x01\x12\v\n" +
+	"\aUNKNOWN\x10\x02\x12\v\n" +
+	"\aSUSPECT\x10\x03\x12\n" +
+	"\n" +
+	"\x06BROKEN\x10\x04\"\xe8\x01\n" +
 	"\x05Trial\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x1a\n" +
 	"\bcanaries\x18\x02 \x03(\tR\bcanaries\x12\x14\n" +
@@ -6783,147 +7088,157 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_state_proto_rawDescData
 }
 
-var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
+var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(Rollout_State)(0),             // 0: ecp.fsm.v1.Rollout.State
 	(Rollout_Cause)(0),             // 1: ecp.fsm.v1.Rollout.Cause
-	(Gate_Result)(0),               // 2: ecp.fsm.v1.Gate.Result
-	(Reference_Kind)(0),            // 3: ecp.fsm.v1.Reference.Kind
-	(Change_Op)(0),                 // 4: ecp.fsm.v1.Change.Op
-	(EndpointsPart_Place)(0),       // 5: ecp.fsm.v1.EndpointsPart.Place
-	(SourceStatus_State)(0),        // 6: ecp.fsm.v1.SourceStatus.State
-	(SourceServiceStatus_State)(0), // 7: ecp.fsm.v1.SourceServiceStatus.State
-	(Grant_Role)(0),                // 8: ecp.fsm.v1.Grant.Role
-	(Member_Role)(0),               // 9: ecp.fsm.v1.Member.Role
-	(ArchiveSettings_Overflow)(0),  // 10: ecp.fsm.v1.ArchiveSettings.Overflow
-	(*Tenant)(nil),                 // 11: ecp.fsm.v1.Tenant
-	(*Fleet)(nil),                  // 12: ecp.fsm.v1.Fleet
-	(*Proof)(nil),                  // 13: ecp.fsm.v1.Proof
-	(*FleetSettings)(nil),          // 14: ecp.fsm.v1.FleetSettings
-	(*Strategy)(nil),               // 15: ecp.fsm.v1.Strategy
-	(*StrategyStep)(nil),           // 16: ecp.fsm.v1.StrategyStep
-	(*Rollout)(nil),                // 17: ecp.fsm.v1.Rollout
-	(*Trial)(nil),                  // 18: ecp.fsm.v1.Trial
-	(*Absence)(nil),                // 19: ecp.fsm.v1.Absence
-	(*RolloutStep)(nil),            // 20: ecp.fsm.v1.RolloutStep
-	(*Reach)(nil),                  // 21: ecp.fsm.v1.Reach
-	(*Gate)(nil),                   // 22: ecp.fsm.v1.Gate
-	(*Resource)(nil),               // 23: ecp.fsm.v1.Resource
-	(*Reference)(nil),              // 24: ecp.fsm.v1.Reference
-	(*Change)(nil),                 // 25: ecp.fsm.v1.Change
-	(*Revision)(nil),               // 26: ecp.fsm.v1.Revision
-	(*Endpoints)(nil),              // 27: ecp.fsm.v1.Endpoints
-	(*EndpointsPart)(nil),          // 28: ecp.fsm.v1.EndpointsPart
-	(*Source)(nil),                 // 29: ecp.fsm.v1.Source
-	(*SourceSpec)(nil),             // 30: ecp.fsm.v1.SourceSpec
-	(*SourceService)(nil),          // 31: ecp.fsm.v1.SourceService
-	(*Pair)(nil),                   // 32: ecp.fsm.v1.Pair
-	(*SourceStatus)(nil),           // 33: ecp.fsm.v1.SourceStatus
-	(*SourceServiceStatus)(nil),    // 34: ecp.fsm.v1.SourceServiceStatus
-	(*Secret)(nil),                 // 35: ecp.fsm.v1.Secret
-	(*Account)(nil),                // 36: ecp.fsm.v1.Account
-	(*Issuer)(nil),                 // 37: ecp.fsm.v1.Issuer
-	(*IssuerSpec)(nil),             // 38: ecp.fsm.v1.IssuerSpec
-	(*DNSProof)(nil),               // 39: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 40: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 41: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 42: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 43: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 44: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 45: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 46: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 47: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 48: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 49: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 50: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 51: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 52: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 53: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 54: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 55: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 56: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 57: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 58: ecp.fsm.v1.Identity
-	(*Membership)(nil),             // 59: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 60: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 61: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 62: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 63: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 64: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 65: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 66: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 67: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 68: ecp.fsm.v1.SlowProxy
-	nil,                            // 69: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 70: ecp.fsm.v1.Fleet.LabelsEntry
-	nil,                            // 71: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 72: ecp.fsm.v1.Agent
+	(SiteCheck_Mode)(0),            // 2: ecp.fsm.v1.SiteCheck.Mode
+	(SiteCheck_Result)(0),          // 3: ecp.fsm.v1.SiteCheck.Result
+	(Gate_Result)(0),               // 4: ecp.fsm.v1.Gate.Result
+	(Reference_Kind)(0),            // 5: ecp.fsm.v1.Reference.Kind
+	(Change_Op)(0),                 // 6: ecp.fsm.v1.Change.Op
+	(EndpointsPart_Place)(0),       // 7: ecp.fsm.v1.EndpointsPart.Place
+	(SourceStatus_State)(0),        // 8: ecp.fsm.v1.SourceStatus.State
+	(SourceServiceStatus_State)(0), // 9: ecp.fsm.v1.SourceServiceStatus.State
+	(Grant_Role)(0),                // 10: ecp.fsm.v1.Grant.Role
+	(Member_Role)(0),               // 11: ecp.fsm.v1.Member.Role
+	(ArchiveSettings_Overflow)(0),  // 12: ecp.fsm.v1.ArchiveSettings.Overflow
+	(*Tenant)(nil),                 // 13: ecp.fsm.v1.Tenant
+	(*Fleet)(nil),                  // 14: ecp.fsm.v1.Fleet
+	(*Proof)(nil),                  // 15: ecp.fsm.v1.Proof
+	(*FleetSettings)(nil),          // 16: ecp.fsm.v1.FleetSettings
+	(*Strategy)(nil),               // 17: ecp.fsm.v1.Strategy
+	(*StrategyStep)(nil),           // 18: ecp.fsm.v1.StrategyStep
+	(*Rollout)(nil),                // 19: ecp.fsm.v1.Rollout
+	(*SiteCheck)(nil),              // 20: ecp.fsm.v1.SiteCheck
+	(*Trial)(nil),                  // 21: ecp.fsm.v1.Trial
+	(*Absence)(nil),                // 22: ecp.fsm.v1.Absence
+	(*RolloutStep)(nil),            // 23: ecp.fsm.v1.RolloutStep
+	(*Reach)(nil),                  // 24: ecp.fsm.v1.Reach
+	(*Gate)(nil),                   // 25: ecp.fsm.v1.Gate
+	(*Resource)(nil),               // 26: ecp.fsm.v1.Resource
+	(*Reference)(nil),              // 27: ecp.fsm.v1.Reference
+	(*Change)(nil),                 // 28: ecp.fsm.v1.Change
+	(*Revision)(nil),               // 29: ecp.fsm.v1.Revision
+	(*Endpoints)(nil),              // 30: ecp.fsm.v1.Endpoints
+	(*EndpointsPart)(nil),          // 31: ecp.fsm.v1.EndpointsPart
+	(*Source)(nil),                 // 32: ecp.fsm.v1.Source
+	(*SourceSpec)(nil),             // 33: ecp.fsm.v1.SourceSpec
+	(*SourceService)(nil),          // 34: ecp.fsm.v1.SourceService
+	(*Pair)(nil),                   // 35: ecp.fsm.v1.Pair
+	(*SourceStatus)(nil),           // 36: ecp.fsm.v1.SourceStatus
+	(*SourceServiceStatus)(nil),    // 37: ecp.fsm.v1.SourceServiceStatus
+	(*Secret)(nil),                 // 38: ecp.fsm.v1.Secret
+	(*Account)(nil),                // 39: ecp.fsm.v1.Account
+	(*Issuer)(nil),                 // 40: ecp.fsm.v1.Issuer
+	(*IssuerSpec)(nil),             // 41: ecp.fsm.v1.IssuerSpec
+	(*DNSProof)(nil),               // 42: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 43: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 44: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 45: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 46: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 47: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 48: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 49: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 50: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 51: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 52: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 53: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 54: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 55: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 56: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 57: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 58: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 59: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 60: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 61: ecp.fsm.v1.Identity
+	(*Membership)(nil),             // 62: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 63: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 64: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 65: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 66: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 67: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 68: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 69: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 70: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 71: ecp.fsm.v1.SlowProxy
+	nil,                            // 72: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 73: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 74: ecp.fsm.v1.SiteCheck.Finding
+	nil,                            // 75: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 76: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	69, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	70, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
-	14, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	13, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
-	15, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
-	16, // 5: ecp.fsm.v1.Strategy.steps:type_name -> ecp.fsm.v1.StrategyStep
-	0,  // 6: ecp.fsm.v1.Rollout.state:type_name -> ecp.fsm.v1.Rollout.State
-	15, // 7: ecp.fsm.v1.Rollout.strategy:type_name -> ecp.fsm.v1.Strategy
-	20, // 8: ecp.fsm.v1.Rollout.steps:type_name -> ecp.fsm.v1.RolloutStep
-	21, // 9: ecp.fsm.v1.Rollout.partial_reach:type_name -> ecp.fsm.v1.Reach
-	18, // 10: ecp.fsm.v1.Rollout.trial:type_name -> ecp.fsm.v1.Trial
-	1,  // 11: ecp.fsm.v1.Rollout.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	19, // 12: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
-	16, // 13: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
-	21, // 14: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
-	22, // 15: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
-	2,  // 16: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
-	24, // 17: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
-	3,  // 18: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
-	4,  // 19: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
-	25, // 20: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
-	28, // 21: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
-	5,  // 22: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	30, // 23: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
-	33, // 24: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
-	31, // 25: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
-	32, // 26: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
-	6,  // 27: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	34, // 28: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	7,  // 29: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	43, // 30: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
-	38, // 31: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	39, // 32: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	41, // 33: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	42, // 34: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	45, // 35: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	49, // 36: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	48, // 37: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	71, // 38: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	51, // 39: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	50, // 40: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	45, // 41: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	49, // 42: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	49, // 43: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	8,  // 44: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	52, // 45: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	52, // 46: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	60, // 47: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	9,  // 48: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	10, // 49: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	64, // 50: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	65, // 51: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	65, // 52: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	25, // 53: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	64, // 54: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	72, // 55: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	67, // 56: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	68, // 57: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	72, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	73, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	16, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	15, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
+	17, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
+	2,  // 5: ecp.fsm.v1.FleetSettings.site_check:type_name -> ecp.fsm.v1.SiteCheck.Mode
+	18, // 6: ecp.fsm.v1.Strategy.steps:type_name -> ecp.fsm.v1.StrategyStep
+	0,  // 7: ecp.fsm.v1.Rollout.state:type_name -> ecp.fsm.v1.Rollout.State
+	17, // 8: ecp.fsm.v1.Rollout.strategy:type_name -> ecp.fsm.v1.Strategy
+	23, // 9: ecp.fsm.v1.Rollout.steps:type_name -> ecp.fsm.v1.RolloutStep
+	24, // 10: ecp.fsm.v1.Rollout.partial_reach:type_name -> ecp.fsm.v1.Reach
+	21, // 11: ecp.fsm.v1.Rollout.trial:type_name -> ecp.fsm.v1.Trial
+	1,  // 12: ecp.fsm.v1.Rollout.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	20, // 13: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
+	2,  // 14: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
+	3,  // 15: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	74, // 16: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	22, // 17: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
+	18, // 18: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
+	24, // 19: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
+	25, // 20: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
+	4,  // 21: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
+	27, // 22: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
+	5,  // 23: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
+	6,  // 24: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
+	28, // 25: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
+	31, // 26: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
+	7,  // 27: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	33, // 28: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
+	36, // 29: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
+	34, // 30: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
+	35, // 31: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
+	8,  // 32: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	37, // 33: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	9,  // 34: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
+	46, // 35: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	41, // 36: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	42, // 37: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	44, // 38: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	45, // 39: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	48, // 40: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	52, // 41: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	51, // 42: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	75, // 43: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	54, // 44: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	53, // 45: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	48, // 46: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	52, // 47: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	52, // 48: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	10, // 49: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	55, // 50: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	55, // 51: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	63, // 52: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	11, // 53: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	12, // 54: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	67, // 55: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	68, // 56: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	68, // 57: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	28, // 58: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	67, // 59: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	76, // 60: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	70, // 61: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	71, // 62: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	3,  // 63: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -6932,14 +7247,14 @@ func file_fsm_fsmpb_state_proto_init() {
 		return
 	}
 	file_fsm_fsmpb_agent_proto_init()
-	file_fsm_fsmpb_state_proto_msgTypes[20].OneofWrappers = []any{}
+	file_fsm_fsmpb_state_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
-			NumEnums:      11,
-			NumMessages:   61,
+			NumEnums:      13,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

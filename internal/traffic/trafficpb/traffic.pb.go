@@ -34,7 +34,9 @@ type Query struct {
 	// Envoy is unresponsive.
 	UnhealthyIn []string `protobuf:"bytes,4,rep,name=unhealthy_in,json=unhealthyIn,proto3" json:"unhealthy_in,omitempty"`
 	// Unset: the answer has nothing from the request log.
-	Requests      *RequestQuery `protobuf:"bytes,5,opt,name=requests,proto3" json:"requests,omitempty"`
+	Requests *RequestQuery `protobuf:"bytes,5,opt,name=requests,proto3" json:"requests,omitempty"`
+	// Asks for the evidence of the site check in the first of the fleets.
+	Spans         []*Span `protobuf:"bytes,6,rep,name=spans,proto3" json:"spans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,6 +102,13 @@ func (x *Query) GetUnhealthyIn() []string {
 func (x *Query) GetRequests() *RequestQuery {
 	if x != nil {
 		return x.Requests
+	}
+	return nil
+}
+
+func (x *Query) GetSpans() []*Span {
+	if x != nil {
+		return x.Spans
 	}
 	return nil
 }
@@ -183,7 +192,9 @@ type Answer struct {
 	Fleets []*Fleet               `protobuf:"bytes,1,rep,name=fleets,proto3" json:"fleets,omitempty"`
 	Agents []*Agent               `protobuf:"bytes,2,rep,name=agents,proto3" json:"agents,omitempty"`
 	// Set if the query asks for it, except by nodes that are too old to have a request log.
-	Requests      *RequestAnswer `protobuf:"bytes,3,opt,name=requests,proto3" json:"requests,omitempty"`
+	Requests *RequestAnswer `protobuf:"bytes,3,opt,name=requests,proto3" json:"requests,omitempty"`
+	// One for each of the query's spans, or none if the node knows nothing of the fleet.
+	Evidence      []*Evidence `protobuf:"bytes,4,rep,name=evidence,proto3" json:"evidence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +250,218 @@ func (x *Answer) GetRequests() *RequestAnswer {
 	return nil
 }
 
+func (x *Answer) GetEvidence() []*Evidence {
+	if x != nil {
+		return x.Evidence
+	}
+	return nil
+}
+
+// Span selects the requests of a rule on the proxies that ran one of a range of revisions.
+type Span struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	First uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last  uint64                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	// The rule's names in those revisions.
+	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	// Reports that began earlier are left out. Nodes exchange ages because their clocks may differ.
+	MaxAgeMs      int64 `protobuf:"varint,4,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Span) Reset() {
+	*x = Span{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Span) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Span) ProtoMessage() {}
+
+func (x *Span) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Span) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Span) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Span) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *Span) GetMaxAgeMs() int64 {
+	if x != nil {
+		return x.MaxAgeMs
+	}
+	return 0
+}
+
+// Evidence is one node's share of a Span.
+type Evidence struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Periods []*Period              `protobuf:"bytes,1,rep,name=periods,proto3" json:"periods,omitempty"`
+	// The most frequent reason of the logged failures.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Some proxy that runs one of the revisions has not sent a report that counts yet.
+	Waiting       bool `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evidence) Reset() {
+	*x = Evidence{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evidence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evidence) ProtoMessage() {}
+
+func (x *Evidence) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evidence.ProtoReflect.Descriptor instead.
+func (*Evidence) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Evidence) GetPeriods() []*Period {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
+}
+
+func (x *Evidence) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Evidence) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
+// Period sums reports that began at about the same time, or log entries.
+type Period struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	StartAgeMs int64                  `protobuf:"varint,1,opt,name=start_age_ms,json=startAgeMs,proto3" json:"start_age_ms,omitempty"`
+	EndAgeMs   int64                  `protobuf:"varint,2,opt,name=end_age_ms,json=endAgeMs,proto3" json:"end_age_ms,omitempty"`
+	// The sum of the reports' intervals; 0 for log entries.
+	ProxySeconds float32 `protobuf:"fixed32,3,opt,name=proxy_seconds,json=proxySeconds,proto3" json:"proxy_seconds,omitempty"`
+	// Indexed by journal.Outcome. Empty if all are zero.
+	Counts        []float32 `protobuf:"fixed32,4,rep,packed,name=counts,proto3" json:"counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Period) Reset() {
+	*x = Period{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Period) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Period) ProtoMessage() {}
+
+func (x *Period) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Period.ProtoReflect.Descriptor instead.
+func (*Period) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Period) GetStartAgeMs() int64 {
+	if x != nil {
+		return x.StartAgeMs
+	}
+	return 0
+}
+
+func (x *Period) GetEndAgeMs() int64 {
+	if x != nil {
+		return x.EndAgeMs
+	}
+	return 0
+}
+
+func (x *Period) GetProxySeconds() float32 {
+	if x != nil {
+		return x.ProxySeconds
+	}
+	return 0
+}
+
+func (x *Period) GetCounts() []float32 {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
 // Fleet is one node's share of a fleet's traffic.
 type Fleet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -260,7 +483,7 @@ type Fleet struct {
 
 func (x *Fleet) Reset() {
 	*x = Fleet{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -272,7 +495,7 @@ func (x *Fleet) String() string {
 func (*Fleet) ProtoMessage() {}
 
 func (x *Fleet) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -285,7 +508,7 @@ func (x *Fleet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fleet.ProtoReflect.Descriptor instead.
 func (*Fleet) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{3}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Fleet) GetName() string {
@@ -360,7 +583,7 @@ type Row struct {
 
 func (x *Row) Reset() {
 	*x = Row{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -372,7 +595,7 @@ func (x *Row) String() string {
 func (*Row) ProtoMessage() {}
 
 func (x *Row) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -385,7 +608,7 @@ func (x *Row) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Row.ProtoReflect.Descriptor instead.
 func (*Row) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{4}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Row) GetKind() uint32 {
@@ -454,7 +677,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -466,7 +689,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -479,7 +702,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Hosts) GetHealthy() uint32 {
@@ -513,7 +736,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +748,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +761,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{6}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Agent) GetFleet() string {
@@ -587,7 +810,7 @@ type UnhealthyHost struct {
 
 func (x *UnhealthyHost) Reset() {
 	*x = UnhealthyHost{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +822,7 @@ func (x *UnhealthyHost) String() string {
 func (*UnhealthyHost) ProtoMessage() {}
 
 func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +835,7 @@ func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnhealthyHost.ProtoReflect.Descriptor instead.
 func (*UnhealthyHost) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{7}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UnhealthyHost) GetCluster() string {
@@ -649,7 +872,7 @@ type RequestQuery struct {
 
 func (x *RequestQuery) Reset() {
 	*x = RequestQuery{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +884,7 @@ func (x *RequestQuery) String() string {
 func (*RequestQuery) ProtoMessage() {}
 
 func (x *RequestQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,7 +897,7 @@ func (x *RequestQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestQuery.ProtoReflect.Descriptor instead.
 func (*RequestQuery) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RequestQuery) GetWindowMs() int64 {
@@ -714,7 +937,7 @@ type RequestFilter struct {
 
 func (x *RequestFilter) Reset() {
 	*x = RequestFilter{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -726,7 +949,7 @@ func (x *RequestFilter) String() string {
 func (*RequestFilter) ProtoMessage() {}
 
 func (x *RequestFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -739,7 +962,7 @@ func (x *RequestFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestFilter.ProtoReflect.Descriptor instead.
 func (*RequestFilter) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RequestFilter) GetHost() string {
@@ -817,7 +1040,7 @@ type RequestCursor struct {
 
 func (x *RequestCursor) Reset() {
 	*x = RequestCursor{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +1052,7 @@ func (x *RequestCursor) String() string {
 func (*RequestCursor) ProtoMessage() {}
 
 func (x *RequestCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +1065,7 @@ func (x *RequestCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCursor.ProtoReflect.Descriptor instead.
 func (*RequestCursor) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RequestCursor) GetNodes() map[string]int64 {
@@ -873,7 +1096,7 @@ type RequestAnswer struct {
 
 func (x *RequestAnswer) Reset() {
 	*x = RequestAnswer{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +1108,7 @@ func (x *RequestAnswer) String() string {
 func (*RequestAnswer) ProtoMessage() {}
 
 func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +1121,7 @@ func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestAnswer.ProtoReflect.Descriptor instead.
 func (*RequestAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RequestAnswer) GetNode() string {
@@ -949,7 +1172,7 @@ type FleetRequests struct {
 
 func (x *FleetRequests) Reset() {
 	*x = FleetRequests{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1184,7 @@ func (x *FleetRequests) String() string {
 func (*FleetRequests) ProtoMessage() {}
 
 func (x *FleetRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1197,7 @@ func (x *FleetRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetRequests.ProtoReflect.Descriptor instead.
 func (*FleetRequests) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FleetRequests) GetName() string {
@@ -1055,7 +1278,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1290,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1303,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Request) GetArrival() int64 {
@@ -1225,7 +1448,7 @@ type RequestCount struct {
 
 func (x *RequestCount) Reset() {
 	*x = RequestCount{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1460,7 @@ func (x *RequestCount) String() string {
 func (*RequestCount) ProtoMessage() {}
 
 func (x *RequestCount) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1473,7 @@ func (x *RequestCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCount.ProtoReflect.Descriptor instead.
 func (*RequestCount) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RequestCount) GetSite() string {
@@ -1299,22 +1522,41 @@ var File_internal_traffic_trafficpb_traffic_proto protoreflect.FileDescriptor
 
 const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
-	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\xc3\x01\n" +
+	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\xef\x01\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06fleets\x18\x02 \x03(\tR\x06fleets\x12-\n" +
 	"\x04rows\x18\x03 \x01(\v2\x19.ecp.traffic.v1.SelectionR\x04rows\x12!\n" +
 	"\funhealthy_in\x18\x04 \x03(\tR\vunhealthyIn\x128\n" +
-	"\brequests\x18\x05 \x01(\v2\x1c.ecp.traffic.v1.RequestQueryR\brequests\"r\n" +
+	"\brequests\x18\x05 \x01(\v2\x1c.ecp.traffic.v1.RequestQueryR\brequests\x12*\n" +
+	"\x05spans\x18\x06 \x03(\v2\x14.ecp.traffic.v1.SpanR\x05spans\"r\n" +
 	"\tSelection\x12\x1b\n" +
 	"\twindow_ms\x18\x01 \x01(\x03R\bwindowMs\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x1a\n" +
 	"\bclusters\x18\x03 \x03(\tR\bclusters\x12\x16\n" +
-	"\x06routes\x18\x04 \x01(\bR\x06routes\"\xa1\x01\n" +
+	"\x06routes\x18\x04 \x01(\bR\x06routes\"\xd7\x01\n" +
 	"\x06Answer\x12-\n" +
 	"\x06fleets\x18\x01 \x03(\v2\x15.ecp.traffic.v1.FleetR\x06fleets\x12-\n" +
 	"\x06agents\x18\x02 \x03(\v2\x15.ecp.traffic.v1.AgentR\x06agents\x129\n" +
-	"\brequests\x18\x03 \x01(\v2\x1d.ecp.traffic.v1.RequestAnswerR\brequests\"\xe1\x01\n" +
+	"\brequests\x18\x03 \x01(\v2\x1d.ecp.traffic.v1.RequestAnswerR\brequests\x124\n" +
+	"\bevidence\x18\x04 \x03(\v2\x18.ecp.traffic.v1.EvidenceR\bevidence\"d\n" +
+	"\x04Span\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\x12\x1c\n" +
+	"\n" +
+	"max_age_ms\x18\x04 \x01(\x03R\bmaxAgeMs\"n\n" +
+	"\bEvidence\x120\n" +
+	"\aperiods\x18\x01 \x03(\v2\x16.ecp.traffic.v1.PeriodR\aperiods\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\awaiting\x18\x03 \x01(\bR\awaiting\"\x85\x01\n" +
+	"\x06Period\x12 \n" +
+	"\fstart_age_ms\x18\x01 \x01(\x03R\n" +
+	"startAgeMs\x12\x1c\n" +
+	"\n" +
+	"end_age_ms\x18\x02 \x01(\x03R\bendAgeMs\x12#\n" +
+	"\rproxy_seconds\x18\x03 \x01(\x02R\fproxySeconds\x12\x16\n" +
+	"\x06counts\x18\x04 \x03(\x02R\x06counts\"\xe1\x01\n" +
 	"\x05Fleet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x04rows\x18\x02 \x03(\v2\x13.ecp.traffic.v1.RowR\x04rows\x12\x18\n" +
@@ -1428,45 +1670,51 @@ func file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP() []byte {
 	return file_internal_traffic_trafficpb_traffic_proto_rawDescData
 }
 
-var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_internal_traffic_trafficpb_traffic_proto_goTypes = []any{
 	(*Query)(nil),         // 0: ecp.traffic.v1.Query
 	(*Selection)(nil),     // 1: ecp.traffic.v1.Selection
 	(*Answer)(nil),        // 2: ecp.traffic.v1.Answer
-	(*Fleet)(nil),         // 3: ecp.traffic.v1.Fleet
-	(*Row)(nil),           // 4: ecp.traffic.v1.Row
-	(*Hosts)(nil),         // 5: ecp.traffic.v1.Hosts
-	(*Agent)(nil),         // 6: ecp.traffic.v1.Agent
-	(*UnhealthyHost)(nil), // 7: ecp.traffic.v1.UnhealthyHost
-	(*RequestQuery)(nil),  // 8: ecp.traffic.v1.RequestQuery
-	(*RequestFilter)(nil), // 9: ecp.traffic.v1.RequestFilter
-	(*RequestCursor)(nil), // 10: ecp.traffic.v1.RequestCursor
-	(*RequestAnswer)(nil), // 11: ecp.traffic.v1.RequestAnswer
-	(*FleetRequests)(nil), // 12: ecp.traffic.v1.FleetRequests
-	(*Request)(nil),       // 13: ecp.traffic.v1.Request
-	(*RequestCount)(nil),  // 14: ecp.traffic.v1.RequestCount
-	nil,                   // 15: ecp.traffic.v1.RequestCursor.NodesEntry
+	(*Span)(nil),          // 3: ecp.traffic.v1.Span
+	(*Evidence)(nil),      // 4: ecp.traffic.v1.Evidence
+	(*Period)(nil),        // 5: ecp.traffic.v1.Period
+	(*Fleet)(nil),         // 6: ecp.traffic.v1.Fleet
+	(*Row)(nil),           // 7: ecp.traffic.v1.Row
+	(*Hosts)(nil),         // 8: ecp.traffic.v1.Hosts
+	(*Agent)(nil),         // 9: ecp.traffic.v1.Agent
+	(*UnhealthyHost)(nil), // 10: ecp.traffic.v1.UnhealthyHost
+	(*RequestQuery)(nil),  // 11: ecp.traffic.v1.RequestQuery
+	(*RequestFilter)(nil), // 12: ecp.traffic.v1.RequestFilter
+	(*RequestCursor)(nil), // 13: ecp.traffic.v1.RequestCursor
+	(*RequestAnswer)(nil), // 14: ecp.traffic.v1.RequestAnswer
+	(*FleetRequests)(nil), // 15: ecp.traffic.v1.FleetRequests
+	(*Request)(nil),       // 16: ecp.traffic.v1.Request
+	(*RequestCount)(nil),  // 17: ecp.traffic.v1.RequestCount
+	nil,                   // 18: ecp.traffic.v1.RequestCursor.NodesEntry
 }
 var file_internal_traffic_trafficpb_traffic_proto_depIdxs = []int32{
 	1,  // 0: ecp.traffic.v1.Query.rows:type_name -> ecp.traffic.v1.Selection
-	8,  // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
-	3,  // 2: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
-	6,  // 3: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
-	11, // 4: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
-	4,  // 5: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
-	5,  // 6: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
-	7,  // 7: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
-	9,  // 8: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
-	10, // 9: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
-	15, // 10: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
-	12, // 11: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
-	13, // 12: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
-	14, // 13: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	11, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
+	3,  // 2: ecp.traffic.v1.Query.spans:type_name -> ecp.traffic.v1.Span
+	6,  // 3: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
+	9,  // 4: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
+	14, // 5: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
+	4,  // 6: ecp.traffic.v1.Answer.evidence:type_name -> ecp.traffic.v1.Evidence
+	5,  // 7: ecp.traffic.v1.Evidence.periods:type_name -> ecp.traffic.v1.Period
+	7,  // 8: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
+	8,  // 9: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
+	10, // 10: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
+	12, // 11: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
+	13, // 12: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
+	18, // 13: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
+	15, // 14: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
+	16, // 15: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
+	17, // 16: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_internal_traffic_trafficpb_traffic_proto_init() }
@@ -1480,7 +1728,7 @@ func file_internal_traffic_trafficpb_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_traffic_trafficpb_traffic_proto_rawDesc), len(file_internal_traffic_trafficpb_traffic_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

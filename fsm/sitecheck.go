@@ -1,0 +1,143 @@
+package fsm
+
+import (
+	"cmp"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// The leader compares the traffic of the rules that a rollout changes with their earlier traffic
+// (internal/traffic/sitecheck). That takes longer than delivery, so its verdict usually concerns a
+// completed rollout, which later ones may have followed.
+
+// withSiteCheck returns a fleet's new settings with the requested mode, its old one, or the default.
+// Older clients do not know the setting, so not even a PUT resets it.
+func (t *transition) withSiteCheck(s *fsmpb.FleetSettings, mode fsmpb.SiteCheck_Mode, old *fsmpb.Fleet) *fsmpb.FleetSettings {
+	mode = cmp.Or(mode, old.GetSettings().GetSiteCheck())
+	if old == nil && t.level >= LevelSites {
+		mode = cmp.Or(mode, fsmpb.SiteCheck_ROLLBACK)
+	}
+	if mode != s.GetSiteCheck() {
+		s = cmp.Or(proto.CloneOf(s), &fsmpb.FleetSettings{})
+		s.SiteCheck = mode
+	}
+	return s
+}
+
+// newSiteCheck returns the check for a new rollout, or nil. Rollbacks and urgent changes are an
+// operator's response to a failure, and must not be blamed for it.
+func (t *transition) newSiteCheck(f *fsmpb.Fleet, next *Revision, s *fsmpb.Strategy) *fsmpb.SiteCheck {
+	mode := cmp.Or(f.GetSettings().GetSiteCheck(), fsmpb.SiteCheck_REPORT)
+	if t.level < LevelSites || mode == fsmpb.SiteCheck_OFF || next.Info.RollbackOf > 0 || s.GetPreset() == "now" {
+		return nil
+	}
+	return &fsmpb.SiteCheck{Mode: mode}
+}
+
+// checkRetry gives the rollout that repeats a failed one a check that only reports.
+func (t *transition) checkRetry(f *fsmpb.Fleet, failed *fsmpb.Rollout) {
+	if failed.Sites == nil || f.GetSettings().GetSiteCheck() == fsmpb.SiteCheck_OFF {
+		return
+	}
+	r, _ := t.Rollout(f.Tenant, f.Name, 0)
+	r = proto.CloneOf(r)
+	r.Sites = &fsmpb.SiteCheck{Mode: fsmpb.SiteCheck_REPORT}
+	t.putRollout(r)
+}
+
+// endSiteCheck ensures that nobody waits for the check of a rollout that has ended.
+func endSiteCheck(r *fsmpb.Rollout) {
+	if r.EndedAt > 0 && r.Sites != nil && r.Sites.Result == fsmpb.SiteCheck_PENDING {
+		r.Sites.Result, r.Sites.Detail = fsmpb.SiteCheck_UNKNOWN, "the rollout ended before the check"
+	}
+}
+
+// applySiteVerdict returns false if the verdict is outdated.
+func (t *transition) applySiteVerdict(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) bool {
+	r, _ := t.Rollout(f.Tenant, f.Name, v.To)
+	// A newer revision may be the fix, or add a protection that a rollback would remove.
+	outdated := v.Newest != f.Revision && v.Sites.Result == fsmpb.SiteCheck_BROKEN
+	if r.GetSites() == nil || r.EndedAt > 0 || outdated {
+		return false
+	}
+	r = proto.CloneOf(r)
+	if v.Action == fsmpb.RolloutVerdict_RECOVERED && isHeld(r) {
+		t.endHold(f, r)
+		return true
+	}
+	if r.Sites.Result != fsmpb.SiteCheck_PENDING {
+		return false
+	}
+	check := proto.CloneOf(v.Sites)
+	check.Mode, check.Detail = r.Sites.Mode, cutReason(check.Detail)
+	if check.Mode != fsmpb.SiteCheck_ROLLBACK || f.GetSettings().GetSiteCheck() != fsmpb.SiteCheck_ROLLBACK {
+		check.Mode, check.Result = fsmpb.SiteCheck_REPORT, min(check.Result, fsmpb.SiteCheck_SUSPECT)
+		for _, finding := range check.Findings {
+			finding.Result = fsmpb.SiteCheck_SUSPECT
+		}
+	}
+	_, kept := t.Revision(f.Tenant, f.Name, check.LastGood)
+	broken := check.Result == fsmpb.SiteCheck_BROKEN
+	reverts := broken && v.Action == fsmpb.RolloutVerdict_FAIL && !r.Strategy.GetHold()
+	if reverts && (!kept || check.LastGood < max(f.Proof.Stable, 1)) {
+		return false
+	}
+	r.Sites = check
+	t.putRollout(r)
+	r = proto.CloneOf(r)
+	switch {
+	case reverts:
+		t.degradeAfter(f, check.LastGood, fsmpb.Rollout_TRAFFIC, check.Detail)
+		t.goBack(f, check.LastGood, check.Detail)
+	case broken && (isOpen(r) || r.Strategy.GetHold()):
+		r.Cause = fsmpb.Rollout_TRAFFIC
+		t.pause(r, check.Detail, false)
+	case check.Result >= fsmpb.SiteCheck_SUSPECT:
+		r.Reason = check.Detail // only for the event
+		t.emitMoved(r)
+	}
+	return true
+}
+
+// HeldRollout returns a fleet's oldest rollout that has reached all proxies, broken a site, and
+// paused instead of rolling back, or nil. No revision after its last good one becomes stable.
+func (s *State) HeldRollout(tenant, fleet string) *fsmpb.Rollout {
+	for r := range values(s.rollouts, prefix(tenant, fleet), "") {
+		if isHeld(r) {
+			return r
+		}
+	}
+	return nil
+}
+
+func isHeld(r *fsmpb.Rollout) bool {
+	return r.State == fsmpb.Rollout_PAUSED && r.SpreadAt > 0 && r.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN
+}
+
+// controlHeld applies an operator command to a held rollout. r must be a copy.
+func (t *transition) controlHeld(f *fsmpb.Fleet, r *fsmpb.Rollout, action fsmpb.ControlRollout_Action) *fsmpb.Result {
+	switch action {
+	case fsmpb.ControlRollout_ABORT:
+		return t.abort(f, r, max(r.Sites.LastGood, f.Proof.Stable))
+	case fsmpb.ControlRollout_PAUSE:
+		return &fsmpb.Result{Unchanged: true, Revision: f.Revision}
+	default:
+		t.endHold(f, r)
+		return &fsmpb.Result{Revision: f.Revision}
+	}
+}
+
+// endHold lets the fleet become stable again. If a later revision is complete, that one bakes
+// instead of the broken one. r must be a copy.
+func (t *transition) endHold(f *fsmpb.Fleet, r *fsmpb.Rollout) {
+	r.State, r.Reason, r.Cause = fsmpb.Rollout_PROGRESSING, "", fsmpb.Rollout_CAUSE_UNSPECIFIED
+	t.putRollout(r)
+	t.emitMoved(r)
+	if f.Proof.Spread > r.To {
+		proof := proto.CloneOf(f.Proof)
+		proof.Baking, proof.BakingSince = proof.Spread, t.stamp
+		t.putProof(f, proof)
+	}
+}
