@@ -1,20 +1,30 @@
-// Package impact compares two revisions of a fleet by site and rule. It reads only Envoy resources,
-// so it also works for fleets without documents. Its functions are pure and safe for concurrent use.
+// Package impact compares two revisions of a fleet by site and rule. It reads Envoy resources, so it
+// also works for fleets without documents. Its functions are pure and safe for concurrent use.
+//
+// Listeners and route configurations are indexed in their encoded form. Only the virtual hosts that a
+// change can affect are decoded. Scoped routes, VHDS and matcher trees have no rules here, and any
+// change to them is unsafe.
 package impact
 
 // Diff is the difference between two revisions, as visitors notice it.
 type Diff struct {
 	// Changes has the added, removed and changed rules.
 	Changes []Change
+	// Renamed has the unchanged rules whose Stats or Logs differ, with only Site, Rule, Old and New.
+	Renamed []Change
 	// Unsafe names a difference that must not be reverted automatically, as in "it also changes the
 	// login of wiki.example.com". It is empty only if every difference is known to be a backend, a
 	// rewrite, a timeout, or a new site that shadows nothing.
 	Unsafe string
+	// Truncated means that Changes is incomplete, because the difference is too large. Unsafe is set too.
+	Truncated bool
 }
 
 // Change is a rule that differs. Rules are identified by their match, because inserting one
 // renumbers the others.
 type Change struct {
+	// Site and Rule are unique within a Diff, and the same in every Diff. A site's rules with the same
+	// match count as one, even on different listeners.
 	Site, Rule string
 	// Old is nil for an added rule, and New for a removed one.
 	Old, New *Route
@@ -30,8 +40,8 @@ type Change struct {
 
 // Peer is an unchanged rule. Its names may still differ between the revisions.
 type Peer struct {
-	Site     string
-	Old, New Route
+	Site, Rule string
+	Old, New   Route
 }
 
 // Route has the names under which proxies report a rule's requests in one revision.

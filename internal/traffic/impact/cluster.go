@@ -1,0 +1,91 @@
+package impact
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	upstreamhttpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// cluster is a cluster without its name, which changes with a generated backend's port or protocol.
+type cluster struct {
+	label string
+	// traits is empty for a cluster that is not in the revision, and trust for one without TLS. So a
+	// change of the scheme is safe, but one from unverified to verified TLS is not.
+	traits, trust []traits
+}
+
+func (x *index) cluster(name string) *cluster {
+	if known := x.clusters[name]; known != nil {
+		return known
+	}
+	out, body := &cluster{label: "cluster " + name}, x.body(fsm.TypeCluster, name)
+	x.clusters[name] = out
+	if body == nil {
+		return out
+	}
+	c, t := &clusterv3.Cluster{}, traits{}
+	x.decode(without(body, clusterName, clusterStats), c)
+	var addresses []string
+	hostnames := map[string]bool{}
+	for _, locality := range c.GetLoadAssignment().GetEndpoints() {
+		c.LoadAssignment.ClusterName = ""
+		for _, e := range locality.GetLbEndpoints() {
+			if a := e.GetEndpoint().GetAddress().GetSocketAddress(); a != nil {
+				addresses, hostnames[a.GetAddress()] = append(addresses, net.JoinHostPort(a.GetAddress(), fmt.Sprint(a.GetPortValue()))), true
+			}
+		}
+	}
+	if eds := c.GetEdsClusterConfig(); eds != nil {
+		eds.ServiceName = cmp.Or(eds.ServiceName, name)
+		addresses = []string{eds.ServiceName}
+	}
+	out.label = cmp.Or(list(addresses, ","), out.label)
+	if tls := new(tlsv3.UpstreamTlsContext); c.GetTransportSocket().GetTypedConfig().UnmarshalTo(tls) == nil {
+		t[trait{Protocol, "backend TLS"}] = encode(c.TransportSocket)
+		out.label, out.trust, c.TransportSocket = "https://"+out.label, []traits{trustOf(tls, hostnames)}, nil
+	}
+	for key, config := range c.TypedExtensionProtocolOptions {
+		var options upstreamhttpv3.HttpProtocolOptions
+		if config.UnmarshalTo(&options) == nil && options.HttpFilters == nil && options.HeaderValidationConfig == nil {
+			t[fieldTrait("http_protocol_options")] = encode(config)
+			delete(c.TypedExtensionProtocolOptions, key)
+		}
+	}
+	out.traits = []traits{t.addFields(c)}
+	return out
+}
+
+// trustOf returns the TLS settings that do not simply follow from the backend's address and protocol.
+func trustOf(tls *tlsv3.UpstreamTlsContext, hostnames map[string]bool) traits {
+	tls.Sni, tls.AutoHostSni, tls.CommonTlsContext = "", false, cmp.Or(tls.CommonTlsContext, &tlsv3.CommonTlsContext{})
+	tls.CommonTlsContext.AlpnProtocols = nil
+	v := tls.CommonTlsContext.GetValidationContext()
+	isOther := func(m *tlsv3.SubjectAltNameMatcher) bool { return !hostnames[m.GetMatcher().GetExact()] }
+	if names := v.GetMatchTypedSubjectAltNames(); names != nil && !slices.ContainsFunc(names, isOther) {
+		v.MatchTypedSubjectAltNames = []*tlsv3.SubjectAltNameMatcher{{}}
+	}
+	return traits{{Protection, "backend verification"}: encode(tls)}
+}
+
+// targets identifies the servers of a cluster without decoding it. Each site has its own cluster, even
+// for the same address.
+func (x *index) targets(name string) (out []string) {
+	body := x.body(fsm.TypeCluster, name)
+	if !x.charge(len(body) / scanRatio) {
+		return nil
+	}
+	for _, address := range all(body, clusterAssignment, assignmentLocalities, localityItems, itemEndpoint, endpointAddress) {
+		out = append(out, string(address))
+	}
+	if out == nil {
+		return []string{cmp.Or(string(last(body, clusterEDS, edsService)), name)}
+	}
+	return out
+}

@@ -1,0 +1,271 @@
+package impact
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// maxComparedBytes is the amount of configuration that one comparison of two revisions decodes. With
+// more, the preview of the affected sites is incomplete, and the site check does not roll the change back.
+const maxComparedBytes = 64 << 20
+
+const (
+	// Scanning fields and searching for a name are this many times cheaper than decoding.
+	scanRatio, searchRatio = 16, 256
+	// itemCost is charged for each domain and rule, however short.
+	itemCost = 256
+	maxPeers = 8
+
+	revertible = Backend | Protocol | Rewrite | Timeout
+)
+
+// comparison is the state of one call of Compare.
+type comparison struct {
+	Diff
+
+	before, after *index
+	// changed has the names of the resources that differ, by type.
+	changed map[string]map[string]bool
+	// called has the changed clusters that are more than a backend, such as an authorization server.
+	called []string
+	chains map[[2]*chain]differences
+	// rules become the Changes.
+	rules []*siteRule
+	work  int
+}
+
+// Compare returns what changes from one revision to another. before may be nil.
+func Compare(before, after *fsm.Revision) Diff {
+	changes := fsm.Diff(before, after)
+	if len(changes) == 0 {
+		return Diff{}
+	}
+	c := &comparison{changed: map[string]map[string]bool{}, chains: map[[2]*chain]differences{}}
+	for _, change := range changes {
+		if c.changed[change.GetTypeUrl()] == nil {
+			c.changed[change.GetTypeUrl()] = map[string]bool{}
+		}
+		c.changed[change.GetTypeUrl()][change.GetName()] = true
+	}
+	c.before, c.after = c.newIndex(before), c.newIndex(after)
+	c.findCalledClusters()
+	c.compareSites()
+	pair(c.before.listeners, c.after.listeners, c.checkListeners)
+	c.checkResources(changes)
+	c.markDeletedSites()
+	c.addPeers()
+	for _, r := range c.rules {
+		c.Changes = append(c.Changes, r.Change)
+	}
+	return c.Diff
+}
+
+// charge announces work, and reports whether it may be done.
+func (c *comparison) charge(bytes int) bool {
+	c.work += bytes
+	if c.work > maxComparedBytes {
+		c.Truncated, c.Unsafe = true, cmp.Or(c.Unsafe, "it is too large to compare")
+	}
+	return !c.Truncated
+}
+
+func (c *comparison) decode(body []byte, into proto.Message) {
+	if c.charge(len(body)) && proto.Unmarshal(body, into) != nil {
+		c.unsafe("has a resource that cannot be decoded")
+	}
+}
+
+func (c *comparison) anyChanged(typeURL string, names [][]byte) bool {
+	return slices.ContainsFunc(names, func(name []byte) bool { return c.changed[typeURL][string(name)] })
+}
+
+// surroundings returns the differences outside a virtual host, and whether any of its rules may differ.
+func (c *comparison) surroundings(old, now *host) (d differences, touched bool) {
+	d = differences{}
+	if old == nil || now == nil {
+		return d, true
+	}
+	chain := c.compareChains(old.chain(), now.chain(), old.listener.generated && now.listener.generated)
+	maps.Copy(d, chain)
+	if old.listener.settings != now.listener.settings {
+		d[trait{Other, "listener"}] = "listener changed"
+	}
+	if old.id != now.id || !bytes.Equal(old.settings, now.settings) {
+		d[trait{Other, "route configuration"}] = "route configuration changed"
+	}
+	return d, len(d) > 0 || !bytes.Equal(old.encoded, now.encoded) || c.anyChanged(fsm.TypeCluster, old.clusters) ||
+		c.called != nil || chain != nil && last(old.encoded, hostRoutes, routeFilters) != nil
+}
+
+// compareSites compares all hosts of the sites that a difference touches.
+func (c *comparison) compareSites() {
+	touched, hosts := map[string]bool{}, map[string][][2]*host{}
+	pair(c.before.hosts, c.after.hosts, func(old, now *host) {
+		site := cmp.Or(old, now).site
+		hosts[site] = append(hosts[site], [2]*host{old, now})
+		if _, differs := c.surroundings(old, now); differs {
+			touched[site] = true
+		}
+	})
+	for _, site := range slices.Sorted(maps.Keys(touched)) {
+		rules := map[string]*siteRule{}
+		for _, h := range hosts[site] {
+			c.compareRules(h[0], h[1], func(a, b *rule, d differences) {
+				name := cmp.Or(a, b).name()
+				rules[name] = cmp.Or(rules[name], &siteRule{Change: Change{Site: site, Rule: name}})
+				c.merge(rules[name], cmp.Or(h[0], h[1]).listener.port, a, b, d)
+			})
+			c.checkHosts(h[0], h[1])
+		}
+		if c.Truncated {
+			return
+		}
+		for _, name := range slices.Sorted(maps.Keys(rules)) {
+			c.record(rules[name])
+		}
+	}
+}
+
+// siteRule collects a site's rules with one name.
+type siteRule struct {
+	Change
+
+	old, now []*rule
+	details  []string
+}
+
+// merge adds the versions of a rule on one port.
+func (c *comparison) merge(r *siteRule, port uint32, a, b *rule, d differences) {
+	aspects, detail := Other, ""
+	switch {
+	case a == nil:
+		detail = fmt.Sprintf("added on port %d: %s", port, b.outcome())
+		if c.before.sites[r.Site] {
+			c.unsafe("adds the rule %s of %s", r.Rule, r.Site)
+		}
+	case b == nil:
+		detail = fmt.Sprint("removed from port ", port)
+		c.unsafe("removes the rule %s of %s", r.Rule, r.Site)
+	case len(d) == 0 && a.Fixed: // a redirect to HTTPS does not stand in for the rule that it leads to
+		return
+	default:
+		aspects, detail = c.summarize(r.Site, d)
+		if len(d) > 0 && (a.fragile || b.fragile) {
+			c.unsafe("changes the rule %s of %s, which fails closed or has filters for single backends", r.Rule, r.Site)
+		}
+	}
+	if detail != "" {
+		r.Aspects, r.details = r.Aspects|aspects, append(r.details, detail)
+	}
+	if a != nil {
+		r.old = append(r.old, a)
+	}
+	if b != nil {
+		r.now = append(r.now, b)
+	}
+}
+
+func (c *comparison) record(r *siteRule) {
+	r.Old, r.New, r.Detail = routeOf(r.old), routeOf(r.now), list(slices.Compact(r.details), "; ")
+	switch {
+	case r.details == nil:
+		if !reflect.DeepEqual(r.Old, r.New) {
+			c.Renamed = append(c.Renamed, r.Change)
+		}
+		return
+	case r.Old == nil:
+		r.Aspects = 0
+	case r.New == nil && c.after.sites[r.Site]:
+		r.Aspects, r.Detail = 0, "rule removed"
+	case r.New == nil:
+		r.Aspects, r.Detail = 0, "no longer served"
+	}
+	c.rules = append(c.rules, r)
+}
+
+func routeOf(rules []*rule) *Route {
+	if rules == nil {
+		return nil
+	}
+	out := &Route{Fixed: true}
+	for _, r := range rules {
+		out.Stats, out.Logs, out.Fixed = append(out.Stats, r.Stats...), append(out.Logs, r.Logs...), out.Fixed && r.Fixed
+	}
+	slices.Sort(out.Stats)
+	slices.Sort(out.Logs)
+	out.Stats, out.Logs = slices.Compact(out.Stats), slices.Compact(out.Logs)
+	return out
+}
+
+// compareRules visits all rules of a host, with the differences of those that both versions have.
+func (c *comparison) compareRules(old, now *host, visit func(a, b *rule, d differences)) {
+	shared, _ := c.surroundings(old, now)
+	from, to, site := c.before.decodeHost(old), c.after.decodeHost(now), cmp.Or(old, now).site
+	if c.Truncated {
+		return
+	}
+	if old != nil && now != nil {
+		shared.compare(from.traits, to.traits)
+		c.summarize(site, shared) // a host with a matcher tree has no rules
+	}
+	moved, rewritten := c.reordered(from.rules, to.rules), false
+	pair(from.rules, to.rules, func(a, b *rule) {
+		d := maps.Clone(shared)
+		if a != nil && b != nil {
+			d.compareRules(a, b)
+		}
+		if moved[b] {
+			d[trait{Other, "rule order"}] = "rule order changed"
+		}
+		rewritten = rewritten || d[fieldTrait("prefix_rewrite")]+d[fieldTrait("host_rewrite_literal")] != ""
+		if c.charge(len(d)) {
+			visit(a, b, d)
+		}
+	})
+	// The translator adds these checks for any filter that depends on the path, even for a rewrite.
+	if from.pathChecks != to.pathChecks && !rewritten && c.before.sites[site] {
+		c.unsafe("changes the paths that %s refuses", site)
+	}
+}
+
+// reordered returns the new rules that have changed places with one that may match the same requests.
+func (c *comparison) reordered(before, after keyed[rule]) map[*rule]bool {
+	var earlier []*rule
+	moved, highest := map[*rule]bool{}, 0
+	pair(before, after, func(old, now *rule) {
+		if old == nil || now == nil {
+			return
+		}
+		if now.position < highest && c.charge(len(earlier)) {
+			for _, other := range earlier {
+				if other.position > now.position && other.overlaps(now) {
+					moved[other], moved[now] = true, true
+				}
+			}
+		}
+		earlier, highest = append(earlier, now), max(highest, now.position)
+	})
+	return moved
+}
+
+// summarize describes differences, with protections first, and records those that are unsafe.
+func (c *comparison) summarize(site string, d differences) (aspects Aspect, detail string) {
+	var phrases []string
+	for _, t := range slices.SortedFunc(maps.Keys(d), func(a, b trait) int {
+		return cmp.Or(cmp.Compare(a.aspect&^Protection, b.aspect&^Protection), cmp.Compare(a.name, b.name))
+	}) {
+		aspects, phrases = aspects|t.aspect, append(phrases, d[t])
+		if t.aspect&revertible == 0 {
+			c.unsafe("changes the %s of %s", t.name, site)
+		}
+	}
+	return aspects, list(phrases, "; ")
+}
