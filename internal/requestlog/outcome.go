@@ -41,6 +41,8 @@ const (
 	addsRequest
 	// addsFailure marks an error or client error that the route statistics do not count as one.
 	addsFailure
+	// isIntended marks a refusal by a policy, or a fixed response that the route's author asked for.
+	isIntended
 )
 
 func (e effect) has(bits effect) bool { return e&bits == bits }

@@ -21,6 +21,8 @@ type sites struct {
 	suffixLengths, prefixLengths []int
 	// policies reads the routes when a request is first refused.
 	policies func() map[routeKey]routePolicies
+	// fixed reads them when a request first gets a direct response.
+	fixed func() map[string][]map[fixedResponse]bool
 }
 
 // servedRevisions identifies the revisions that a fleet's proxies may have.
@@ -41,6 +43,7 @@ const (
 	scopeRoutes, routesHosts                                         protowire.Number = 5, 2
 	hostName, hostDomains, hostRoutes, hostMatcher                   protowire.Number = 1, 2, 3, 21
 	routeName, routeMetadata, routeResponse, responseStatus          protowire.Number = 14, 4, 7, 1
+	routesName, responseBody                                         protowire.Number = 1, 2
 )
 
 // readSites skips the routes, which are most of a fleet's configuration.
@@ -49,12 +52,15 @@ func readSites(st *fsm.State, key fleetKey) *sites {
 		revisions: servedRevisions(st, key), exact: map[string]string{}, suffixes: map[string]string{}, prefixes: map[string]string{},
 	}
 	var r reader // stored resources are valid
+	var hosts []virtualHost
+	generated := false
 	host := func(b []byte) {
 		// A Gateway generates both of these only to reject the hosts that it does not serve.
 		misdirected := string(r.last(b, hostName).bytes) == fsm.GeneratedPrefix+"misdirected"
 		placeholder := string(r.last(b, hostDomains).bytes) == "*" && r.last(b, hostRoutes).bytes == nil && r.last(b, hostMatcher).bytes == nil
 		if !misdirected && !placeholder {
 			r.each(b, s.add, hostDomains)
+			hosts = append(hosts, virtualHost{b, generated})
 		}
 	}
 	filter := func(b []byte) {
@@ -71,12 +77,16 @@ func readSites(st *fsm.State, key fleetKey) *sites {
 	var configs [][]byte
 	read(fsm.TypeRoute, func(b []byte) { configs = append(configs, b) })
 	s.policies = sync.OnceValue(func() map[routeKey]routePolicies { return readPolicies(configs) })
-	read(fsm.TypeRoute, host, routesHosts)
 	read(fsm.TypeVirtualHost, host)
 	read(fsm.TypeScopedRoute, host, scopeRoutes, routesHosts)
 	read(fsm.TypeListener, filter, listenerChains, chainFilters, filterConfig)
 	read(fsm.TypeListener, filter, listenerDefaultChain, chainFilters, filterConfig)
 	read(fsm.TypeExtension, filter, extensionConfig)
+	for _, config := range configs {
+		generated = strings.HasPrefix(string(r.last(config, routesName).bytes), fsm.GeneratedPrefix)
+		r.each(config, host, routesHosts)
+	}
+	s.fixed = sync.OnceValue(func() map[string][]map[fixedResponse]bool { return readFixed(hosts) })
 	return s
 }
 

@@ -147,6 +147,7 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 		e := r.entry(&x, o)
 		e.Proxy, e.Site = st.proxy, known.match(e.Host)
 		known.blamePolicy(e)
+		o.effect = known.explainIntended(e, o.effect)
 		o.cause, o.reason = e.Cause, e.Reason
 		s.mu.Lock()
 		defer s.mu.Unlock()

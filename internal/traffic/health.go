@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -197,6 +198,13 @@ func worstFirst(a, b *wire.TrafficStats) int {
 	)
 }
 
+// isCollector reports whether a cluster is a Gateway's OTLP collector, for which no client waits. The
+// clusters of services in a namespace "otlp" have longer names.
+func isCollector(cluster string) bool {
+	gateway, ok := strings.CutPrefix(cluster, "gateway/otlp/")
+	return ok && strings.Count(gateway, "/") == 1
+}
+
 // Summarize sorts the clusters and listeners, worst first, and judges the fleet by the worst of them.
 // One failing cluster makes the fleet failing, because a busy healthy cluster must not hide it.
 func (f *Fleet) Summarize() wire.TrafficSummary {
@@ -234,6 +242,12 @@ func (f *Fleet) Summarize() wire.TrafficSummary {
 		}
 	}
 	for _, c := range f.Clusters {
+		if isCollector(c.Name) {
+			if severity(c.Health) > severity(wire.TrafficHealthy) {
+				remark = "logs or traces may not reach the OTLP collector " + c.Name + ": " + c.Reason
+			}
+			continue
+		}
 		consider("cluster", c.Name, &c.TrafficStats)
 		switch c.Health {
 		case wire.TrafficFailing:

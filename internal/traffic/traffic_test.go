@@ -348,3 +348,17 @@ func TestBacklogIsNotCurrent(t *testing.T) {
 	before.Close()
 	wantRate(t, query(62, 0, paused, other), 10)
 }
+
+func TestDeadCollectorDoesNotFailTheFleet(t *testing.T) {
+	for cluster, want := range map[string]string{"gateway/otlp/default/edge": "healthy", "gateway/otlp/web/80/http": "failing"} {
+		store := newStore()
+		s := store.Open("t", "f", "p")
+		for i := range 2 {
+			report(s, 10*i, of("web", Responses2xx, 10*i), of(cluster, Responses5xx, 10*i))
+		}
+		f := query(10, 0, store)
+		if got := f.Summarize(); got.Health != want || got.Reason == "" {
+			t.Errorf("%s: %+v", cluster, got)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package requestlog
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// virtualHost is an encoded virtual host.
+type virtualHost struct {
+	body      []byte
+	generated bool
+}
+
+// fixedResponse is a direct response that a route's author asked for.
+type fixedResponse struct {
+	route  string
+	status uint32
+}
+
+// readFixed returns the fixed responses of each site, with a set for each of its virtual hosts.
+func readFixed(hosts []virtualHost) map[string][]map[fixedResponse]bool {
+	out := map[string][]map[fixedResponse]bool{}
+	var r reader // stored resources are valid
+	for _, host := range hosts {
+		found := map[fixedResponse]bool{}
+		r.each(host.body, func(route []byte) {
+			response := r.last(route, routeResponse).bytes
+			status := uint32(r.last(response, responseStatus).number)
+			// The translator replaces an invalid rule with a server error that has no body.
+			invalid := host.generated && status >= 500 && r.last(response, responseBody).bytes == nil
+			if status != 0 && !invalid {
+				name := string(r.last(route, routeName).bytes)
+				found[fixedResponse{name, status}] = true
+				found[fixedResponse{name, http.StatusOK}] = true // the status of a gRPC response
+			}
+		}, hostRoutes)
+		if len(found) > 0 {
+			r.each(host.body, func(domain []byte) {
+				site := traffic.SiteName(string(domain))
+				out[site] = append(out[site], found)
+			}, hostDomains)
+		}
+	}
+	return out
+}
+
+// explainIntended recognizes the refusals and fixed responses that the configuration asks for, and
+// returns the entry's corrected effect.
+func (s *sites) explainIntended(e *trafficpb.Request, old effect) effect {
+	has := func(set map[fixedResponse]bool) bool { return set[fixedResponse{e.Route, e.Status}] }
+	switch {
+	case featureOf(e.Cause) != "" && old.has(isClientError) && e.Status != http.StatusNotFound: // that is a wrong auth URL
+	case e.Cause != wire.CauseOther, e.Details != "direct_response" && e.Details != "": // an error page clears the details
+		return old
+	case e.Route == "misdirected":
+		e.Reason = "the connection was opened for another hostname, so the client must open a new one"
+	case e.Route == fsm.GeneratedPrefix+"ambiguous-path":
+		e.Reason = "the path is ambiguous, so it could bypass an access policy"
+	case old.has(isClientError) && e.Details != "", slices.ContainsFunc(s.fixed()[e.Site], has):
+		e.Reason = "the route is configured to send this fixed response"
+	default:
+		return old
+	}
+	return old&^isError | isIntended
+}
