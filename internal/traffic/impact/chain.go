@@ -41,7 +41,7 @@ func (x *index) decodeChain(ch *chain, generated bool) *decodedChain {
 		config.Filters = slices.DeleteFunc(config.Filters, func(f *listenerv3.Filter) bool { return f.GetName() == fsm.GeneratedPrefix+"guard" })
 	}
 	for _, f := range config.Filters {
-		d.traits[filterTrait(f.GetName(), f.GetTypedConfig().GetTypeUrl())] += x.digest(encode(f)) + x.extension(f.GetName(), "")
+		d.traits.addFilter(f.GetName(), f.GetTypedConfig().GetTypeUrl(), x.digest(encode(f))+x.extension(f.GetName(), ""))
 	}
 	manager.HttpFilters = slices.DeleteFunc(manager.HttpFilters, func(f *hcmv3.HttpFilter) bool {
 		value := x.digest(encode(f)) + x.extension(f.GetName(), "")
@@ -49,7 +49,7 @@ func (x *index) decodeChain(ch *chain, generated bool) *decodedChain {
 			d.optional[f.GetName()] = value
 			return true
 		}
-		d.traits[filterTrait(f.GetName(), cmp.Or(f.GetTypedConfig().GetTypeUrl(), cmp.Or(f.GetConfigDiscovery().GetTypeUrls()...)))] += value
+		d.traits.addFilter(f.GetName(), cmp.Or(f.GetTypedConfig().GetTypeUrl(), cmp.Or(f.GetConfigDiscovery().GetTypeUrls()...)), value)
 		return false
 	})
 	if config.GetTransportSocket().GetTypedConfig().UnmarshalTo(tls) == nil && tls.CommonTlsContext != nil {

@@ -74,7 +74,7 @@ func trustOf(tls *tlsv3.UpstreamTlsContext, hostnames map[string]bool) traits {
 	return traits{{Protection, "backend verification"}: encode(tls)}
 }
 
-// targets identifies the servers of a cluster without decoding it. Each site has its own cluster, even
+// targets identifies the first servers of a cluster without decoding it. Each site has its own cluster, even
 // for the same address.
 func (x *index) targets(name string) (out []string) {
 	body := x.body(fsm.TypeCluster, name)
@@ -87,5 +87,5 @@ func (x *index) targets(name string) (out []string) {
 	if out == nil {
 		return []string{cmp.Or(string(last(body, clusterEDS, edsService)), name)}
 	}
-	return out
+	return out[:min(len(out), maxPeers)]
 }

@@ -20,7 +20,7 @@ const maxComparedBytes = 64 << 20
 const (
 	// Scanning fields and searching for a name are this many times cheaper than decoding.
 	scanRatio, searchRatio = 16, 256
-	// itemCost is charged for each domain and rule, however short.
+	// itemCost is charged for each domain, rule and difference, however short.
 	itemCost = 256
 	maxPeers = 8
 
@@ -94,6 +94,9 @@ func (c *comparison) surroundings(old, now *host) (d differences, touched bool) 
 		return d, true
 	}
 	chain := c.compareChains(old.chain(), now.chain(), old.listener.generated && now.listener.generated)
+	if !c.charge(itemCost * len(chain)) {
+		return d, true
+	}
 	maps.Copy(d, chain)
 	if old.listener.settings != now.listener.settings {
 		d[trait{Other, "listener"}] = "listener changed"
@@ -218,6 +221,9 @@ func (c *comparison) compareRules(old, now *host, visit func(a, b *rule, d diffe
 	}
 	moved, rewritten := c.reordered(from.rules, to.rules), false
 	pair(from.rules, to.rules, func(a, b *rule) {
+		if !c.charge(itemCost * len(shared)) {
+			return
+		}
 		d := maps.Clone(shared)
 		if a != nil && b != nil {
 			d.compareRules(a, b)
@@ -226,9 +232,7 @@ func (c *comparison) compareRules(old, now *host, visit func(a, b *rule, d diffe
 			d[trait{Other, "rule order"}] = "rule order changed"
 		}
 		rewritten = rewritten || d[fieldTrait("prefix_rewrite")]+d[fieldTrait("host_rewrite_literal")] != ""
-		if c.charge(len(d)) {
-			visit(a, b, d)
-		}
+		visit(a, b, d)
 	})
 	// The translator adds these checks for any filter that depends on the path, even for a rewrite.
 	if from.pathChecks != to.pathChecks && !rewritten && c.before.sites[site] {

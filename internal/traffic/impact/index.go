@@ -184,7 +184,7 @@ func (x *index) addHosts(listenerKey string, t *table) {
 		route := last(body, hostRoutes, routeName)
 		serves := !t.listener.generated || route != nil && string(route) != challengeRoute
 		for _, domain := range all(body, hostDomains) {
-			if !x.charge(itemCost + len(body)/scanRatio) {
+			if !x.charge(itemCost + (len(body)+len(t.settings)+len(t.listener.settings)+len(t.id))/scanRatio) {
 				return
 			}
 			h := &host{table: t, site: traffic.SiteName(string(domain)), encoded: body, clusters: clusters}

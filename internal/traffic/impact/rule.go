@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/traffic"
@@ -76,7 +77,7 @@ func (x *index) filterTraits(h *host, configs map[string]*anypb.Any, policy stri
 	t := traits{}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		optional := x.decodeChain(h.chain(), h.listener.generated).optional[name]
-		t[filterTrait(name, configs[name].GetTypeUrl())] += x.digest(name + encode(configs[name]) + optional + x.extension(name, policy))
+		t.addFilter(name, configs[name].GetTypeUrl(), x.digest(name+encode(configs[name])+optional+x.extension(name, policy)))
 	}
 	return t
 }
@@ -129,6 +130,7 @@ func (x *index) addAction(r *rule, a *routev3.RouteAction) {
 	t := traits{}
 	add := func(name, weight string) {
 		c := x.cluster(name)
+		x.charge(len(x.body(fsm.TypeCluster, name)) / scanRatio) // each rule compares it
 		r.backends, r.outcomes = append(r.backends, name), append(r.outcomes, c.label+weight)
 		r.clusters, r.trust = append(r.clusters, c.traits...), append(r.trust, c.trust...)
 	}

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strings"
 
@@ -68,6 +69,13 @@ func filterTrait(name, typeURL string) trait {
 
 func isCredentials(name string) bool {
 	return routepolicy.IsFilter(name) && strings.HasSuffix(name, routepolicy.CredentialsSuffix)
+}
+
+// addFilter adds the digest of a filter. Several filters can share a trait.
+func (t traits) addFilter(name, typeURL, digest string) {
+	key := filterTrait(name, typeURL)
+	sum := sha256.Sum256([]byte(t[key] + digest))
+	t[key] = string(sum[:])
 }
 
 // addFields adds each field that is set. Callers first clear the fields that they have handled.

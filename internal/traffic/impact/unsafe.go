@@ -106,7 +106,9 @@ func (c *comparison) checkResources(changes []*fsmpb.Change) {
 				c.unsafe("changes %s", name)
 			}
 		}
-		if !safe {
+		old, _ := c.before.revision.Resource(url, name)
+		now, _ := c.after.revision.Resource(url, name)
+		if !safe || old.GetTtlMs() != now.GetTtlMs() || !slices.Equal(old.GetAliases(), now.GetAliases()) {
 			c.unsafe("changes %s %s", fsm.ShortType(url), name)
 		}
 	}
