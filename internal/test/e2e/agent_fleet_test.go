@@ -44,11 +44,13 @@ type agentFleet struct {
 
 const fleetBridge = "10.0.0.254"
 
-// brokenRoutes fail on an Envoy with the runtime key "all" or "kept"; the latter affects only requests
+// brokenRoutes fail on an Envoy with the runtime key "all", "deny" or "kept"; the last affects only requests
 // on kept-alive connections. A low limit for regular expressions makes Envoy reject them.
 const brokenRoutes = `    routes:
       - match: {prefix: /, runtime_fraction: {runtime_key: all, default_value: {numerator: 0}}}
         direct_response: {status: 500}
+      - match: {prefix: /, runtime_fraction: {runtime_key: deny, default_value: {numerator: 0}}}
+        direct_response: {status: 403}
       - match: {prefix: /kept, runtime_fraction: {runtime_key: kept, default_value: {numerator: 0}}}
         direct_response: {status: 500}
       - {match: {safe_regex: {regex: '/old/[a-z]+/[0-9]+'}}, direct_response: {status: 410}}

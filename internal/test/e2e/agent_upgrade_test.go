@@ -162,6 +162,7 @@ func TestBadEnvoysStopAtTheFirstMachine(t *testing.T) {
 		{name: "crashes on startup", before: "kill -SEGV $$", detail: "the new Envoy exited", harmless: true},
 		{name: "rejects a route", runtime: "re2.max_program_size.error_level: 5", detail: "RE2 program size", harmless: true},
 		{name: "returns 500", runtime: "all: 100", detail: "requests with a 5xx status"},
+		{name: "returns 403", runtime: "deny: 100", detail: "no successful response on listener 0.0.0.0_10000"},
 		{name: "returns 500 on kept-alive connections", runtime: "kept: 100", detail: "after the switch.*5xx.*; the machine reverted", switches: true},
 		{name: "crashes after the switch", detail: "after the switch, the new Envoy exited.*; the machine reverted", switches: true},
 	} {

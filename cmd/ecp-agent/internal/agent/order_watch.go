@@ -14,6 +14,10 @@ var errReplaced = errors.New("a restart on the machine replaced the new Envoy wh
 // connections stayed on the previous Envoy during the bake, so the new one has not seen their requests.
 func (a *Agent) watchUpgrade(ctx context.Context, o Order) {
 	traffic := Traffic{Old: o.Baseline}
+	if r := a.restart(); r.Order == o.ID {
+		traffic.Listeners = r.Traffic.Listeners
+		traffic.Listeners.atSwitch = traffic.Listeners.New
+	}
 	err := a.awaitVerdict(ctx, o, &traffic)
 	if ctx.Err() != nil {
 		return // The next agent watches for the whole time again.
@@ -32,9 +36,7 @@ func (a *Agent) awaitVerdict(ctx context.Context, o Order, traffic *Traffic) err
 	for end := time.Now().Add(o.Bake); ; {
 		over, counted := !time.Now().Before(end), false
 		if i := a.initialized(ctx); i != nil {
-			if count, err := i.admin().Responses(ctx); err == nil {
-				traffic.New, counted = count, true
-			}
+			counted = traffic.countNew(ctx, i)
 		}
 		if err := a.checkUpgraded(o); err != nil {
 			return err

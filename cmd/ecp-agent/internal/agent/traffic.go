@@ -3,6 +3,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -28,13 +29,21 @@ type Traffic struct {
 	Before envoy.Responses `json:"before"`
 	Old    envoy.Responses `json:"old"`
 	New    envoy.Responses `json:"new"`
+
+	Listeners Listeners `json:"listeners,omitzero"`
 }
 
 func (t Traffic) enough() bool { return min(t.Old.Total, t.New.Total) >= minResponses }
 
-// judge fails if the new Envoy's 5xx rate is above twice the old one plus 1%. With few responses, it must
-// also be 50 points higher. Unless the counts are final, it fails only if the result is beyond doubt.
+// judge fails if the new Envoy serves worse than the previous one. Unless the counts are final, it
+// fails only if the result is beyond doubt.
 func (t Traffic) judge(final bool) error {
+	return cmp.Or(t.judgeErrors(final), t.Listeners.judge(final))
+}
+
+// judgeErrors fails if the new Envoy's 5xx rate is above twice the old one plus 1%. With few
+// responses, it must also be 50 points higher.
+func (t Traffic) judgeErrors(final bool) error {
 	if min(t.Old.Total, t.New.Total) < fewResponses {
 		return nil
 	}
@@ -54,8 +63,11 @@ func (t Traffic) judge(final bool) error {
 		t.New.Errors, t.New.Total, t.Old.Errors, t.Old.Total)
 }
 
-// Note says why the error rates were not compared, or is empty if they were.
+// Note says why the comparison was inconclusive, or is empty.
 func (t Traffic) Note() string {
+	if names := t.Listeners.unproven(); len(names) > 0 {
+		return "unlike the previous Envoy, the new one has had no successful response on listener " + summarize(names)
+	}
 	if t.enough() {
 		return ""
 	}
@@ -68,18 +80,33 @@ func (t Traffic) Note() string {
 func (a *Agent) startTraffic(ctx context.Context, r *Restart, candidate *Instance) {
 	if old := a.active(); old != nil && old != candidate {
 		r.Traffic.Before, _ = old.admin().Responses(ctx)
+		r.Traffic.Listeners.Before, _ = old.admin().Outcomes(ctx)
 	}
+}
+
+// countNew updates the new Envoy's counts, and reports whether it responded.
+func (t *Traffic) countNew(ctx context.Context, i *Instance) bool {
+	count, err := i.admin().Responses(ctx)
+	if err != nil {
+		return false
+	}
+	t.New = count
+	if counts, err := i.admin().Outcomes(ctx); err == nil {
+		t.Listeners.New = counts
+	}
+	return true
 }
 
 // compareTraffic updates and judges the counts of a bake. An Envoy that does not respond keeps its
 // previous count.
 func (a *Agent) compareTraffic(ctx context.Context, r *Restart, candidate *Instance, final bool) error {
-	if count, err := candidate.admin().Responses(ctx); err == nil {
-		r.Traffic.New = count
-	}
+	r.Traffic.countNew(ctx, candidate)
 	if old := a.active(); old != nil && old != candidate {
 		if count, err := old.admin().Responses(ctx); err == nil {
 			r.Traffic.Old = count.Since(r.Traffic.Before)
+		}
+		if counts, err := old.admin().Outcomes(ctx); err == nil {
+			r.Traffic.Listeners.Old = counts
 		}
 	}
 	return r.Traffic.judge(final)
