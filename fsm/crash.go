@@ -34,7 +34,10 @@ func (t *transition) recordCrash(c *fsmpb.RecordCrash) (*fsmpb.Result, *Error) {
 	if !ok || old.Enrolment != c.Enrolment {
 		return nil, Refusal(CodeAgentNotFound, "tenant %q has no agent %q", c.GetTenant(), c.GetId())
 	}
-	if c.Crash == nil || !CrashDue(old, c.Crash.Instance, time.Unix(0, t.stamp)) {
+	if c.Crash == nil {
+		return t.recordStall(old, c), nil
+	}
+	if !CrashDue(old, c.Crash.Instance, time.Unix(0, t.stamp)) {
 		return unchanged(), nil
 	}
 	agent := proto.CloneOf(old)

@@ -45,6 +45,7 @@ import (
 //   - A change that needs a missing secret waits for it (waiting.go). Meanwhile, no proxy receives
 //     the change and no proxy is rolled back.
 //   - Crashing proxies are detected when they restart (restart.go) or stay away (trial.go).
+//   - A stalled Envoy extends the bake time, and its kill rolls the fleet back (stall.go).
 //   - A change that breaks a site can fail after it has reached all proxies (sitecheck.go).
 //   - Revisions that are being served are retained when the history evicts them (hold).
 //   - In a read-only cluster, rollouts neither advance nor roll back: that mode guarantees that no
@@ -412,7 +413,7 @@ func (t *transition) complete(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 // makeStable marks a revision as stable and starts baking the complete one. Only one revision bakes
 // at a time, so the stable revision is at most two bake times old.
 func (t *transition) makeStable(f *fsmpb.Fleet, to uint64) bool {
-	if to == 0 || f.GetProof().GetBaking() != to {
+	if to == 0 || f.GetProof().GetBaking() != to || t.stamp < f.Proof.StalledUntil {
 		return false
 	}
 	proof := &fsmpb.Proof{Stable: to, Spread: f.Proof.Spread}

@@ -243,7 +243,7 @@ func recovery(r *fsmpb.Rollout, c count, v *fsmpb.RolloutVerdict) *fsmpb.Rollout
 // never become stable.
 func bakedAt(st *fsm.State, f *fsmpb.Fleet) (at time.Time) {
 	bake := bakeTime(st, f)
-	end := time.Unix(0, f.Proof.BakingSince).Add(bake)
+	end := time.Unix(0, max(f.Proof.BakingSince+int64(bake), f.Proof.StalledUntil))
 	if end.After(time.Now()) {
 		return end
 	}

@@ -217,6 +217,9 @@ func (j *judgement) baked() bool {
 	if g.GetResult() == fsmpb.Gate_INCONCLUSIVE {
 		end = end.Add(j.timeout) // metrics may be late
 	}
+	if f, _ := j.st.Fleet(j.r.Tenant, j.r.Fleet); f.GetProof().GetStalledUntil() > end.UnixNano() {
+		end = time.Unix(0, f.Proof.StalledUntil)
+	}
 	switch {
 	case g.GetResult() == fsmpb.Gate_FAILED:
 		return j.fail(g.Name, fsmpb.Rollout_TRAFFIC, g.Detail)

@@ -261,7 +261,9 @@ type Agent struct {
 	Crash           *Crash `protobuf:"bytes,12,opt,name=crash,proto3" json:"crash,omitempty"`
 	CrashRecordedAt int64  `protobuf:"varint,13,opt,name=crash_recorded_at,json=crashRecordedAt,proto3" json:"crash_recorded_at,omitempty"`
 	// From LevelOperations on: set while the machine is out of service.
-	Drain         *Drain `protobuf:"bytes,14,opt,name=drain,proto3" json:"drain,omitempty"`
+	Drain *Drain `protobuf:"bytes,14,opt,name=drain,proto3" json:"drain,omitempty"`
+	// From LevelSites on: the start of a stall that was not attributed to a change.
+	StalledAt     int64 `protobuf:"varint,15,opt,name=stalled_at,json=stalledAt,proto3" json:"stalled_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -392,6 +394,13 @@ func (x *Agent) GetDrain() *Drain {
 		return x.Drain
 	}
 	return nil
+}
+
+func (x *Agent) GetStalledAt() int64 {
+	if x != nil {
+		return x.StalledAt
+	}
+	return 0
 }
 
 // Drain records who took a machine out of service, and why.
@@ -1068,11 +1077,15 @@ func (x *DrainAgent) GetNotServing() []string {
 // RecordCrash stores the summary of a crash. It changes nothing if that crash is recorded already,
 // or if another crash of the proxy was recorded recently.
 type RecordCrash struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Enrolment     string                 `protobuf:"bytes,3,opt,name=enrolment,proto3" json:"enrolment,omitempty"`
-	Crash         *Crash                 `protobuf:"bytes,4,opt,name=crash,proto3" json:"crash,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Tenant    string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id        string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Enrolment string                 `protobuf:"bytes,3,opt,name=enrolment,proto3" json:"enrolment,omitempty"`
+	Crash     *Crash                 `protobuf:"bytes,4,opt,name=crash,proto3" json:"crash,omitempty"`
+	// Instead of crash: when Envoy stalled, and whether it has been killed since. Both are ignored
+	// below LevelSites.
+	StalledSince  int64 `protobuf:"varint,5,opt,name=stalled_since,json=stalledSince,proto3" json:"stalled_since,omitempty"`
+	StallKilled   bool  `protobuf:"varint,6,opt,name=stall_killed,json=stallKilled,proto3" json:"stall_killed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1133,6 +1146,20 @@ func (x *RecordCrash) GetCrash() *Crash {
 		return x.Crash
 	}
 	return nil
+}
+
+func (x *RecordCrash) GetStalledSince() int64 {
+	if x != nil {
+		return x.StalledSince
+	}
+	return 0
+}
+
+func (x *RecordCrash) GetStallKilled() bool {
+	if x != nil {
+		return x.StallKilled
+	}
+	return false
 }
 
 // RedeemInvitation binds a node invitation to the joining machine's key. The proposer has verified
@@ -2014,7 +2041,7 @@ const file_fsm_fsmpb_agent_proto_rawDesc = "" +
 	" \x03(\tR\x03xds\x12\x14\n" +
 	"\x05index\x18\v \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02at\x18\f \x01(\x03R\x02at\x12\x0e\n" +
-	"\x02by\x18\r \x01(\tR\x02by\"\x90\x03\n" +
+	"\x02by\x18\r \x01(\tR\x02by\"\xaf\x03\n" +
 	"\x05Agent\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x0e\n" +
@@ -2032,7 +2059,9 @@ const file_fsm_fsmpb_agent_proto_rawDesc = "" +
 	"\x02at\x18\v \x01(\x03R\x02at\x12'\n" +
 	"\x05crash\x18\f \x01(\v2\x11.ecp.fsm.v1.CrashR\x05crash\x12*\n" +
 	"\x11crash_recorded_at\x18\r \x01(\x03R\x0fcrashRecordedAt\x12'\n" +
-	"\x05drain\x18\x0e \x01(\v2\x11.ecp.fsm.v1.DrainR\x05drain\"A\n" +
+	"\x05drain\x18\x0e \x01(\v2\x11.ecp.fsm.v1.DrainR\x05drain\x12\x1d\n" +
+	"\n" +
+	"stalled_at\x18\x0f \x01(\x03R\tstalledAt\"A\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x18\n" +
@@ -2095,12 +2124,14 @@ const file_fsm_fsmpb_agent_proto_rawDesc = "" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x14\n" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x12\x1f\n" +
 	"\vnot_serving\x18\a \x03(\tR\n" +
-	"notServing\"|\n" +
+	"notServing\"\xc4\x01\n" +
 	"\vRecordCrash\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1c\n" +
 	"\tenrolment\x18\x03 \x01(\tR\tenrolment\x12'\n" +
-	"\x05crash\x18\x04 \x01(\v2\x11.ecp.fsm.v1.CrashR\x05crash\"\x8d\x01\n" +
+	"\x05crash\x18\x04 \x01(\v2\x11.ecp.fsm.v1.CrashR\x05crash\x12#\n" +
+	"\rstalled_since\x18\x05 \x01(\x03R\fstalledSince\x12!\n" +
+	"\fstall_killed\x18\x06 \x01(\bR\vstallKilled\"\x8d\x01\n" +
 	"\x10RedeemInvitation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x19\n" +

@@ -946,6 +946,10 @@ type Proof struct {
 	// proxies that have restarted since then.
 	UnprovedSince int64  `protobuf:"varint,5,opt,name=unproved_since,json=unprovedSince,proto3" json:"unproved_since,omitempty"`
 	Restarts      uint32 `protobuf:"varint,6,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	// From LevelSites on: no bake time ends before stalled_until, because an Envoy has stalled.
+	// Stalls that began before stall_killed_at have been judged.
+	StalledUntil  int64 `protobuf:"varint,7,opt,name=stalled_until,json=stalledUntil,proto3" json:"stalled_until,omitempty"`
+	StallKilledAt int64 `protobuf:"varint,8,opt,name=stall_killed_at,json=stallKilledAt,proto3" json:"stall_killed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1018,6 +1022,20 @@ func (x *Proof) GetUnprovedSince() int64 {
 func (x *Proof) GetRestarts() uint32 {
 	if x != nil {
 		return x.Restarts
+	}
+	return 0
+}
+
+func (x *Proof) GetStalledUntil() int64 {
+	if x != nil {
+		return x.StalledUntil
+	}
+	return 0
+}
+
+func (x *Proof) GetStallKilledAt() int64 {
+	if x != nil {
+		return x.StallKilledAt
 	}
 	return 0
 }
@@ -6484,14 +6502,16 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x05proof\x18\b \x01(\v2\x11.ecp.fsm.v1.ProofR\x05proof\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\x02\n" +
 	"\x05Proof\x12\x16\n" +
 	"\x06stable\x18\x01 \x01(\x04R\x06stable\x12\x16\n" +
 	"\x06spread\x18\x02 \x01(\x04R\x06spread\x12\x16\n" +
 	"\x06baking\x18\x03 \x01(\x04R\x06baking\x12!\n" +
 	"\fbaking_since\x18\x04 \x01(\x03R\vbakingSince\x12%\n" +
 	"\x0eunproved_since\x18\x05 \x01(\x03R\runprovedSince\x12\x1a\n" +
-	"\brestarts\x18\x06 \x01(\rR\brestarts\"\xb2\x01\n" +
+	"\brestarts\x18\x06 \x01(\rR\brestarts\x12#\n" +
+	"\rstalled_until\x18\a \x01(\x03R\fstalledUntil\x12&\n" +
+	"\x0fstall_killed_at\x18\b \x01(\x03R\rstallKilledAt\"\xb2\x01\n" +
 	"\rFleetSettings\x124\n" +
 	"\x16revision_history_limit\x18\x01 \x01(\rR\x14revisionHistoryLimit\x120\n" +
 	"\bstrategy\x18\x02 \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\x129\n" +

@@ -33,10 +33,20 @@ type Facts struct {
 	// HangAgeSeconds is the time since an Envoy was last replaced because it hung. Unlike LastExit, it
 	// outlasts a later crash.
 	HangAgeSeconds *int64 `json:"hang_age_seconds,omitempty"`
+	// Stall is the active Envoy's stall, or else one that has just ended its predecessor.
+	Stall *Stall `json:"stall,omitempty"`
 	// Problems are the agent's current failures, such as a full disk, one sentence each.
 	Problems []string `json:"problems,omitempty"`
 	// Truncated is set if lists were shortened to fit MaxRequestBytes.
 	Truncated bool `json:"truncated,omitempty"`
+}
+
+// Stall describes an Envoy with a stuck thread.
+type Stall struct {
+	// AgeMillis is the time since the thread got stuck.
+	AgeMillis uint32 `json:"age_millis"`
+	// Killed is set if that Envoy was replaced, or has exited.
+	Killed bool `json:"killed,omitempty"`
 }
 
 // Unresponsive is the state of an Envoy whose admin interface or worker thread does not respond.

@@ -52,6 +52,7 @@ func (s *Server) sync(ctx context.Context, c caller, r *request) (*response, err
 	}
 	c.local.report.Store(report)
 	c.local.health.Store(healthOf(c.Agent, in.Facts.Envoy, now))
+	s.recordStall(ctx, c, r, in.Facts.Stall, now)
 	s.announceStandby(ctx, c, in.Standby, in.Facts.LastExit, now)
 	s.recordCrash(ctx, c, r, in.Facts.LastExit, now)
 
@@ -151,10 +152,25 @@ func (s *Server) recordCrash(ctx context.Context, c caller, r *request, exit *ag
 	if exit.Code != nil {
 		crash.ExitCode = new(int32(*exit.Code))
 	}
+	s.proposeCrash(ctx, c, r, &fsmpb.RecordCrash{Crash: crash})
+}
+
+// recordStall replicates a stall if it matters to the fleet's rollouts.
+func (s *Server) recordStall(ctx context.Context, c caller, r *request, stall *agentapi.Stall, now time.Time) {
+	if stall == nil {
+		return
+	}
+	since := now.Add(-time.Duration(stall.AgeMillis) * time.Millisecond)
+	record := &fsmpb.RecordCrash{StalledSince: since.UnixNano(), StallKilled: stall.Killed}
+	if s.deps.Cluster.State().StallDue(c.Agent, record, now) {
+		s.proposeCrash(ctx, c, r, record)
+	}
+}
+
+func (s *Server) proposeCrash(ctx context.Context, c caller, r *request, record *fsmpb.RecordCrash) {
+	record.Tenant, record.Id, record.Enrolment = c.Tenant, c.Id, c.Enrolment
 	command := r.command()
-	command.Op = &fsmpb.Command_RecordCrash{RecordCrash: &fsmpb.RecordCrash{
-		Tenant: c.Tenant, Id: c.Id, Enrolment: c.Enrolment, Crash: crash,
-	}}
+	command.Op = &fsmpb.Command_RecordCrash{RecordCrash: record}
 	ctx, cancel := context.WithTimeout(ctx, sideEffectTimeout)
 	defer cancel()
 	if _, err := s.propose(ctx, command); err != nil {

@@ -71,6 +71,8 @@ type Agent struct {
 	// announced is the ID of an instance that is reported as standby before it starts.
 	announced string
 	crashes   int
+	// lastExitStall is the stalledSince of the instance in State.LastExit.
+	lastExitStall *time.Time
 	// installed is the version of the configured binary, if that differs from the one in use.
 	installed string
 	obstacles listenerObstacles

@@ -61,6 +61,7 @@ func (a *Agent) facts(ctx context.Context) (f agentapi.Facts, rejections []strin
 	}
 	f.Health = a.healthFacts(f.Envoy)
 	f.Cache, _ = a.snapshots().Facts() // hasCache reports a corrupt cache.
+	f.Stall = a.stallFacts()
 	return f, rejections
 }
 

@@ -31,6 +31,8 @@ func (a *Agent) watchHangs(ctx context.Context, i *Instance) {
 		if o.heartbeat != nil { // A restart has another Envoy to fall back on, and cannot wait for the full limit.
 			i.stalled.Store(d.worker >= max(a.hangLimits.worker/3, 2*flushInterval))
 		}
+		stalled := hang != "" || i.stalled.Load() || d.mainThread >= a.hangLimits.worker/3
+		a.setStall(i, stalled, max(d.mainThread, d.worker-flushInterval))
 		a.setUnresponsive(i, hang != "" || o.failed && i.Process.Uptime() >= startupTime)
 		if hang != "" && a.config.ReplacesHung() && (hang != wire.HangWorker || !watchdogs) {
 			a.replaceHung(ctx, i, hang)

@@ -126,6 +126,11 @@ func TestHungEnvoysAreReplaced(t *testing.T) {
 			if !c.beside && !c.reusePort {
 				testkit.Until(t, "the obstacle is known", func() bool { return strings.Contains(a.cannotOverlap(t.Context(), hung), "reuse_port") })
 			}
+			healthy := time.Now()
+			testkit.Until(t, "the workers were seen running", func() bool {
+				seen := hung.workersSeen.Load()
+				return seen != nil && seen.After(healthy)
+			})
 			if c.hang == wire.HangProcess {
 				_ = syscall.Kill(hung.Process.PID, syscall.SIGSTOP)
 			} else {
@@ -142,6 +147,9 @@ func TestHungEnvoysAreReplaced(t *testing.T) {
 			f, _ := a.facts(t.Context())
 			if f.Crashes != 1 || f.LastExit.Hang != c.hang || f.LastExit.Instance != hung.ID || f.HangAgeSeconds == nil {
 				t.Errorf("got %d crashes, the last of which is %+v", f.Crashes, f.LastExit)
+			}
+			if s := f.Stall; s == nil || !s.Killed || int64(s.AgeMillis) > (time.Since(healthy)+a.hangLimits.round).Milliseconds() {
+				t.Errorf("got the stall %+v, %s after Envoy was healthy", s, time.Since(healthy))
 			}
 		})
 	}
@@ -162,6 +170,8 @@ func TestStuckWorkerFailsARestart(t *testing.T) {
 		_ = a.update(func(s *State) { s.Kept.Replacement = s.Spec.Binary })
 		return errors.Is(err, errStalled) && errors.Is(a.checkUpgraded(Order{}), errStalled)
 	})
+	testkit.Until(t, "the stall is reported", func() bool { s := a.stallFacts(); return s != nil && !s.Killed })
+	testkit.Until(t, "the stuck worker is identified", func() bool { return time.Since(*i.workersSeen.Load()) > 3*time.Second })
 	_ = a.update(func(*State) { i.retire(time.Hour) })
 	testkit.Until(t, "the stuck Envoy exits", i.process.Exited)
 }

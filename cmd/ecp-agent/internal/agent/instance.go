@@ -76,6 +76,9 @@ type Instance struct {
 	unresponsive atomic.Bool
 	// stalled is set while a worker is stuck, even if not for long enough to replace the active Envoy.
 	stalled atomic.Bool
+	// stalledSince is when a worker or the main thread got stuck, and nil if none is. workersSeen is
+	// the last time at which all workers had made progress.
+	stalledSince, workersSeen atomic.Pointer[time.Time]
 }
 
 var instanceID = regexp.MustCompile(`^[0-9a-f]{16}$`)

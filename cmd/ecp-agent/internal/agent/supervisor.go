@@ -129,6 +129,7 @@ func (a *Agent) watch(ctx context.Context, i *Instance) {
 	a.tasks.Go(func() { a.healthLoop(ctx, i) })
 	a.tasks.Go(func() { a.report("serve the startup gate", a.serveGate(ctx, i)) })
 	a.tasks.Go(func() { a.watchHangs(ctx, i) })
+	a.tasks.Go(func() { i.watchWorkers(ctx) })
 	select {
 	case <-i.process.Done():
 		a.changed.fire()
@@ -161,6 +162,7 @@ func (a *Agent) recordCrash(i *Instance, recentOOM bool) {
 		"log", strings.Join(exit.Log, "\n"))
 	_ = a.update(func(s *State) { // update reports its error.
 		s.LastExit = &Exit{Exit: exit, At: time.Now()}
+		a.lastExitStall = i.stalledSince.Load()
 		a.crashes++
 		if exit.Hang != "" {
 			s.HungAt = s.LastExit.At

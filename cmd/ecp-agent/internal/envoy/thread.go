@@ -19,6 +19,8 @@ type Thread struct {
 	CPU   time.Duration
 	// Sleeps counts the voluntary context switches.
 	Sleeps int64
+	// Worker is set for the threads that serve connections.
+	Worker bool
 }
 
 // Threads returns the threads of a process by their IDs, or none if /proc does not show them.
@@ -30,6 +32,7 @@ func Threads(pid int) map[string]Thread {
 		stat, _ := os.ReadFile(dir + e.Name() + "/stat") // Threads come and go.
 		if thread, err := parseThread(stat); err == nil {
 			thread.Sleeps, _ = procField(dir+e.Name()+"/status", "voluntary_ctxt_switches:")
+			thread.Worker = bytes.Contains(stat, []byte("(wrk:"))
 			threads[e.Name()] = thread
 		}
 	}

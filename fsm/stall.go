@@ -1,0 +1,144 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// An Envoy with a stuck thread stays connected, and its agent kills it only after the default bake
+// time. From LevelSites on, a reported stall therefore extends the bake, and the kill ends it.
+
+const (
+	// stallHold is how long a report prevents stability. It allows for a missed sync, and expires
+	// so that a lost agent cannot block a fleet.
+	stallHold = int64(90 * time.Second)
+	// minStall is the shortest stall that counts, and the least extension of a hold. It limits the
+	// writes that a fleet's agents can cause.
+	minStall = int64(10 * time.Second)
+	// maxStall is the age at which a stall counts as a kill, since agents can keep hung Envoys.
+	maxStall = int64(10 * time.Minute)
+	// After a stall that no change explains, an agent's stalls are no evidence for chronicWindow.
+	// Further stalls extend that time, with at most one write per chronicRefresh.
+	chronicWindow  = int64(15 * time.Minute)
+	chronicRefresh = int64(5 * time.Minute)
+)
+
+type stallEffect int
+
+const (
+	stallIgnored stallEffect = iota
+	stallChronic
+	stallHolds
+	stallFails
+)
+
+// StallDue reports whether the stall in a command would change the state. Agents repeat it in every
+// report, so a node checks this before it proposes the command.
+func (s *State) StallDue(agent *fsmpb.Agent, c *fsmpb.RecordCrash, now time.Time) bool {
+	effect, _ := s.judgeStall(agent, c, now.UnixNano())
+	return effect != stallIgnored
+}
+
+// judgeStall returns the effect of a reported stall, and the revision under which it began.
+func (s *State) judgeStall(agent *fsmpb.Agent, c *fsmpb.RecordCrash, now int64) (stallEffect, uint64) {
+	f, _ := s.Fleet(agent.Tenant, agent.Fleet)
+	proof, since := f.GetProof(), c.StalledSince
+	if s.level < LevelSites || s.readOnly != nil || proof.GetStable() == 0 || since > now-minStall {
+		return stallIgnored, 0
+	}
+	// The fleet has moved on since an older stall, possibly because of it.
+	stable, ok := s.Revision(f.Tenant, f.Name, proof.Stable)
+	if !ok || since <= max(stable.Info.At, proof.StallKilledAt) {
+		return stallIgnored, 0
+	}
+	switch r := s.deliveredAt(f, agent.Id, since); {
+	case r.GetState() == fsmpb.Rollout_DEGRADED:
+	case r == nil || agent.StalledAt > 0 && since-agent.StalledAt < chronicWindow:
+		if since-agent.StalledAt >= chronicRefresh {
+			return stallChronic, 0
+		}
+	case c.StallKilled || now-since >= maxStall:
+		return stallFails, r.To
+	case now+stallHold-proof.StalledUntil >= minStall:
+		return stallHolds, r.To
+	}
+	return stallIgnored, 0
+}
+
+// deliveredAt returns the rollout of the unstable revision that a proxy had at some time, or nil.
+func (s *State) deliveredAt(f *fsmpb.Fleet, id string, at int64) *fsmpb.Rollout {
+	p, _ := s.Proxy(f.Tenant, id)
+	place := Place(f.Tenant, f.Name, id)
+	for n, r := range slices.Collect(s.Rollouts(f.Tenant, f.Name)) {
+		if r.To <= f.Proof.Stable || r.State == fsmpb.Rollout_DEGRADED && r.EndedAt < at {
+			continue
+		}
+		for i, step := range r.Steps[:r.Step+1] {
+			began := step.Since
+			if i == 0 {
+				began = r.StartedAt // resuming a step resets its time
+			}
+			if began > 0 && began <= at && includes(step.Reach, id, place, p) {
+				return r
+			}
+		}
+		if n == maxRollouts-1 && f.Proof.UnprovedSince <= at && at < r.StartedAt {
+			return r // it stands for the rollouts that are no longer kept
+		}
+	}
+	return nil
+}
+
+func (t *transition) recordStall(agent *fsmpb.Agent, c *fsmpb.RecordCrash) *fsmpb.Result {
+	f, _ := t.Fleet(agent.Tenant, agent.Fleet)
+	switch effect, revision := t.judgeStall(agent, c, t.stamp); effect {
+	case stallIgnored:
+		return unchanged()
+	case stallChronic:
+		marked := proto.CloneOf(agent)
+		marked.StalledAt = c.StalledSince
+		t.replaceAgent(agent, marked)
+	case stallHolds:
+		t.holdForStall(f, fmt.Sprintf("the bake time was extended because proxy %q stalled with revision %d", agent.Id, revision))
+	case stallFails:
+		t.failForStall(f, revision, fmt.Sprintf("proxy %q hung after it received revision %d", agent.Id, revision))
+	}
+	return &fsmpb.Result{}
+}
+
+func (t *transition) holdForStall(f *fsmpb.Fleet, why string) {
+	proof := proto.CloneOf(f.Proof)
+	proof.StalledUntil = t.stamp + stallHold
+	t.putProof(f, proof)
+	for r := range t.Rollouts(f.Tenant, f.Name) {
+		if r.State == fsmpb.Rollout_PROGRESSING && r.EndedAt == 0 && r.Reason == "" {
+			r = proto.CloneOf(r)
+			r.Reason = cutReason(why)
+			t.putRollout(r)
+		}
+	}
+}
+
+// failForStall rolls a revision back. A newer one may be the fix, so it gets one chance: it bakes
+// from the start, and the revisions before it never become the stable one.
+func (t *transition) failForStall(f *fsmpb.Fleet, revision uint64, why string) {
+	proof := proto.CloneOf(f.Proof)
+	mayBeFixed := revision < f.Revision && proof.StallKilledAt == 0
+	proof.StallKilledAt = t.stamp
+	if mayBeFixed {
+		proof.Baking, proof.BakingSince, proof.StalledUntil = 0, 0, t.stamp+stallHold
+		if proof.Spread == f.Revision {
+			proof.Baking, proof.BakingSince = proof.Spread, t.stamp
+		}
+	}
+	t.putProof(f, proof)
+	if !mayBeFixed {
+		f, _ = t.Fleet(f.Tenant, f.Name)
+		t.failRevision(f, revision, fsmpb.Rollout_RESTARTED, why)
+	}
+}
