@@ -3,12 +3,15 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // fleetOf returns the fleet in the request path.
@@ -48,10 +51,13 @@ func (s *Server) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n
 	last, _ := st.Rollout(f.GetTenant(), f.GetName(), 0)
 	out := wire.Fleet{
 		Name: f.GetName(), Tenant: f.GetTenant(), Revision: f.GetRevision(), Index: f.GetIndex(),
-		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: waitsFor(last, n),
+		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: cmp.Or(siteReason(st, last), waitsFor(last, n)),
 		Labels: labelsJSON(f.GetLabels()), Settings: settingsJSON(f.GetSettings()),
 		Proxies: n.all, Connected: n.connected, Rejected: n.rejected,
 		NeedsRetranslation: s.translations.NeedsRetranslation(ctx, st, f.GetTenant(), f.GetName()),
+	}
+	if result := cmp.Or(culpritOf(st, last), last).GetSites().GetResult(); result >= fsmpb.SiteCheck_SUSPECT && out.State != wire.RolloutDegraded {
+		out.SiteFinding = strings.ToLower(result.String())
 	}
 	if last.GetProxy() != "" && out.Reason == last.GetReason() {
 		out.Reason = s.explainedRollout(ctx, st, last).Reason
@@ -63,7 +69,9 @@ func (s *Server) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n
 }
 
 func settingsJSON(s *fsmpb.FleetSettings) wire.FleetSettings {
-	return wire.FleetSettings{RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: strategyJSON(s.GetStrategy())}
+	return wire.FleetSettings{
+		RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: strategyJSON(s.GetStrategy()), SiteCheck: siteCheckModes[s.GetSiteCheck()],
+	}
 }
 
 func getFleet(s *Server, c *call, st *fsm.State) (any, error) {
@@ -95,6 +103,12 @@ func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 		}
 		if s.Strategy != nil {
 			to.Settings.Strategy = d.strategy("settings.strategy", s.Strategy)
+		}
+		if s.SiteCheck != nil {
+			to.Settings.SiteCheck = fsmpb.SiteCheck_Mode(slices.Index(siteCheckModes[:], *s.SiteCheck))
+			if to.Settings.SiteCheck <= 0 {
+				d.Fail(wire.CodeInvalid, "settings.site_check", "must be rollback, report or off, not %.40q", *s.SiteCheck)
+			}
 		}
 	}
 	if to.Keep != nil {
@@ -144,22 +158,32 @@ func (s *Server) writeFleet(c *call, raw []byte, command *fsmpb.PutFleet) (*answ
 	if err := decodeFleet(raw, command); err != nil {
 		return nil, err
 	}
+	now := s.deps.Cluster.State()
+	omitted := command.GetSettings().GetSiteCheck() == 0 && now.FeatureLevel() >= fsm.LevelSites
+	// The controller's default is set here, because older controllers do not know the setting.
+	if _, exists := now.Fleet(command.Tenant, command.Name); omitted && !exists && command.Labels[kinds.LabelManagedBy] != "" {
+		command.Settings = cmp.Or(command.Settings, &fsmpb.FleetSettings{})
+		command.Settings.SiteCheck = fsmpb.SiteCheck_REPORT
+	}
 	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: command}})
 	if err != nil {
 		return nil, err
 	}
-	labels, settings := command.Labels, command.Settings
+	labels, settings := command.Labels, settingsJSON(command.Settings)
 	if command.Keep != nil {
 		st, err := s.deps.Cluster.WaitApplied(c.ctx, r.GetIndex())
 		if err != nil {
 			return nil, s.outcomeUnknown(c, err)
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
-		labels, settings = f.GetLabels(), f.GetSettings()
+		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())
+	} else if omitted {
+		f, _ := s.since(c, r).Fleet(command.Tenant, command.Name)
+		settings.SiteCheck = siteCheckModes[f.GetSettings().GetSiteCheck()]
 	}
 	return &answer{status: statusOf(r), body: wire.FleetWritten{
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),
-		Labels: labelsJSON(labels), Settings: settingsJSON(settings), Unchanged: r.GetUnchanged(),
+		Labels: labelsJSON(labels), Settings: settings, Unchanged: r.GetUnchanged(),
 	}}, nil
 }
 

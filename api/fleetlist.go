@@ -38,7 +38,7 @@ func urgency(last *fsmpb.Rollout, n headcount) int {
 		return 0
 	case last == nil:
 		return 4
-	case state == fsmpb.Rollout_DEGRADED:
+	case state == fsmpb.Rollout_DEGRADED, last.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN:
 		return 1
 	case state == fsmpb.Rollout_PAUSED:
 		return 2

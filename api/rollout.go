@@ -147,6 +147,7 @@ func (s *Server) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.R
 			}
 		}
 	}
+	addSiteCheck(&out, st, r)
 	return out
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -68,6 +69,9 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 	if st.FeatureLevel() < fsm.LevelAccess && slices.ContainsFunc(ch.plan.Upsert, hasSettings) {
 		return notFinalized(fsm.LevelAccess, st)
 	}
+	if st.FeatureLevel() < fsm.LevelSites && slices.ContainsFunc(ch.plan.Upsert, hasSiteCheck) {
+		return notFinalized(fsm.LevelSites, st)
+	}
 	// Older nodes cannot load Envoy Gateway's kinds, and would serve the routes without their policies.
 	if st.FeatureLevel() < gateway.FeaturesLevel && slices.ContainsFunc(ch.plan.Upsert, isExtension) {
 		return notFinalized(gateway.FeaturesLevel, st)
@@ -91,6 +95,10 @@ func isExtension(res *fsmpb.Resource) bool {
 // hasSettings reports whether a resource is a policy with the annotation or the marker for settings.
 func hasSettings(res *fsmpb.Resource) bool {
 	return isExtension(res) && bytes.Contains(res.GetBody(), []byte(`"`+policyapi.AnnotationSettings+`"`))
+}
+
+func hasSiteCheck(res *fsmpb.Resource) bool {
+	return res.GetTypeUrl() == fsm.TypeDocument && bytes.Contains(res.GetBody(), []byte(`"`+kinds.AnnotationSiteCheck+`"`))
 }
 
 // checkFleet repeats the first checks of Apply. If the change is for the wrong fleet or revision,

@@ -2798,6 +2798,7 @@ components:
         connected: {type: integer, minimum: 0}
         rejected: {type: integer, minimum: 0, description: Connected proxies with an outstanding rejection (NACK)}
         changed: {$ref: '#/components/schemas/FleetChange'}
+        site_finding: {type: string, enum: [suspect, broken], description: Set if the latest rollout has left a site in this condition; see `reason`}
         needs_retranslation: {type: boolean, description: 'This node would generate different resources from the stored documents, because of an upgrade'}
         uses: {type: array, maxItems: 100, description: 'With `endpoints` or `secret`: up to 100 resources that use the service or secret', items: {$ref: '#/components/schemas/ResourceKey'}}
     FleetChange:
@@ -2826,6 +2827,12 @@ components:
           maximum: 10000
           description: Revisions kept in memory; 0 means 100
         strategy: {$ref: '#/components/schemas/Strategy'}
+        site_check:
+          type: string
+          enum: [rollback, report, 'off']
+          description: >-
+            What happens to a change that breaks a site. Requires feature level 17. If omitted, even in a PUT, the fleet keeps its value. The
+            default is `rollback`, or `report` for the Kubernetes controller's fleets. A fleet that predates the setting has no value, and reports.
     FleetPut:
       type: object
       nullable: true
@@ -3153,6 +3160,28 @@ components:
         lost: {type: array, items: {type: string}, description: 'Proxies that disconnected after they received the change, and did not return'}
         restored: {type: integer, minimum: 1, description: The revision that the fleet was rolled back to}
         reverted: &reverted {type: array, maxItems: 1000, items: {type: integer, minimum: 1}, description: 'The revisions after `restored` that the rollback reverted, up to the last 1,000'}
+        site_check: {$ref: '#/components/schemas/SiteCheck'}
+        culprit: {type: integer, minimum: 1, description: 'The revision, possibly `to`, whose broken site has rolled this one back or keeps it from becoming stable'}
+    SiteCheck:
+      type: object
+      description: Whether the sites that a rollout changes still work. A final result also appears as the gate `sites`.
+      additionalProperties: false
+      required: [mode, result]
+      properties:
+        mode: {type: string, enum: [rollback, report]}
+        result: {type: string, enum: [pending, passed, unknown, suspect, broken], description: 'All but `pending` are final. A `broken` change was rolled back only if the rollout is `Degraded`.'}
+        detail: {type: string}
+        findings: {type: array, items: {$ref: '#/components/schemas/SiteFinding'}, description: The worst few}
+        last_good: {type: integer, minimum: 1, description: The last revision in which the rules of the worst findings worked}
+    SiteFinding:
+      type: object
+      additionalProperties: false
+      required: [site, rule, result, detail]
+      properties:
+        site: {type: string}
+        rule: {type: string}
+        result: {type: string, enum: [suspect, broken]}
+        detail: {type: string}
     RolloutList:
       type: object
       additionalProperties: false
@@ -4860,7 +4889,7 @@ components:
           type: object
           description: "A fleet was created, or its labels or settings changed"
           additionalProperties: false
-          properties: {labels: *eventLabels, settings: {type: object, additionalProperties: false, properties: {revision_history_limit: {type: integer}, strategy: {type: object, additionalProperties: false, properties: {preset: {type: string}, steps: {type: array, items: {type: object, additionalProperties: false, properties: {proxies: {type: integer}, per_build: {type: boolean}, selector: {type: string}, percent: {type: number}, each_zone: {type: boolean}, bake_ms: {type: integer}, approval: {type: boolean}}}}, timeout_ms: {type: integer}, bake_ms: {type: integer}, tolerate_percent: {type: number}, hold: {type: boolean}}}}}, created: {type: boolean}}
+          properties: {labels: *eventLabels, settings: {type: object, additionalProperties: false, properties: {revision_history_limit: {type: integer}, site_check: {type: string}, strategy: {type: object, additionalProperties: false, properties: {preset: {type: string}, steps: {type: array, items: {type: object, additionalProperties: false, properties: {proxies: {type: integer}, per_build: {type: boolean}, selector: {type: string}, percent: {type: number}, each_zone: {type: boolean}, bake_ms: {type: integer}, approval: {type: boolean}}}}, timeout_ms: {type: integer}, bake_ms: {type: integer}, tolerate_percent: {type: number}, hold: {type: boolean}}}}}, created: {type: boolean}}
         fleet_deleted:
           type: object
           description: "A fleet was deleted at this revision"

@@ -52,6 +52,8 @@ type Fleet struct {
 	Rejected int `json:"rejected"`
 	// Changed describes the newest revision; absent before the first.
 	Changed *FleetChange `json:"changed,omitempty"`
+	// SiteFinding is SiteCheckSuspect or SiteCheckBroken if the latest rollout has left a site so.
+	SiteFinding string `json:"site_finding,omitempty"`
 	// NeedsRetranslation is true if this node would generate other resources from the fleet's
 	// documents than the stored ones, because it has been upgraded.
 	NeedsRetranslation bool `json:"needs_retranslation,omitempty"`
@@ -94,6 +96,7 @@ type FleetPatch struct {
 type FleetSettingsPatch struct {
 	RevisionHistoryLimit *uint32   `json:"revision_history_limit,omitempty"`
 	Strategy             *Strategy `json:"strategy,omitempty"`
+	SiteCheck            *string   `json:"site_check,omitempty"`
 }
 
 // FleetSettings are the settings of a fleet.
@@ -103,6 +106,9 @@ type FleetSettings struct {
 	RevisionHistoryLimit uint32 `json:"revision_history_limit,omitempty"`
 	// Strategy says which proxies get a change when; nil means the preset "prove".
 	Strategy *Strategy `json:"strategy,omitempty"`
+	// SiteCheck is SiteCheckRollback, SiteCheckReport or SiteCheckOff. A write without it keeps the
+	// fleet's value. A fleet that predates the setting has none, and only reports.
+	SiteCheck string `json:"site_check,omitempty"`
 }
 
 // Deleted answers a DELETE that was done, now or under the same

@@ -128,6 +128,11 @@ type Rollout struct {
 	// Restored is the revision that the fleet was rolled back to, and Reverted lists the later ones.
 	Restored uint64   `json:"restored,omitempty"`
 	Reverted []uint64 `json:"reverted,omitempty"`
+	// SiteCheck is nil if the rollout's sites are not checked.
+	SiteCheck *SiteCheck `json:"site_check,omitempty"`
+	// Culprit is the revision, possibly To, whose broken site has rolled this one back or keeps it from
+	// becoming stable.
+	Culprit uint64 `json:"culprit,omitempty"`
 }
 
 // RolloutStep counts the proxies that have the revision in a step, with those of the steps before.

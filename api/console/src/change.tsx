@@ -12,7 +12,7 @@ import type { Changed, FieldError, Resource } from "./wire";
 import { toYAML } from "./yaml";
 
 /** Refusals that somebody who knows better may pass. */
-export const passable = ["would_empty", "would_grow", "would_shrink", "in_use", "rejected_before"];
+export const passable = ["would_empty", "would_grow", "would_shrink", "in_use", "rejected_before", "unusable_certificate"];
 
 /** Text that has not been applied, by fleet and purpose. */
 const drafts = new Map<string, string>();

@@ -41,7 +41,7 @@ async function control(base: string, action: Action, shown: Rollout) {
 
 function undo(base: string, r: Rollout, dry_run = false) {
   return send<Changed>("POST", query(base + "/rollback", { force: true, dry_run, content: dry_run }),
-    { to: r.from, expect_revision: r.to, strategy: "now", message: `undo revision ${r.to}` });
+    { to: r.site_check?.last_good ?? r.from, expect_revision: r.to, strategy: "now", message: `undo revision ${r.to}` });
 }
 
 async function previewUndo(base: string, r: Rollout): Promise<Changed> {
@@ -92,7 +92,7 @@ function Rollback({ base, action, r, reached, confirm }: { base: string; action:
     const preview = action === "undo" ? previewUndo(base, r) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true");
     preview.then((effect) => setPreview({ effect }), (error) => setPreview({ error }));
   }, []);
-  const restored = effect?.restored ?? r.from;
+  const restored = effect?.restored ?? r.site_check?.last_good ?? r.from;
   return (
     <>
       <Trouble error={error} />

@@ -86,6 +86,7 @@ function Row({ tenant, fleet: f, traffic: t, missing }: { tenant: string; fleet:
 }
 
 /** The state of the latest rollout, which says nothing about traffic. It is shown as neutral while the fleet has no proxies. */
-export function FleetState({ fleet: { state, proxies } }: { fleet: Fleet }) {
+export function FleetState({ fleet: { state, proxies, site_finding } }: { fleet: Fleet }) {
+  if (site_finding) return <Badge state={site_finding}>{state}, site {site_finding}</Badge>;
   return state ? <Badge state={state === "Progressing" && !proxies ? "" : state}>{state}</Badge> : <>–</>;
 }

@@ -48,6 +48,7 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
       </div>
       {reason && !approval && <p class={r.state === "Degraded" ? "trouble" : ""}>{reason}</p>}
       <Failure tenant={tenant} fleet={fleet} r={r} />
+      <Sites fleet={fleet} r={r} />
       {r.state !== "Healthy" && <ol class="steps">{r.steps.map((s, i) => <StepView key={i} step={s} reason={r.reason} number={i + 1} now={r.step} last={i + 1 === r.steps.length} done={!!r.spread} />)}</ol>}
       <Approval key={r.from} base={base} r={r} operator={operator} done={done} />
       {operator && <div class="actions">
@@ -55,6 +56,7 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
         {spreading && r.state === "Progressing" && <Button work={act("pause")}>Pause</Button>}
         {spreading && !last && !approval && ask("promote", "Promote to next step")}
         {spreading && !last && ask("promote all", "Promote to all proxies")}
+        {open(r) && r.spread && r.culprit && <Button work={act("resume")}>Keep the change</Button>}
         {open(r) && fleet.stable > 0 && ask("abort", "Abort", "danger")}
         {r.state === "Degraded" && <Button work={act("retry")}>Retry</Button>}
         {r.state === "Healthy" && r.from > 0 && r.to === fleet.revision && ask("undo", "Undo")}
@@ -81,6 +83,19 @@ function Failure({ tenant, fleet, r }: { tenant: string; fleet: Fleet; r: Rollou
           {r.reverted && <><dt>Reverted</dt><dd><a href={`${history}?from=${r.restored}&to=${r.reverted.at(-1)}`}>{revisions(r.restored! + 1, r.reverted.at(-1)!)}</a></dd></>}
         </dl>
       )}
+    </>
+  );
+}
+
+/** Shows whether the changed sites still work. */
+function Sites({ fleet, r }: { fleet: Fleet; r: Rollout }) {
+  const check = r.site_check;
+  if (!check || !r.from) return null;
+  return (
+    <>
+      <p>Site check: <Badge state={check.result} />{!check.findings && <small> {check.detail}</small>}</p>
+      {check.findings && <ul>{check.findings.map((f) => <li><Badge state={f.result} /> <b>{f.site}</b> <code>{f.rule}</code>: {f.detail}</li>)}</ul>}
+      {check.findings && r.state !== "Degraded" && <Command text={`ecpctl rollout undo --fleet ${word(fleet.name)} --to ${check.last_good ?? r.from}`} />}
     </>
   );
 }

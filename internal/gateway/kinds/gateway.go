@@ -15,6 +15,15 @@ const (
 	AnnotationAllow         = OwnPrefix + "allow"
 )
 
+// LabelManagedBy marks the fleets and objects of a Kubernetes controller.
+const LabelManagedBy = OwnPrefix + "managed-by"
+
+// AnnotationSiteCheck tells the Kubernetes controller the site_check setting of a Gateway's fleet.
+const AnnotationSiteCheck = OwnPrefix + "site-check"
+
+// ValidateSiteCheck checks a value of [AnnotationSiteCheck].
+func ValidateSiteCheck(value string) error { return oneOf(value, "rollback", "report", "off") }
+
 // AnnotationProxies tells the Kubernetes controller whether to run a Gateway's proxies. It has no
 // effect on the nodes, which accept it so that the same file works with and without Kubernetes.
 const AnnotationProxies = OwnPrefix + "proxies"
@@ -60,6 +69,7 @@ func (s *GatewaySettings) annotations() []annotation {
 		{AnnotationProxyProtocol, func(v string) error { s.ProxyProtocol = v == "true"; return oneOf(v, "true", "false") }},
 		{AnnotationAllow, s.parseAllow},
 		{AnnotationProxies, func(v string) error { return oneOf(v, ProxiesManaged, ProxiesExternal) }},
+		{AnnotationSiteCheck, ValidateSiteCheck},
 	}, s.Telemetry.annotations()...)
 }
 

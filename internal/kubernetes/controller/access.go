@@ -139,7 +139,7 @@ func (f *fleet) refuseStubs(sent []string, message string) (found bool) {
 
 // readLevel updates l.level, unless the cluster is known to support all that the controller uses.
 func (l *leader) readLevel(ctx context.Context) error {
-	if l.level.Load() >= fsm.LevelAccess {
+	if l.level.Load() >= fsm.LevelSites {
 		return nil
 	}
 	cluster, err := l.API.Cluster(ctx)

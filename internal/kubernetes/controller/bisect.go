@@ -155,6 +155,12 @@ func (f *fleet) recover(ctx context.Context, p progress) error {
 			return err
 		}
 	}
+	if p.Culprit > 0 && p.State == wire.RolloutDegraded {
+		f.sites.reverted, err = f.load(ctx, p.Culprit)
+		if err != nil && client.CodeOf(err) != wire.CodeRevisionNotFound {
+			return err
+		}
+	}
 	f.Log.Warn("a rollout failed", "fleet", f.name, "cause", p.cause())
 	t, late := f.last, !p.Spread.IsZero()
 	f.base, f.plan, f.handled, f.rolledBack = base, nil, p.To, len(base) > 0

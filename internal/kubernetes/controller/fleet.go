@@ -23,6 +23,7 @@ type fleet struct {
 	*leader
 	bisection
 	reporter reporter
+	sites    siteCheck
 
 	name string
 	// exists means that the tenant has the fleet, with the controller's label.
@@ -93,6 +94,7 @@ func (l *leader) syncFleet(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	f.reportFindings(p)
 	if p.failed && p.To != f.handled {
 		if err := f.recover(ctx, p); err != nil {
 			return err
@@ -106,6 +108,7 @@ func (l *leader) syncFleet(ctx context.Context, name string) error {
 			return err
 		}
 	}
+	f.holdCulprits(p)
 	if f.harm != nil {
 		f.holdSuspects(f.harm, remote.Labels)
 		f.harm = nil
@@ -140,6 +143,9 @@ func (f *fleet) fetch(ctx context.Context) (*wire.Fleet, error) {
 		return nil, fmt.Errorf("read the fleet: %w", err)
 	}
 	if f.exists.Store(remote.Labels[labelManagedBy] == f.Name); f.exists.Load() {
+		if err := f.setSiteCheck(ctx, remote, gateway); err != nil {
+			return nil, err
+		}
 		return f.recordOwner(ctx, remote, gateway)
 	}
 	if gateway == nil {

@@ -178,6 +178,7 @@ func (l *leader) changed(old, now *object) {
 			l.settingsChanged()
 		}
 	case kindGateway:
+		edited = edited || !maps.Equal(o.Annotations, versions[len(versions)-1].Annotations)
 		if edited && (l.fleet(fleetName(o)) != nil || l.serves(now)) {
 			l.track(fleetName(o)).wake()
 		}

@@ -15,7 +15,7 @@ import (
 const (
 	// labelManagedBy marks the fleets and Services that a controller may change. Its value on a fleet
 	// is the controller's name.
-	labelManagedBy = kinds.OwnPrefix + "managed-by"
+	labelManagedBy = kinds.LabelManagedBy
 	// annotationFleet tells users which fleet the proxies behind a Service must join.
 	annotationFleet = kinds.OwnPrefix + "fleet"
 

@@ -163,9 +163,11 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	metadata := fields{"creationTimestamp": u.GetCreationTimestamp()}
 	settings := u.GetAnnotations()
 	maps.DeleteFunc(settings, func(key, _ string) bool { return !strings.HasPrefix(key, kinds.OwnPrefix) })
-	if value, set := settings[kinds.AnnotationProxies]; set { // only for the controller; older nodes refuse it
-		o.Annotations = map[string]string{kinds.AnnotationProxies: strings.TrimSpace(value)}
-		delete(settings, kinds.AnnotationProxies)
+	for _, key := range []string{kinds.AnnotationProxies, kinds.AnnotationSiteCheck} { // only for the controller; older nodes refuse them
+		if value, set := settings[key]; set {
+			metav1.SetMetaDataAnnotation(&o.ObjectMeta, key, strings.TrimSpace(value))
+			delete(settings, key)
+		}
 	}
 	if kind == kindGateway && len(settings) > 0 {
 		metadata["annotations"] = settings

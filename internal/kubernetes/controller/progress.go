@@ -30,6 +30,8 @@ type progress struct {
 	proxies int
 	// absent says that no proxy has been connected for absenceGrace, or is empty.
 	absent string
+	// findings has the rollouts with a suspect or broken site. A verdict can follow later rollouts.
+	findings []wire.Rollout
 }
 
 // progress reads the rollout of the revision in remote.
@@ -39,8 +41,12 @@ func (f *fleet) progress(ctx context.Context, remote *wire.Fleet) (progress, err
 		if err != nil {
 			return p, fmt.Errorf("read the rollout: %w", err)
 		}
-		p.Rollout = rollout
-		break
+		if p.To == 0 {
+			p.Rollout = rollout
+		}
+		if rollout.SiteCheck.HasFindings() {
+			p.findings = append(p.findings, rollout)
+		}
 	}
 	if p.To > remote.Revision || p.State == wire.RolloutDegraded && remote.State != p.State {
 		return p, &client.Error{Code: wire.CodeRevisionConflict, Detail: "the fleet changed while it was being read"}

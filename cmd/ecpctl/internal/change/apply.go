@@ -60,7 +60,8 @@ proxy rejects it (NACK), the command fails immediately with Envoy's error messag
 
 If the revision is rolled back, the endpoints and secrets that were applied with it stay in effect,
 and the command lists them. With --atomic, the command reverts them too, except for those that it
-created and those that someone has changed in the meantime.
+created and those that someone has changed in the meantime. It also waits for the site check, if
+that can roll the revision back; such a rollback reverts endpoints, but no secrets.
 Nothing is reverted if the rollout only pauses or the wait times out.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run
@@ -89,6 +90,9 @@ func RunApply(env *cli.Env, cmd *cobra.Command, f *Flags) {
 			f.Expect = expect
 		}
 		f.Wait.On = f.Wait.On || f.atomic
+		if f.atomic && f.Wait.Goal != WaitHealthy {
+			f.Wait.Goal = waitChecked
+		}
 		return apply(cmd.Context(), env, c, f)
 	})
 }

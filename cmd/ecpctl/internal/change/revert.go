@@ -184,6 +184,10 @@ func cleanUp(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, done
 			env.Note("--atomic reverted nothing, because revision %d has not been rolled back", done.Change.Revision)
 			break
 		}
+		// Visitors can influence the site check, so it must not bring back a revoked credential or CA.
+		if e, _ := errors.AsType[*cli.ExitError](cause); e.BrokeSite && l.Type == kindSecret {
+			continue
+		}
 		revert(ctx, env, c, &done.Leftovers[i])
 	}
 	SayLeftovers(env, done.Leftovers, err)

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,6 +18,8 @@ import (
 const (
 	// lastWait is how long proxies may take to be synced after the rollout has reached them all.
 	lastWait = 30 * time.Second
+	// holdGrace is how long the leader may take to notice that a revision has fixed a held one.
+	holdGrace = 5 * time.Second
 	// MaxLongPoll is how long a single request lets a node wait. A longer --wait makes
 	// several requests, so that a node may stop in the meantime.
 	MaxLongPoll = 15 * time.Second
@@ -27,14 +30,17 @@ const (
 // Values of --wait that are no time.
 const (
 	waitVerdict = "verdict"
-	waitHealthy = "healthy"
+	// WaitHealthy waits until the revision is stable.
+	WaitHealthy = "healthy"
+	// waitChecked, which only --atomic sets, waits while the site check may roll the revision back.
+	waitChecked = "checked"
 )
 
 // AddWaitFlag adds --wait to a command that starts a rollout. Without a limit, the wait lasts until
 // the rollout succeeds, fails or pauses.
 func AddWaitFlag(cmd *cobra.Command, w *cli.Wait) {
 	w.AddWithGoals(cmd, "wait until all proxies have the revision; use --wait=`TIME` to set a timeout, "+
-		"or --wait=healthy to also wait until the revision is stable", waitVerdict, waitHealthy)
+		"or --wait=healthy to also wait until the revision is stable", waitVerdict, WaitHealthy)
 }
 
 // Await waits until a fleet's connected proxies have a revision, and prints those that do not. It ends
@@ -44,36 +50,46 @@ func Await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, re
 	if w.Limit > 0 {
 		until = time.Now().Add(w.Limit)
 	}
-	revision, err := FollowRollout(ctx, c, fleet, revision, w.Goal == waitHealthy, until, env.Progress)
+	r, err := FollowRollout(ctx, env, c, fleet, revision, w.Goal, until, env.Progress)
 	env.Progress("")
 	if err != nil {
 		return nil, err
 	}
 	if w.Limit == 0 {
-		return converge(ctx, env, c, fleet, revision, time.Now().Add(lastWait), lastWait)
+		until, w.Limit = time.Now().Add(lastWait), lastWait
 	}
-	return converge(ctx, env, c, fleet, revision, until, w.Limit)
+	status, err := converge(ctx, env, c, fleet, r.To, until, w.Limit)
+	if err != nil {
+		return status, err
+	}
+	NoteSiteCheck(ctx, env, c, fleet, r)
+	if w.Goal == waitChecked && mayRollBack(r) && status.Proxies.Connected > 0 && !time.Now().Before(until) {
+		err = &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("timed out: the site check of revision %d had no verdict after %s", r.To, w.Limit)}
+	}
+	return status, err
 }
 
-// FollowRollout waits until the rollout of a revision has reached all proxies, or with healthy until the revision is
-// stable. If a newer revision takes its place, it follows that one, and returns it. The zero time stands
+// FollowRollout waits until the rollout of a revision has reached all proxies, and the goal if that is later.
+// If a newer revision takes its place, it follows that one, and returns its rollout. The zero time stands
 // for no bound. tell is called with a line about each look.
 func FollowRollout(
-	ctx context.Context, c *client.Client, fleet string, revision uint64, healthy bool, until time.Time, tell func(line string),
-) (uint64, error) {
+	ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, goal string, until time.Time, tell func(line string),
+) (*wire.Rollout, error) {
+	var held time.Time
 	for {
 		r, err := rolloutOf(ctx, c, fleet, revision)
 		switch {
 		case err != nil:
-			return 0, fmt.Errorf("watching the rollout of revision %d: %w", revision, err)
+			return nil, fmt.Errorf("watching the rollout of revision %d: %w", revision, err)
 		case r == nil:
-			return revision, nil
+			return &wire.Rollout{To: revision}, nil
 		case r.SupersededBy > 0:
 			revision = r.SupersededBy
 			continue
 		}
 		tell(rolloutLine(r))
 		all, step := r.Steps[len(r.Steps)-1], r.Steps[r.Step-1]
+		lingers := goal == WaitHealthy || goal == waitChecked && mayRollBack(r)
 		switch {
 		case r.State == wire.RolloutDegraded:
 			by := ""
@@ -87,21 +103,28 @@ func FollowRollout(
 			if len(r.Reverted) > 0 {
 				err = fmt.Errorf("%w\nrolled %s", err, RollbackLine(r.Restored, slices.Max(r.Reverted)))
 			}
-			if r.Cause == wire.CauseLost || r.Cause == wire.CauseRestarted {
-				err = fmt.Errorf("%w\nif the change was not the cause, run \"ecpctl rollout retry --fleet %s\"", err, fleet)
+			if r.Cause == wire.CauseLost || r.Cause == wire.CauseRestarted || r.Culprit > 0 {
+				err = fmt.Errorf("%w\nif the change was not the cause, run \"ecpctl rollout retry --fleet %s%s\"", err, fleet, env.TenantFlag())
 			}
-			return 0, &cli.ExitError{Code: cli.ExitRejected, Err: err, RolledBackTo: r.From}
+			return nil, &cli.ExitError{Code: cli.ExitRejected, Err: err, RolledBackTo: r.From, BrokeSite: r.Culprit > 0}
+		case r.SiteCheck.IsBroken() && (goal == WaitHealthy || goal == waitChecked || r.State == wire.RolloutPaused):
+			return nil, errBroken(env, fleet, r)
+		case goal == WaitHealthy && r.Culprit > 0 && !r.Spread.IsZero():
+			held = cmp.Or(held, time.Now())
+			if time.Since(held) > holdGrace {
+				return nil, errBroken(env, fleet, r)
+			}
 		case r.State == wire.RolloutPaused && step.Rejected > 0:
-			return 0, &cli.ExitError{Code: cli.ExitRejected, Err: fmt.Errorf("the rollout of revision %d is paused: %s", r.To, r.Reason)}
+			return nil, &cli.ExitError{Code: cli.ExitRejected, Err: fmt.Errorf("the rollout of revision %d is paused: %s", r.To, r.Reason)}
 		case r.State == wire.RolloutPaused:
-			return 0, &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("the rollout of revision %d is paused: %s", r.To, r.Reason)}
-		case r.State == wire.RolloutHealthy, !healthy && !r.Spread.IsZero(), all.Proxies == 0, !until.IsZero() && time.Now().After(until):
-			return revision, nil
+			return nil, &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("the rollout of revision %d is paused: %s", r.To, r.Reason)}
+		case r.State == wire.RolloutHealthy, !lingers && !r.Spread.IsZero(), all.Proxies == 0, !until.IsZero() && time.Now().After(until):
+			return r, nil
 		}
 		select {
 		case <-time.After(PollInterval):
 		case <-ctx.Done():
-			return 0, ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -33,6 +33,8 @@ type ExitError struct {
 	Err  error
 	// RolledBackTo is the revision before the awaited one, if that has failed and was rolled back.
 	RolledBackTo uint64
+	// BrokeSite means that the site check made that rollback.
+	BrokeSite bool
 }
 
 func (e *ExitError) Error() string {

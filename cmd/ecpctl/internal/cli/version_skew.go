@@ -28,6 +28,7 @@ const (
 	partDNS      = "dns"
 	partIssuer   = "query.issuer"
 	partEmail    = "email"
+	partCheck    = "settings.site_check"
 
 	partScheme     = "scheme"
 	partDatacenter = "consul.datacenter"
@@ -60,7 +61,7 @@ func Unsupported(err error, parts ...string) bool {
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
 	if Unsupported(err, PartCreate, partDryRun, partContent, PartForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
-		Unsupported(err, partIssuer, partScheme, PartServerName, partDatacenter, partNamespace, partEmail) ||
+		Unsupported(err, partIssuer, partScheme, PartServerName, partDatacenter, partNamespace, partEmail, partCheck) ||
 		Unsupported(err, partDocuments, partDeleteDocuments, partRetranslate, partEnable, partFleetSecrets, partOIDCProviders) {
 		return olderError{err}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // CreateCommand returns the command "ecpctl create".
@@ -54,7 +55,7 @@ func createTenant(env *cli.Env) *cobra.Command {
 func createFleet(env *cli.Env) *cobra.Command {
 	var flags []string
 	var replace bool
-	limit, strategy := uint32(0), ""
+	limit, strategy, siteCheck := uint32(0), "", ""
 	cmd := &cobra.Command{
 		Use:   "fleet NAME",
 		Short: "Create a fleet, or update its labels and settings",
@@ -64,10 +65,11 @@ not exist.
 
 With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
 removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
-resources are not affected.`,
+resources and its --site-check mode are not affected.`,
 		Example: `  ecpctl create fleet edge
   ecpctl create fleet edge --label team=web --revision-history-limit 200
   ecpctl create fleet staging --strategy canary
+  ecpctl create fleet staging --site-check report
   ecpctl create fleet staging --replace --strategy canary`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.FleetNames)),
@@ -76,6 +78,8 @@ resources are not affected.`,
 	cmd.Flags().Uint32Var(&limit, "revision-history-limit", 0,
 		"number of revisions that the control plane keeps in memory; 0 uses the default")
 	cmd.Flags().StringVar(&strategy, "strategy", "", "rollout strategy: \"prove\", \"canary\", \"zones\" or \"now\" (default: \"prove\")")
+	cmd.Flags().StringVar(&siteCheck, "site-check", "", "`MODE` for changes that break a site: \"rollback\" (the default for a new fleet), \"report\" or \"off\"")
+	cli.CompleteFlag(cmd, "site-check", cli.OneOf("rollback report off"))
 	cmd.Flags().BoolVar(&replace, "replace", false, "remove any labels and reset any settings that you do not specify")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		given, err := newLabels(flags)
@@ -89,9 +93,15 @@ resources are not affected.`,
 		if strategy != "" {
 			settings.Strategy = &wire.Strategy{Preset: strategy}
 		}
+		if cmd.Flags().Changed("site-check") {
+			if err := kinds.ValidateSiteCheck(siteCheck); err != nil {
+				return cli.Misuse("--site-check: %v", err)
+			}
+			settings.SiteCheck = &siteCheck
+		}
 		var w *wire.FleetWritten
 		if replace {
-			all := &wire.FleetSettings{RevisionHistoryLimit: limit, Strategy: settings.Strategy}
+			all := &wire.FleetSettings{RevisionHistoryLimit: limit, Strategy: settings.Strategy, SiteCheck: siteCheck}
 			w, err = c.PutFleet(cmd.Context(), args[0], wire.FleetPut{Labels: given, Settings: all})
 		} else {
 			w, err = saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
@@ -153,6 +163,9 @@ func saveFleet(ctx context.Context, c *client.Client, name string, in wire.Fleet
 	}
 	if in.Settings.RevisionHistoryLimit != nil {
 		old.Settings.RevisionHistoryLimit = *in.Settings.RevisionHistoryLimit
+	}
+	if in.Settings.SiteCheck != nil {
+		old.Settings.SiteCheck = *in.Settings.SiteCheck
 	}
 	old.Settings.Strategy = cmp.Or(in.Settings.Strategy, old.Settings.Strategy)
 	return c.PutFleet(ctx, name, wire.FleetPut{Labels: old.Labels, Settings: &old.Settings})

@@ -21,7 +21,8 @@ func RolloutCommand(env *cli.Env) *cobra.Command {
 		Use:   "rollout",
 		Short: "Monitor and control a fleet's rollouts",
 		Long: `Every revision is rolled out in steps: a few proxies get it first, and the rest follow if it
-succeeds there. If proxies reject the revision or crash, the fleet rolls back automatically.`,
+succeeds there. If proxies reject the revision or crash, or if it breaks a busy site, the fleet rolls
+back automatically.`,
 		Example: `  ecpctl rollout status --fleet edge
   ecpctl rollout undo --fleet edge`,
 	},
@@ -41,7 +42,7 @@ func rolloutStatus(env *cli.Env) *cobra.Command {
 		Short: "Show a fleet's current or most recent rollout",
 		Long: `Show the steps of the current or most recent rollout, and how many proxies have the revision. With
 --watch, print progress until the revision is stable, or the rollout fails (exit code 4) or pauses
-(exit code 3).
+(exit code 3). A broken site that is not rolled back also gives exit code 3.
 
 Healthy and Degraded describe the rollout, not the fleet's traffic. For that, use "ecpctl top".`,
 		Example: `  ecpctl rollout status --fleet edge
@@ -59,10 +60,10 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 			return err
 		}
 		if !watch {
-			return env.Show(r, func(t *cli.Table) { rolloutDetail(t, fleet, r) })
+			return env.Show(r, func(t *cli.Table) { rolloutDetail(env, t, fleet, r) })
 		}
 		said := ""
-		_, err = change.FollowRollout(cmd.Context(), c, fleet, r.To, true, time.Time{}, func(line string) {
+		r, err = change.FollowRollout(cmd.Context(), env, c, fleet, r.To, change.WaitHealthy, time.Time{}, func(line string) {
 			if line != said {
 				env.Say("%s", line)
 			}
@@ -70,19 +71,30 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 		})
 		if restored := change.RolledBackTo(err); restored > 0 {
 			change.ReportLeftovers(cmd.Context(), env, c, fleet, restored)
+		} else if err == nil {
+			change.NoteSiteCheck(cmd.Context(), env, c, fleet, r)
 		}
 		return err
 	})
 	return cmd
 }
 
-func rolloutDetail(t *cli.Table, fleet string, r *wire.Rollout) {
+func rolloutDetail(env *cli.Env, t *cli.Table, fleet string, r *wire.Rollout) {
 	t.Line("fleet %s: revision %d to %d, %s, %s%s", fleet, r.From, r.To, strategyName(r.Strategy), r.State, cli.Prefixed(": ", r.Reason))
 	if len(r.Reverted) > 0 {
 		t.Line("rolled %s", change.RollbackLine(r.Restored, slices.Max(r.Reverted)))
 	}
 	if len(r.Lost) > 0 {
 		t.Line("lost proxies: %s", cli.Clean(strings.Join(r.Lost, ", ")))
+	}
+	if check := r.SiteCheck; check != nil {
+		t.Line("site check (%s): %s", check.Mode, check.Result)
+		for _, f := range check.Findings {
+			t.Line("  %s %s is %s: %s", cli.Clean(f.Site), cli.Clean(f.Rule), f.Result, cli.Clean(f.Detail))
+		}
+		if check.HasFindings() && r.State != wire.RolloutDegraded {
+			env.Note("%s", change.UndoAdvice(env, fleet, r))
+		}
 	}
 	t.Row("STEP", "PROXIES", "SYNCED", "REJECTED", "GATES")
 	for i, s := range r.Steps {

@@ -34,12 +34,13 @@ that were applied with the reverted revisions and are still live, with the comma
 	cli.AddFleetFlag(cmd, &f.Fleet, "fleet to roll back")
 	flags.BoolVar(&f.DryRun, "dry-run", false, "show the diff without changing anything")
 	flags.StringVarP(&f.Message, "message", "m", "", "reason for the rollback, recorded in the history")
+	flags.Uint64Var(&f.RollbackTo, "to", 0, "`REVISION` to restore (default: the previous stable one)")
 	change.AddWaitFlag(cmd, &f.Wait)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if err := cli.RequireFleet(f.Fleet); err != nil {
 			return err
 		}
-		present, to, err := stableBefore(cmd.Context(), c, f.Fleet)
+		present, to, err := undoTarget(cmd.Context(), c, f.Fleet, f.RollbackTo)
 		if already, ok := errors.AsType[*takenBackError](err); ok {
 			f.RollbackTo = already.RollbackOf
 			return change.Revise(cmd.Context(), env, c, f, func(client.ChangeOptions) (*wire.Changed, error) {
@@ -61,11 +62,15 @@ that were applied with the reverted revisions and are still live, with the comma
 	return cmd
 }
 
-// stableBefore returns a fleet's present revision, and the newest stable one with another content.
-func stableBefore(ctx context.Context, c *client.Client, fleet string) (present, before uint64, err error) {
+// undoTarget returns a fleet's present revision, and the chosen one or, if that is 0, the newest
+// stable one with another content.
+func undoTarget(ctx context.Context, c *client.Client, fleet string, chosen uint64) (present, before uint64, err error) {
 	f, err := c.GetFleet(ctx, fleet)
 	if err != nil {
 		return 0, 0, err
+	}
+	if chosen > 0 {
+		return f.Revision, chosen, nil
 	}
 	rollouts, err := client.Collect(c.Rollouts(ctx, fleet))
 	if err != nil {

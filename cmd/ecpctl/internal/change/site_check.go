@@ -1,0 +1,58 @@
+package change
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+)
+
+// mayRollBack reports whether a rollout's site check can still revert it.
+func mayRollBack(r *wire.Rollout) bool {
+	c := r.SiteCheck
+	return c != nil && r.From > 0 && c.Mode == wire.SiteCheckRollback && c.Result == wire.SiteCheckPending
+}
+
+// UndoAdvice names the command that reverts a rollout with findings. It has the revision, because the
+// last good one need not be the previous stable one.
+func UndoAdvice(env *cli.Env, fleet string, r *wire.Rollout) string {
+	return fmt.Sprintf("to roll back: ecpctl rollout undo --fleet %s --to %d%s", fleet, cmp.Or(r.SiteCheck.LastGood, r.From), env.TenantFlag())
+}
+
+// errBroken ends the wait for a rollout that has broken a site, or is held because another one has.
+func errBroken(env *cli.Env, fleet string, r *wire.Rollout) error {
+	err := fmt.Errorf("revision %d is %s\nto roll back: ecpctl rollout abort --fleet %s%s", r.To, r.Reason, fleet, env.TenantFlag())
+	if r.SiteCheck.IsBroken() {
+		err = fmt.Errorf("revision %d broke a site, and was not rolled back: %s\n%s", r.To, r.SiteCheck.Detail, UndoAdvice(env, fleet, r))
+	}
+	if r.Culprit > 0 || r.State == wire.RolloutPaused {
+		err = fmt.Errorf("%w\nto continue: ecpctl rollout promote --fleet %s%s", err, fleet, env.TenantFlag())
+	}
+	return &cli.ExitError{Code: cli.ExitWait, Err: err}
+}
+
+// NoteSiteCheck prints what a successful wait has not established about a rollout's sites.
+func NoteSiteCheck(ctx context.Context, env *cli.Env, c *client.Client, fleet string, r *wire.Rollout) {
+	check := r.SiteCheck
+	switch {
+	case check == nil, r.From == 0, r.Steps[len(r.Steps)-1].Proxies == 0:
+		return
+	case check.HasFindings():
+		env.Note("warning: a site is %s after revision %d: %s", check.Result, r.To, cli.Clean(check.Detail))
+		env.Note("%s", UndoAdvice(env, fleet, r))
+	case check.Result == wire.SiteCheckPending:
+		env.Note("the site check continues; to wait for it: ecpctl rollout status --fleet %s --watch%s", fleet, env.TenantFlag())
+	case check.Result == wire.SiteCheckUnknown && r.State == wire.RolloutHealthy:
+		env.Note("the site check has no verdict: %s", cli.Clean(check.Detail))
+	}
+	if check.Mode != wire.SiteCheckReport {
+		return
+	}
+	if f, err := c.GetFleet(ctx, fleet); err == nil && f.Settings.SiteCheck == "" {
+		env.Note("notice: fleet %s only reports changes that break a site; to roll them back: ecpctl create fleet %[1]s --site-check rollback%s",
+			fleet, env.TenantFlag())
+	}
+}
