@@ -138,3 +138,19 @@ func TestHeldSiteEndsLaterWaits(t *testing.T) {
 	p.run("", "rollout abort --fleet edge").exits(cli.ExitDone)
 	p.run(good, "diff -f - --fleet edge --exit-code").exits(cli.ExitDone)
 }
+
+func TestSiteCheckOfOlderFleetsAndNodes(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("GET /tenants/default/fleets/edge", 200, wire.Fleet{})
+	s.on("GET /tenants/default/fleets/edge/rollout", 200, wire.Rollout{
+		From: 1, To: 2, State: wire.RolloutHealthy, Step: 1, Steps: []wire.RolloutStep{{Proxies: 1}},
+		SiteCheck: &wire.SiteCheck{Mode: wire.SiteCheckReport, Result: wire.SiteCheckUnknown, Detail: "too few requests"},
+	})
+	ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge", "--watch").exits(cli.ExitDone).
+		complains("no verdict: too few requests", "ecpctl create fleet edge --site-check rollback")
+	s.on("PATCH /tenants/default/fleets/edge", 400, wire.Problem{
+		Status: 400, Code: wire.CodeUnknownField, Errors: []wire.FieldError{{Path: "settings.site_check"}},
+	})
+	ecpctl(t, s.url, "", "create", "fleet", "edge", "--site-check", "off").exits(cli.ExitFailed).complains("upgrade the nodes")
+}

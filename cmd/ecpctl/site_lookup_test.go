@@ -14,14 +14,14 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// expiringSite exposes shop.test with an uploaded certificate that has five days left.
-func expiringSite(t *testing.T) *exposeTest {
+// putCertificate returns the arguments that store a certificate for shop.test with some days left.
+func putCertificate(t *testing.T, secret string, days int) []string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert := &x509.Certificate{DNSNames: []string{"shop.test"}, NotBefore: time.Now().AddDate(0, 0, -85), NotAfter: time.Now().AddDate(0, 0, 5)}
+	cert := &x509.Certificate{DNSNames: []string{"shop.test"}, NotBefore: time.Now().AddDate(0, 0, -85), NotAfter: time.Now().AddDate(0, 0, days)}
 	der, certErr := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
 	keyDER, keyErr := x509.MarshalPKCS8PrivateKey(key)
 	if err := errors.Join(certErr, keyErr); err != nil {
@@ -31,10 +31,29 @@ func expiringSite(t *testing.T) *exposeTest {
 		"cert": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})),
 		"key":  string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})),
 	})
+	return []string{"secrets", "put", secret, "--cert", dir + "/cert", "--key", dir + "/key"}
+}
+
+// expiringSite exposes shop.test with an uploaded certificate that has five days left.
+func expiringSite(t *testing.T) *exposeTest {
+	t.Helper()
 	x := newExposeTest(t)
-	ecpctl(t, x.server, "", "secrets", "put", "shop-tls", "--cert", dir+"/cert", "--key", dir+"/key").exits(cli.ExitDone)
+	ecpctl(t, x.server, "", putCertificate(t, "shop-tls", 5)...).exits(cli.ExitDone)
 	x.run("expose shop.test 10.0.0.5:8080 10.0.0.6:8080 --secret shop-tls --http-port 8000 --https-port 8443").exits(cli.ExitDone)
 	return x
+}
+
+func TestExpiredCertificateNeedsForce(t *testing.T) {
+	x, put := expiringSite(t), putCertificate(t, "shop-tls", -1)
+	ecpctl(t, x.server, "", put...).exits(cli.ExitFailed).complains("shop.test", "has expired", "--force")
+	ecpctl(t, x.server, "", append(put, "--force")...).exits(cli.ExitDone)
+	ecpctl(t, x.server, "", "secrets", "rollback", "shop-tls").exits(cli.ExitDone)
+
+	ecpctl(t, x.server, "", putCertificate(t, "shop.test", -1)...).exits(cli.ExitDone)
+	x.run("expose shop.test --secret shop.test").exits(cli.ExitFailed).complains("has expired", "--force")
+	ecpctl(t, x.server, "", "issuers", "put", "default", "--accept-terms").exits(cli.ExitDone)
+	ecpctl(t, x.server, "", "certificates", "put", "shop.test", "--names", "shop.test").exits(cli.ExitDone)
+	x.run("expose shop.test --secret shop.test").exits(cli.ExitDone) // ACME is about to replace it
 }
 
 func TestCertificateListsPointToExpiries(t *testing.T) {
