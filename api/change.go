@@ -213,14 +213,14 @@ func (s *Server) wouldChange(
 			changes[i].Version = "" // a real change would have another index
 		}
 	}
+	from, _ := before.Revision(tenant, fleet, 0)
+	to, _ := after.Revision(tenant, fleet, 0)
 	if content {
-		from, _ := before.Revision(tenant, fleet, 0)
-		to, _ := after.Revision(tenant, fleet, 0)
 		if err := s.fill(c, from, to, body.Documents, body.Changed); err != nil {
 			return nil, err
 		}
 	}
-	return body, nil
+	return body, s.addImpact(c, fleet, from, to, body)
 }
 
 func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {

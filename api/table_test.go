@@ -77,7 +77,7 @@ func shapes() map[string]any {
 		"ResourceKey":       wire.ResourceKey{}, "Rollback": wire.Rollback{}, "Changed": wire.Changed{},
 		"OwnStrategy": wire.Strategy{}, "StrategyStep": wire.StrategyStep{}, "Rollout": wire.Rollout{}, "RolloutList": wire.List[wire.Rollout]{},
 		"RolloutStep": wire.RolloutStep{}, "Gate": wire.Gate{}, "SiteCheck": wire.SiteCheck{}, "SiteFinding": wire.SiteFinding{}, "Promotion": wire.Promotion{},
-		"Affected": wire.Affected{}, "Change": wire.Change{}, "Revision": wire.Revision{},
+		"Affected": wire.Affected{}, "Impact": wire.Impact{}, "Change": wire.Change{}, "Revision": wire.Revision{},
 		"RevisionList": wire.List[wire.Revision]{}, "Diff": wire.Diff{}, "Resource": wire.Resource{},
 		"ResourceList": wire.List[wire.Resource]{}, "DocumentList": wire.List[json.RawMessage]{}, "Endpoints": wire.Endpoints{},
 		"EndpointsList": wire.List[wire.Endpoints]{}, "EndpointsWritten": wire.EndpointsWritten{},

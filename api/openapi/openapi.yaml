@@ -3231,8 +3231,25 @@ components:
         notices: {$ref: '#/components/schemas/Notices'}
         dry_run: {type: boolean}
         affected: {$ref: '#/components/schemas/Affected'}
+        impact:
+          type: array
+          maxItems: 100
+          description: The rules that a dry run would change, busiest first. `applyResources` includes them only with `content=true`.
+          items: {$ref: '#/components/schemas/Impact'}
+        impact_total: {type: integer, minimum: 0, description: 'The number of affected rules, including those that are not listed'}
+        impact_truncated: {type: boolean, description: The change is too large to find all affected rules}
         restored: {type: integer, minimum: 1, description: The revision whose content an abort restores}
         reverted: *reverted
+    Impact:
+      type: object
+      additionalProperties: false
+      required: [site, rule, effect, detail]
+      properties:
+        site: {type: string}
+        rule: {type: string, description: 'The match, such as `/api`'}
+        effect: {type: string, enum: [added, removed, protection, backend, changed], description: The first value that applies}
+        detail: {type: string}
+        requests_per_second: {type: number, minimum: 0, description: Forwarded requests in the last five minutes. Omitted if unknown.}
     Affected:
       type: object
       additionalProperties: false

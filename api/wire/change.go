@@ -99,6 +99,11 @@ type Changed struct {
 	DryRun  bool         `json:"dry_run,omitempty"`
 	// Affected is set in a dry run.
 	Affected *Affected `json:"affected,omitempty"`
+	// Impact has the 100 busiest of the ImpactTotal rules that a dry run would change. ImpactTruncated
+	// means that the change is too large to find them all.
+	Impact          []Impact `json:"impact,omitempty"`
+	ImpactTotal     int      `json:"impact_total,omitempty"`
+	ImpactTruncated bool     `json:"impact_truncated,omitempty"`
 	// Restored is the revision whose content an abort restores, and Reverted lists the later ones.
 	Restored uint64   `json:"restored,omitempty"`
 	Reverted []uint64 `json:"reverted,omitempty"`

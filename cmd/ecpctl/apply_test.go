@@ -332,6 +332,11 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 		}
 		reply(w, 200, wire.Changed{
 			Revision: 12, DryRun: true, Affected: &wire.Affected{Connected: 1},
+			ImpactTotal: 5, Impact: []wire.Impact{
+				{Site: "a.test", Rule: "/api", Detail: "login removed", RequestsPerSecond: new(41.0)},
+				{Site: "b.test", Rule: "/", Detail: "no longer served", RequestsPerSecond: new(0.0)},
+				{Site: "c.test", Rule: "/", Detail: "timeout added"},
+			},
 			Changed: []wire.Change{
 				{
 					Op: wire.OpUpdated, Type: "cluster", Name: "web",
@@ -349,6 +354,8 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 		r.prints("endpoints web would be put\n", "fleet edge: 2 changes to revision 12, for 1 connected proxy\n"+
 			"updated cluster web\n  @@ -1 +1 @@\n  -connect_timeout: 1s\n  +connect_timeout: 2s\n   name: web\n"+
 			"removed route old\n  @@ -1 +1 @@\n  -name: old\n")
+		r.prints("a.test  /api  41 req/s  login removed\nb.test  /     idle      no longer served\n" +
+			"c.test  /     -         timeout added\nand 2 more rules\n")
 		r.complains("warning: stdin:2: name: odd")
 	}
 	if strings.Contains(s.order(), "PUT") {

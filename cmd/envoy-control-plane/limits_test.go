@@ -83,6 +83,7 @@ var limitSections = []struct {
 		"internal/traffic/explain.maxURLBytes", "internal/traffic/explain.maxHeaders", "internal/traffic/explain.maxHeaderBytes",
 		"internal/traffic/explain.maxBackends", "internal/traffic/explain.maxEndpoints", "internal/traffic/explain.maxSkipped",
 		"internal/traffic/explain.maxMappedRoutes", "internal/traffic/explain.maxDecodedBytes", "api.maxMapTerms",
+		"api.maxImpact", "internal/traffic/impact.maxComparedBytes",
 	}},
 	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
 	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries", "cmd/envoy-control-plane/internal/metrics.maxRenewedSeries"}},

@@ -5,6 +5,7 @@ import { type ChangeSet, changeSet } from "./changeset";
 import { allChanges, Changes, Draining, Remarks } from "./diff";
 import { Editor } from "./editor";
 import { clusterExample, routeExample } from "./examples";
+import { Impact } from "./impact";
 import { Button, Command, count, Trouble, useTitle, word } from "./parts";
 import { go, link, parameters } from "./route";
 import type { GatewayDocument } from "./document";
@@ -148,8 +149,9 @@ function Preview({ changed: c, set }: { changed: Changed; set: ChangeSet }) {
   );
 }
 
-/** Says which proxies a previewed change affects. */
-export function Reach({ changed: { changed, documents, affected } }: { changed: Changed }) {
+/** Says which proxies and sites a previewed change affects. */
+export function Reach({ changed: preview }: { changed: Changed }) {
+  const { changed, documents, affected } = preview;
   return (
     <>
       {affected && changed.length > 0 && (
@@ -160,6 +162,7 @@ export function Reach({ changed: { changed, documents, affected } }: { changed: 
         </p>
       )}
       {documents && !changed.length && <p>The generated Envoy resources stay the same, so this change affects no proxies.</p>}
+      <Impact of={preview} />
     </>
   );
 }

@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { get, query, send } from "./api";
 import { Changes, Draining } from "./diff";
+import { Impact } from "./impact";
 import { useData } from "./live";
 import { Button, count, Panel, Trouble } from "./parts";
 import type { Changed, Diff, Rollout, RolloutList } from "./wire";
@@ -110,6 +111,7 @@ function Rollback({ base, action, r, reached, confirm }: { base: string; action:
       </div>
       {effect?.warnings?.map((w) => <p class="trouble">{w.path && <code>{w.path}</code>} {w.detail}</p>)}
       {confirm(!!effect)}
+      {effect && <Impact of={effect} />}
       {effect && <Changes changed={effect.changed} documents={effect.documents} />}
     </>
   );

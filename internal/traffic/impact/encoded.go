@@ -57,7 +57,7 @@ func appendAll(out [][]byte, body []byte, path []protowire.Number) [][]byte {
 
 // last returns the last value at a path, or nil.
 func last(body []byte, path ...protowire.Number) []byte {
-	if values := all(body, path...); values != nil {
+	if values := appendAll(make([][]byte, 0, 4), body, path); len(values) > 0 {
 		return values[len(values)-1]
 	}
 	return nil

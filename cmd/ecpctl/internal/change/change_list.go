@@ -133,5 +133,32 @@ func sayRevisionDiff(env *cli.Env, fleet string, c *wire.Changed) {
 		env.Say("fleet %s: %s to revision %d%s", fleet, changes, c.Revision, reach)
 		sayRadius(env, c.Affected)
 		sayDiffs(env, changes)
+		sayImpact(env, c)
+	}
+}
+
+// sayImpact prints the affected rules. They come last, so that a long diff does not hide them.
+func sayImpact(env *cli.Env, c *wire.Changed) {
+	if len(c.Impact) > 0 {
+		var text strings.Builder
+		table := cli.NewTable(&text)
+		table.Row("SITE", "RULE", "TRAFFIC", "EFFECT")
+		for _, x := range c.Impact {
+			rate := ""
+			if r := x.RequestsPerSecond; r != nil && *r == 0 {
+				rate = "idle"
+			} else if r != nil {
+				rate = cli.FormatRate(*r) + " req/s"
+			}
+			table.Row(x.Site, x.Rule, rate, x.Detail)
+		}
+		_ = table.Flush() // a Builder never fails
+		env.Say("\n%s", strings.TrimSuffix(text.String(), "\n"))
+	}
+	if more := c.ImpactTotal - len(c.Impact); more > 0 {
+		env.Say("and %s", cli.Plural(more, "more rule"))
+	}
+	if c.ImpactTruncated {
+		env.Say("the change is too large to find all affected sites")
 	}
 }

@@ -1,0 +1,84 @@
+package api
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/impact"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// maxImpact is the number of affected rules that a dry run lists, busiest first. The rest are only counted.
+const maxImpact = 100
+
+// addImpact adds the affected rules to a dry run. Whoever may preview a fleet's change may also read
+// its traffic.
+func (s *Server) addImpact(c *call, fleet string, from, to *fsm.Revision, body *wire.Changed) error {
+	// ecpctl validates a bundle with such a dry run before it writes, and must not wait for other nodes.
+	content, _ := c.flag("content") // the handler has checked it
+	if len(body.Changed) == 0 || c.route.Operation == "applyResources" && !content {
+		return nil
+	}
+	// Even small revisions can be expensive to compare. As a large read, this keeps no write waiting.
+	c.endTurn()
+	if err := c.reserve(math.MaxInt32); err != nil {
+		return err
+	}
+	diff := impact.Compare(from, to)
+	c.endTurn()
+	routes := s.earlierTraffic(c, fleet, diff.Changes)
+	for _, change := range diff.Changes {
+		row := wire.Impact{Site: change.Site, Rule: change.Rule, Effect: effectOf(change), Detail: change.Detail}
+		if change.Old != nil && len(change.Old.Stats) > 0 && routes.Reporting > 0 {
+			if n := routes.Responses(change.Old.Stats).All; n > 0 || !routes.Truncated {
+				row.RequestsPerSecond = new(math.Round(1000*n/max(routes.Seconds, 1)) / 1000)
+			}
+		}
+		body.Impact = append(body.Impact, row)
+	}
+	slices.SortStableFunc(body.Impact, func(a, b wire.Impact) int {
+		return cmp.Compare(*cmp.Or(b.RequestsPerSecond, new(0.0)), *cmp.Or(a.RequestsPerSecond, new(0.0)))
+	})
+	body.Impact, body.ImpactTotal, body.ImpactTruncated = body.Impact[:min(len(body.Impact), maxImpact)], len(diff.Changes), diff.Truncated
+	return nil
+}
+
+// earlierTraffic returns the statistics of the old rules. It is truncated if a node does not respond,
+// since a rule without requests may then not be idle.
+func (s *Server) earlierTraffic(c *call, fleet string, changes []impact.Change) traffic.Routes {
+	var names []string
+	for _, change := range changes {
+		if change.Old != nil {
+			names = append(names, change.Old.Stats...)
+		}
+	}
+	if names == nil {
+		return traffic.Routes{}
+	}
+	rows := &trafficpb.Selection{WindowMs: traffic.MaxWindow.Milliseconds(), Routes: true, Brief: true}
+	if len(names) <= maxNamedRoutes {
+		rows.Clusters = sortedSet(names)
+	}
+	answers, absent := s.gatherTraffic(c.ctx, &trafficpb.Query{Tenant: c.param("tenant"), Fleets: []string{fleet}, Rows: rows})
+	routes := traffic.MergeRoutes(answers)[fleet]
+	routes.Truncated = routes.Truncated || len(absent) > 0
+	return routes
+}
+
+func effectOf(change impact.Change) string {
+	switch {
+	case change.Old == nil:
+		return wire.ImpactAdded
+	case change.New == nil:
+		return wire.ImpactRemoved
+	case change.Aspects&impact.Protection != 0:
+		return wire.ImpactProtection
+	case change.Aspects&(impact.Backend|impact.Protocol) != 0:
+		return wire.ImpactBackend
+	}
+	return wire.ImpactChanged
+}
