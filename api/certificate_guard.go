@@ -3,8 +3,10 @@ package api
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -64,29 +66,31 @@ func isListenerWithSecrets(res *fsmpb.Resource) bool {
 func (s *Server) compareCertificates(c *call, before, after *fsm.State, fleet string, awaited func(secret, host string) bool) error {
 	tenant, now := c.param("tenant"), time.Now()
 	from, _ := before.Revision(tenant, fleet, 0)
-	old, err := s.sites.Get(c.ctx, tenant, fleet, explainedFleet(c, before, fleet, from))
-	if err != nil || len(old.Sites) == 0 {
+	to, _ := after.Revision(tenant, fleet, 0)
+	list, err := explain.Sites(c.ctx, explainedFleet(c, after, fleet, to))
+	if err != nil {
 		return err
 	}
-	list := old.SiteList
-	if to, _ := after.Revision(tenant, fleet, 0); to != from {
-		if list, err = explain.Sites(c.ctx, explainedFleet(c, after, fleet, to)); err != nil {
-			return err
-		}
-	}
+	oldSites := sync.OnceValues(func() (*sitelist.List, error) { // most writes do not need them
+		return s.sites.Get(c.ctx, tenant, fleet, explainedFleet(c, before, fleet, from))
+	})
 	for _, site := range list.Sites {
-		was := old.Find(site.Host)
-		if len(was) == 0 || len(was[0].Secrets) == 0 ||
-			slices.ContainsFunc(site.Secrets, func(name string) bool { return awaited(name, site.Host) }) {
-			continue
-		}
 		// A wildcard site works with a certificate for some of its names, but must not lose the rest.
-		for _, host := range []string{site.Host, strings.Replace(site.Host, "*.", "any-name.", 1)} {
-			earlier, _ := (&explain.Site{Host: host, Secrets: was[0].Secrets}).CertificateProblem(before, tenant, fleet, now)
+		for _, host := range slices.Compact([]string{site.Host, strings.Replace(site.Host, "*.", "any-name.", 1)}) {
 			problem, pending := (&explain.Site{Host: host, Secrets: site.Secrets}).CertificateProblem(after, tenant, fleet, now)
-			if earlier == "" && problem != "" && !pending {
-				return refuse(wire.CodeUnusableCertificate, "this replaces the valid certificate of site %s in fleet %s (secret %s): %s",
-					site.Host, fleet, strings.Join(site.Secrets, ", "), problem)
+			if problem == "" || pending || slices.ContainsFunc(site.Secrets, func(name string) bool { return awaited(name, host) }) {
+				continue
+			}
+			old, err := oldSites()
+			if err != nil {
+				return err
+			}
+			for _, was := range old.Find(site.Host) {
+				earlier, _ := (&explain.Site{Host: host, Secrets: was.Secrets}).CertificateProblem(before, tenant, fleet, now)
+				if earlier == "" && len(was.Secrets) > 0 {
+					return refuse(wire.CodeUnusableCertificate, "this replaces the valid certificate of site %s in fleet %s (secret %s): %s",
+						site.Host, fleet, strings.Join(site.Secrets, ", "), problem)
+				}
 			}
 		}
 	}
