@@ -91,6 +91,7 @@ type Server struct {
 	linter       *lint.Linter
 	translations *translation.Cache
 	sites        *sitelist.Cache
+	failingSites *failingSites
 	bundles      *lru.Cache[string, *fsmpb.Certificate] // see bundleValidities; by the hash of the document
 
 	// These ask the nodes once for requests that want the same.
@@ -140,6 +141,12 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
 		profiles: make(chan struct{}, maxProfiles), turns: newTurns(cfg), bundles: bundles, sites: sitelist.NewCache(),
+	}
+	s.failingSites = newFailingSites()
+	if deps.Registry != nil {
+		if err := deps.Registry.Register(s.failingSites); err != nil {
+			return nil, fmt.Errorf("register metrics: %w", err)
+		}
 	}
 	s.linter = &lint.Linter{Resources: deps.Resources, Gather: s.gather}
 	s.streams = stream.NewServer(stream.Config{

@@ -213,6 +213,25 @@ func (c *call) siteWindow() (time.Duration, error) {
 	return cmp.Or(window, traffic.MaxWindow), err
 }
 
+func siteQuery(tenant string, window time.Duration, brief bool, now time.Time) *trafficpb.Query {
+	return &trafficpb.Query{
+		Tenant: tenant, Rows: &trafficpb.Selection{WindowMs: window.Milliseconds(), Routes: true, Brief: brief},
+		Requests: &trafficpb.RequestQuery{WindowMs: window.Milliseconds()}, TimelineSlot: traffic.TimelineSlot(now),
+	}
+}
+
+// liveSites merges the answers to a siteQuery, and returns a function that selects a fleet's share.
+func liveSites(st *fsm.State, answers []*trafficpb.Answer, now time.Time) func(*fsmpb.Fleet) sitelist.Live {
+	statistics, logs := traffic.MergeRoutes(answers), requestlog.Summarize(answers)
+	return func(f *fsmpb.Fleet) sitelist.Live {
+		rev, _ := st.Revision(f.GetTenant(), f.GetName(), f.GetRevision())
+		return sitelist.Live{
+			Tenant: f.GetTenant(), Fleet: f.GetName(), State: st, Revision: rev, Now: now, StatName: clusterStatName,
+			Routes: statistics[f.GetName()], Log: logs[f.GetName()],
+		}
+	}
+}
+
 // gatherSites sets the fleets' live traffic with one query to each node, and names the nodes that failed.
 // A brief query omits the latencies, which are most of the nodes' work.
 func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief bool) ([]wire.MissingNode, error) {
@@ -220,10 +239,8 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 	if err != nil || len(fleets) == 0 {
 		return nil, err
 	}
-	q := &trafficpb.Query{
-		Tenant: c.param("tenant"), Rows: &trafficpb.Selection{WindowMs: window.Milliseconds(), Routes: true, Brief: brief},
-		Requests: &trafficpb.RequestQuery{WindowMs: window.Milliseconds()},
-	}
+	now := time.Now()
+	q := siteQuery(c.param("tenant"), window, brief, now)
 	routes := countRoutes(fleets)
 	for _, f := range fleets {
 		q.Fleets = append(q.Fleets, f.GetName())
@@ -236,10 +253,10 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		return nil, err
 	}
 	answers, absent := s.gatherTraffic(c.ctx, q)
-	statistics, logs := traffic.MergeRoutes(answers), requestlog.Summarize(answers)
+	live := liveSites(st, answers, now)
 	for _, f := range fleets {
-		f.live = sitelist.Live{Fleet: f.GetName(), Routes: statistics[f.GetName()], Log: logs[f.GetName()], Missing: len(absent)}
-		f.live.HasSecret = explainedFleet(c, st, f.GetName(), f.revision).HasSecret
+		f.live = live(f.Fleet)
+		f.live.Missing = len(absent)
 		summary := summarizeTraffic(st, f.Fleet, &f.live.Routes.Fleet, absent)
 		f.live.NoMetrics, f.live.Connected = summary.Reason, summary.ConnectedProxies
 		f.live.Restart = nodeRestart(st, f.Fleet, answers, time.Now().Add(-window))
@@ -260,9 +277,6 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		Policies:    site.Policies,
 		Certificate: siteCertificate(st, f.Fleet, site.Secrets), Traffic: f.live.Site(site),
 	}
-	if problem := certificateProblem(out.Certificate); problem != "" {
-		out.Traffic.Reason = strings.TrimSuffix(problem+"; "+out.Traffic.Reason, "; ")
-	}
 	if site.Generated {
 		out.Source, out.Spec = wire.SiteFromDocuments, s.specInForce(st, f, site.Host, site.Policies)
 	}
@@ -275,6 +289,8 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		rules := f.live.Rules(site)
 		out.Rules = rules[:min(len(rules), maxSiteRules)]
 		out.MoreRules = len(rules) - len(out.Rules)
+		f.live.AddChanges(c.ctx, out, f.all, site)
+		out.Timeline = f.live.Timeline(site)
 	}
 	if f.backend == nil {
 		f.backend = f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
@@ -302,17 +318,4 @@ func siteCertificate(st *fsm.State, f *fsmpb.Fleet, secrets []string) (out *wire
 		}
 	}
 	return out
-}
-
-// certificateProblem explains failures that no figure shows, because they precede the request.
-func certificateProblem(c *wire.SiteCertificate) string {
-	switch {
-	case c == nil:
-		return ""
-	case c.DaysLeft == nil:
-		return "the certificate is missing, so TLS handshakes fail"
-	case *c.DaysLeft < 0:
-		return "the certificate has expired, so clients refuse to connect"
-	}
-	return ""
 }

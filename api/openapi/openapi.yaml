@@ -3570,7 +3570,31 @@ components:
         traffic: {$ref: '#/components/schemas/SiteTraffic'}
         rules: {type: array, items: {$ref: '#/components/schemas/SiteRule'}, description: 'The routes that forward, worst first. Lists have them only with `host`'}
         more_rules: {type: integer, description: The number of rules that are not listed}
+        timeline: {type: array, items: {$ref: '#/components/schemas/SiteInterval'}, description: 'The completed intervals of the window, oldest first. Lists have them only with `host`'}
+        changes: {type: array, items: {$ref: '#/components/schemas/SiteHistoryEntry'}, description: 'Up to 20 changes of the last day, newest first. Lists have them only with `host`'}
+        last_change: {$ref: '#/components/schemas/SiteHistoryEntry'}
         missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: 'Nodes whose proxies are not included. Lists have it once, beside `items`'}
+    SiteInterval:
+      type: object
+      additionalProperties: false
+      description: A site's requests during 30 seconds. A 4xx is neither a success nor an error.
+      required: [from, successes, errors]
+      properties:
+        from: {type: string, format: date-time}
+        successes: {type: number}
+        errors: {type: number}
+    SiteHistoryEntry:
+      type: object
+      additionalProperties: false
+      description: A change that affected a site. A site's `last_change` is the last one before the site or one of its rules began to fail.
+      required: [kind, name, at]
+      properties:
+        kind: {type: string, enum: [revision, endpoints, secret]}
+        name: {type: string, description: 'The number of the revision, or the name of the service or secret'}
+        at: {type: string, format: date-time}
+        detail: {type: string}
+        revert: {type: string, description: 'The command that restores the state before the change, if there is one'}
+        later_revisions: {type: integer, description: The number of later revisions that the command reverts too}
     SiteBackend:
       type: object
       additionalProperties: false
@@ -3600,8 +3624,9 @@ components:
           type: string
           enum: [no_data, idle, failing, degraded, slow, healthy]
           description: |
-            The first that applies: `no_data` without statistics, `idle` without requests, `failing` from 50% errors, `degraded` from 1% errors
-            or with ten or more requests that all got 4xx, `slow` if half are slow.
+            The first that applies: `no_data` without statistics, `idle` without requests, `failing` from 50% errors in the latest requests,
+            `degraded` from 1% errors or with ten or more requests that all got an unintended 4xx, `slow` if half are slow. Whatever the
+            requests, an unusable certificate or the lack of a healthy backend means `failing`, and an unhealthy endpoint `degraded`.
         reason: {type: string, description: 'The most frequent cause of failures, or empty. For `no_data`, gives the remedy'}
         requests: {type: integer}
         requests_per_second: {type: number}

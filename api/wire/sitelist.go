@@ -38,8 +38,41 @@ type Site struct {
 	// omit both, unless they select a host.
 	Rules     []SiteRule `json:"rules,omitempty"`
 	MoreRules int        `json:"more_rules,omitempty"`
+	// Timeline has the window's completed intervals, oldest first, and Changes the site's recent changes,
+	// newest first. LastChange is the last of them before the site or one of its rules began to fail.
+	// Lists omit all three, unless they select a host.
+	Timeline   []SiteInterval     `json:"timeline,omitempty"`
+	Changes    []SiteHistoryEntry `json:"changes,omitempty"`
+	LastChange *SiteHistoryEntry  `json:"last_change,omitempty"`
 	// Missing names the nodes whose proxies are not in Traffic. Lists have it once, in [Sites].
 	Missing []MissingNode `json:"missing,omitempty"`
+}
+
+// SiteInterval counts a site's requests during 30 seconds. A 4xx is neither a success nor an error.
+type SiteInterval struct {
+	From      time.Time `json:"from"`
+	Successes float64   `json:"successes"`
+	Errors    float64   `json:"errors"`
+}
+
+// Values of [SiteHistoryEntry.Kind].
+const (
+	SiteChangeRevision  = "revision"
+	SiteChangeEndpoints = "endpoints"
+	SiteChangeSecret    = "secret"
+)
+
+// SiteHistoryEntry is a change that affected a site.
+type SiteHistoryEntry struct {
+	Kind string `json:"kind"`
+	// Name is the number of the revision, or the name of the service or secret.
+	Name   string    `json:"name"`
+	At     time.Time `json:"at"`
+	Detail string    `json:"detail,omitempty"`
+	// Revert is the command that restores the state before the change, if there is one. It also reverts
+	// the fleet's LaterRevisions.
+	Revert         string `json:"revert,omitempty"`
+	LaterRevisions uint64 `json:"later_revisions,omitempty"`
 }
 
 // Sites is a page of sites, worst first.

@@ -34,7 +34,7 @@ func (s *Store) Answer(q *trafficpb.Query, now time.Time) *trafficpb.RequestAnsw
 		share.Active = true
 		if ms := q.GetRequests().GetWindowMs(); ms > 0 {
 			start := now.Add(-time.Duration(min(ms, traffic.MaxWindow.Milliseconds())) * time.Millisecond)
-			share.Counts, share.Incomplete = f.countsSince(start), max(f.lostAt, f.uncountedAt) > start.UnixNano()
+			share.Counts, share.Incomplete = f.countsSince(start, q.GetTimelineSlot()), max(f.lostAt, f.uncountedAt) > start.UnixNano()
 		}
 		if wanted := q.GetRequests().GetEntries(); wanted != nil {
 			f.addEntries(share, newFilter(wanted, s.deps.Node, now))

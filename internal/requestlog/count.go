@@ -63,7 +63,7 @@ func (s *Store) sweepCounts(f *fleet, now time.Time) {
 }
 
 // countsSince sums the slots from start on. The slot of start counts in proportion.
-func (f *fleet) countsSince(start time.Time) (out []*trafficpb.RequestCount) {
+func (f *fleet) countsSince(start time.Time, timelineSlot int64) (out []*trafficpb.RequestCount) {
 	first := slotAt(start)
 	firstWeight := float64(first+1) - float64(start.UnixNano())/float64(traffic.MinWindow)
 	for key, c := range f.counts {
@@ -78,6 +78,7 @@ func (f *fleet) countsSince(start time.Time) (out []*trafficpb.RequestCount) {
 		if sum > 0 {
 			out = append(out, &trafficpb.RequestCount{
 				Site: key.site, Route: key.route, Cause: key.cause, Reason: key.reason, Effect: uint32(key.effect), Count: sum,
+				Timeline: c.timeline(timelineSlot),
 			})
 		}
 	}

@@ -16,6 +16,7 @@ type Summary struct {
 	Incomplete bool
 
 	routes map[countKey][]*trafficpb.RequestCount // the keys have no outcome
+	bySite map[string][]*trafficpb.RequestCount
 }
 
 // Counts are numbers of a site's requests.
@@ -64,6 +65,7 @@ func summarize(parts []*trafficpb.FleetRequests) Summary {
 			sites[c.Site], out.routes[key] = append(sites[c.Site], c), append(out.routes[key], c)
 		}
 	}
+	out.bySite = sites
 	for site, counts := range sites {
 		out.Sites[site] = out.sum(counts)
 	}

@@ -21,6 +21,9 @@ func (s *Store) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.Flee
 			}
 			answer := read(q.GetRows(), now)
 			answer.Name = name
+			if q.GetTimelineSlot() != 0 {
+				f.addTrends(answer, q.GetTimelineSlot(), now)
+			}
 			out = append(out, answer)
 		}
 	}

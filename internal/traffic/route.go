@@ -70,8 +70,13 @@ func (f *fleet) answerRoutes(q *trafficpb.Selection, now time.Time) *trafficpb.F
 type Routes struct {
 	// Fleet has no clusters or listeners.
 	Fleet
+	// Interval is the longest time between a proxy's reports.
+	Interval time.Duration
+	// Unhealthy has the clusters with unhealthy hosts, by statistics name.
+	Unhealthy map[string]*trafficpb.Hosts
 
-	rows map[string]*trafficpb.Row
+	rows   map[string]*trafficpb.Row
+	trends map[string][]*trafficpb.Trend
 }
 
 // MergeRoutes sums the nodes' answers to a query for routes, by fleet. It reuses their rows.
@@ -82,10 +87,16 @@ func MergeRoutes(answers []*trafficpb.Answer) map[string]Routes {
 			sum := out[f.Name]
 			if sum.rows == nil {
 				sum.rows = make(map[string]*trafficpb.Row, len(f.Rows))
+				sum.trends, sum.Unhealthy = make(map[string][]*trafficpb.Trend, len(f.Rows)), map[string]*trafficpb.Hosts{}
 			}
 			sum.Reporting, sum.Starting = sum.Reporting+int(f.Reporting), sum.Starting+int(f.Starting)
 			sum.Truncated, sum.Seconds = sum.Truncated || f.Truncated, max(sum.Seconds, f.Seconds)
+			sum.Interval = max(sum.Interval, time.Duration(f.IntervalSeconds*float64(time.Second)))
+			for name, h := range f.Unhealthy {
+				sum.Unhealthy[name] = worseHosts(sum.Unhealthy[name], h)
+			}
 			for _, r := range f.Rows {
+				sum.trends[r.Name] = append(sum.trends[r.Name], r.Trend)
 				if first := sum.rows[r.Name]; first != nil {
 					addScaled(first.Counters, r.Counters, 1)
 					addScaled(first.Latency, r.Latency, 1)

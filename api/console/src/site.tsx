@@ -7,6 +7,7 @@ import { RecentRequests } from "./requests";
 import { link } from "./route";
 import { Routes } from "./routes";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./sites";
+import { ChangeText, Timeline } from "./timeline";
 import type { Fleet, FleetTraffic, Site } from "./wire";
 
 /** The number of unhealthy rules that the page names above the route map. */
@@ -31,6 +32,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
       </div>
       <Trouble error={error} />
       {site && <><Incident site={site} /><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
+      {site && <Timeline tenant={tenant} site={site} />}
       {error?.status !== 404 && (
         <>
           <RecentRequests tenant={tenant} fleet={name} host={host} />
@@ -43,7 +45,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
 }
 
 /** Names the cause of a site's problems. A rule can fail while the site as a whole is healthy. */
-function Incident({ site: { traffic: t, rules = [], backends } }: { site: Site }) {
+function Incident({ site: { traffic: t, rules = [], backends, last_change: last } }: { site: Site }) {
   const failing = rules.length > 1 ? rules.filter((r) => severity(r.traffic.health)) : [], problems = backends.filter((b) => b.problem);
   if (!severity(t.health) && !failing.length && !problems.length) return null;
   return (
@@ -54,6 +56,8 @@ function Incident({ site: { traffic: t, rules = [], backends } }: { site: Site }
       ))}
       {failing.length > mostRules && <p>and {count(failing.length - mostRules, "other rule")}</p>}
       {problems.map((b) => <p key={b.cluster}><Advice text={b.problem!} /></p>)}
+      {last && <p>Last change before the failure: <ChangeText change={last} />.</p>}
+      {last?.revert && <><p>To revert it{!!last.later_revisions && `, together with ${count(last.later_revisions, "later revision")}`}:</p><Command text={last.revert} /></>}
     </section>
   );
 }

@@ -13,7 +13,10 @@ const spans: Record<string, { text: string; seconds: number }> = {
   minute: { text: "Last hour", seconds: 3600 }, hour: { text: "Last 60 hours", seconds: 60 * 3600 }, day: { text: "Last 60 days", seconds: 60 * 86_400 },
 };
 
-interface Line { name: string; values: (number | null)[] }
+interface Line { name: string; values: (number | null)[]; bad?: boolean }
+
+/** An event on a chart. */
+type Mark = [seconds: number, label: string];
 
 export function Traffic({ tenant, fleet }: { tenant: string; fleet: string }) {
   const proxy = parameters.value.get("proxy") ?? "", wanted = parameters.value.get("interval") ?? "";
@@ -71,7 +74,7 @@ export function Traffic({ tenant, fleet }: { tenant: string; fleet: string }) {
 }
 
 /** Reads a report, and again every half minute: measurements are no events. */
-function useMeasured(url: string): Data<MetricReport> {
+export function useMeasured(url: string): Data<MetricReport> {
   const read = useData<MetricReport>(url, { once: true });
   useEffect(() => {
     const timer = setInterval(read.reload, 30_000);
@@ -95,30 +98,47 @@ function busiestFirst(rows: ReportedMetric[]): string[] {
   return [...sums].sort((a, b) => b[1] - a[1]).map(([name]) => name);
 }
 
-function Chart({ title, span, times, lines }: { title: string; span: number; times: string[]; lines: Line[] }) {
+/** Draws a line for each mark, newest first, and its label on the left unless another is in the way. */
+function drawMarks(plot: uPlot, marks: Mark[], color: string) {
+  const { ctx, bbox } = plot, pixel = devicePixelRatio, free = [Infinity, Infinity, Infinity];
+  ctx.save();
+  Object.assign(ctx, { fillStyle: color, textAlign: "right", textBaseline: "top" });
+  for (const [seconds, label] of marks) {
+    const x = plot.valToPos(seconds, "x", true), row = free.findIndex((left) => x < left);
+    const indent = 14 * pixel * (row < 0 ? free.length : row);
+    ctx.fillRect(x, bbox.top + indent, pixel, bbox.height - indent);
+    if (row < 0) continue;
+    ctx.fillText(label, x - 4 * pixel, bbox.top + indent);
+    free[row] = x - ctx.measureText(label).width - 8 * pixel;
+  }
+  ctx.restore();
+}
+
+export function Chart({ title, span, times, lines, marks = [] }: { title: string; span: number; times: string[]; lines: Line[]; marks?: Mark[] }) {
   const place = useRef<HTMLDivElement>(null);
   const data = JSON.stringify([times.map((t) => Date.parse(t) / 1000), ...lines.map((l) => l.values)]);
   useEffect(() => {
     const element = place.current!;
     const size = () => ({ width: element.clientWidth, height: 180 });
-    const { color } = getComputedStyle(element), soft = getComputedStyle(element.parentElement!).color;
+    const { color, outlineColor: bad } = getComputedStyle(element), soft = getComputedStyle(element.parentElement!).color;
     const axis = { stroke: soft, grid: { stroke: soft, width: 0.2 }, ticks: { show: false } };
     const plot = new uPlot({
       ...size(),
-      scales: { x: { range: () => [Date.now() / 1000 - span, Date.now() / 1000] }, y: { range: (_, __, most) => [0, Math.max(most * 1.1, 1)] } },
-      axes: [axis, { ...axis, size: 60 }],
+      scales: { x: { range: () => [Date.now() / 1000 - span, Date.now() / 1000] }, y: { range: (_, __, most) => [0, Math.max(most * (marks.length ? 1.6 : 1.1), 1)] } },
+      hooks: { draw: [(u) => drawMarks(u, marks, soft)] },
+      axes: [{ ...axis, space: 100 }, { ...axis, size: 60 }],
       legend: { markers: { dash: (_, i) => (i > 1 ? "dashed" : "solid") } },
-      series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: color, width: 2, dash: i ? [6, 4] : [] }))],
+      series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [] }))],
     }, JSON.parse(data), element);
     const observer = new ResizeObserver(() => plot.setSize(size()));
     observer.observe(element);
     return () => { observer.disconnect(); plot.destroy(); };
-  }, [data, span]);
+  }, [data, span, String(marks)]);
   return <figure class="card"><figcaption>{title}</figcaption><div class="chart" ref={place} /></figure>;
 }
 
 /** The charts as a table. */
-function Numbers({ times, lines }: { times: string[]; lines: Line[] }) {
+export function Numbers({ times, lines }: { times: string[]; lines: Line[] }) {
   return (
     <details>
       <summary>Show as table</summary>

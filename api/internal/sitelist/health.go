@@ -6,8 +6,10 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/explain"
@@ -24,7 +26,12 @@ const minRefused = 10
 
 // Live is what the nodes know about a fleet's requests during a window.
 type Live struct {
-	Fleet  string
+	Tenant, Fleet string
+	State         *fsm.State
+	// Revision is the one that the sites are from.
+	Revision *fsm.Revision
+	// Now is the time of the query.
+	Now    time.Time
 	Routes traffic.Routes
 	Log    requestlog.Summary
 	// NoMetrics gives the cause and the remedy if no proxy sends metrics.
@@ -37,8 +44,8 @@ type Live struct {
 	RollingOut bool
 	// Restart names a node that started during the window, and so lacks its earlier requests.
 	Restart string
-	// HasSecret reports whether a secret exists and the fleet may use it.
-	HasSecret func(name string) bool
+	// StatName returns the statistics name of an encoded cluster.
+	StatName func(name string, body []byte) string
 
 	// routeNames has the names of a site's rules by their statistics. It is filled on demand.
 	routeNames map[*explain.Site]map[wire.RouteMetrics][]string
@@ -53,7 +60,7 @@ type counts struct {
 }
 
 // count adds the log, which may be nil, to the named route statistics.
-func (l *Live) count(statistics []string, log *requestlog.Counts) counts {
+func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) counts {
 	r := l.Routes.Responses(statistics)
 	c := counts{requests: r.All, errors: r.ServerErrors, clientErrors: r.ClientErrors}
 	if log != nil {
@@ -66,15 +73,17 @@ func (l *Live) count(statistics []string, log *requestlog.Counts) counts {
 		c.requests, c.slow = max(c.requests, r.All+r.Unanswered), max(c.slow, r.Unanswered)
 	}
 	switch {
+	case t.failing && c.errors >= half:
+		c.health = wire.TrafficFailing
 	case l.Routes.Reporting == 0, len(statistics) == 0, l.Routes.Truncated && r.All == 0:
 		c.health = wire.TrafficNoData
 	case math.Round(c.requests) == 0 && log != nil && log.Logged >= half: // the report is late, or was lost
 		c.health = wire.TrafficNoData
 	case math.Round(c.requests) == 0:
 		c.health = wire.TrafficIdle
-	case c.errors >= half*c.requests:
+	case c.errors >= half*c.requests && !t.recovered:
 		c.health = wire.TrafficFailing
-	case c.errors >= degradedShare*c.requests, math.Round(c.requests) >= minRefused && c.requests-c.clientErrors < half:
+	case c.errors >= degradedShare*c.requests, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
 		c.health = wire.TrafficDegraded
 	case c.slow >= half*c.requests:
 		c.health = wire.SiteSlow
@@ -90,11 +99,7 @@ func (l *Live) Site(site *explain.Site) wire.SiteTraffic {
 	if out.Health != wire.TrafficNoData {
 		out.Partial = l.partial(site, site.Uncounted > 0, "routes without a stat_prefix are not counted")
 	}
-	for _, name := range site.Credentials {
-		if !l.HasSecret(name) { // the figures cannot tell these 401s from wrong passwords
-			out.Health, out.Reason = wire.TrafficFailing, fmt.Sprintf("the fleet has no secret %s, so its users cannot log in", name)
-		}
-	}
+	l.fault(site).addTo(&out)
 	return out
 }
 
@@ -104,6 +109,7 @@ func (l *Live) Rules(site *explain.Site) []wire.SiteRule {
 	for i, r := range site.Rules {
 		rules[i] = *r
 		rules[i].Traffic = l.Rule(site, r.Name, r.Metrics)
+		l.backendFault(r.Clusters).addTo(&rules[i].Traffic)
 	}
 	slices.SortStableFunc(rules, func(a, b wire.SiteRule) int { return rank(a.Traffic.Health) - rank(b.Traffic.Health) })
 	return rules
@@ -112,10 +118,10 @@ func (l *Live) Rules(site *explain.Site) []wire.SiteRule {
 // Rule returns the figures of one of a site's routes. metrics may be nil.
 func (l *Live) Rule(site *explain.Site, name string, metrics *wire.RouteMetrics) wire.SiteTraffic {
 	if metrics == nil {
-		return l.figures(site, nil, l.Log.OfRoutes(site.Host, name))
+		return l.figures(site, nil, l.Log.OfRoutes(site.Host, name), name)
 	}
-	own := l.Log.OfRoutes(site.Host, l.namesOf(site)[*metrics]...)
-	out := l.figures(site, []string{traffic.RouteName(metrics)}, own)
+	names := l.namesOf(site)[*metrics]
+	out := l.figures(site, []string{traffic.RouteName(metrics)}, l.Log.OfRoutes(site.Host, names...), names...)
 	if out.Health != wire.TrafficNoData {
 		unnamed := explain.IsUnnamed(name) && l.Log.OfRoutes(site.Host, "") != nil
 		out.Partial = l.partial(site, unnamed, "the route has no name, so its log entries count only for the site")
@@ -143,8 +149,9 @@ func (l *Live) namesOf(site *explain.Site) map[wire.RouteMetrics][]string {
 	return l.routeNames[site]
 }
 
-func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.Counts) wire.SiteTraffic {
-	c := l.count(statistics, log)
+func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.Counts, routes ...string) wire.SiteTraffic {
+	t := l.trend(site, statistics, routes...)
+	c := l.count(statistics, log, &t)
 	log = cmp.Or(log, &requestlog.Counts{})
 	out := wire.SiteTraffic{Health: c.health, Estimated: site.Logged && l.Log.Reporting > 0 && l.Log.Reporting < l.Log.Connected}
 	switch {
@@ -160,9 +167,11 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 		out.Reason = "the backend has sent no response; the clients are still waiting, or have given up"
 	case c.health == wire.SiteSlow:
 		out.Reason = "the response headers take a second or more"
+	case t.failing && c.health == wire.TrafficFailing:
+		out.Reason = cmp.Or(t.log.Recent.Reason, log.TopError.Reason, "5xx responses")
 	case c.errors >= degradedShare*c.requests:
 		out.Reason = cmp.Or(log.TopError.Reason, "5xx responses")
-	case c.health == wire.TrafficDegraded:
+	case c.health == wire.TrafficDegraded, t.log.Refused > c.requests-half:
 		out.Reason = cmp.Or(log.TopClientError.Reason, "only 4xx responses")
 	}
 	percent := func(n float64) float64 { return round(100 * n / max(c.requests, half)) }

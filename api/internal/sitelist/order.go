@@ -26,7 +26,8 @@ func rank(health string) int {
 func (l *Live) Order(sites []*explain.Site) *Order {
 	var out Order
 	for _, site := range sites {
-		i := rank(l.count(site.Statistics, l.Log.Sites[site.Host]).health)
+		t := l.trend(site, site.Statistics)
+		i := rank(l.fault(site).worsen(l.count(site.Statistics, l.Log.Sites[site.Host], &t).health))
 		out[i] = append(out[i], site)
 	}
 	return &out

@@ -468,3 +468,27 @@ tests:
       - expr: count by (alertname) (ALERTS{alertname="RolloutStopped", alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: "SiteFailing fires"
+    interval: 15s
+    input_series:
+      - series: 'ecp_site_failing{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", site="shop.example.com"}'
+        values: '1x18 stale'
+      - series: 'ecp_site_failing{job="envoy-control-plane", instance="b", tenant="default", fleet="edge", site="shop.example.com"}'
+        values: '_x21 1x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="SiteFailing", alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="SiteFailing"}'
+            value: 1
+  - name: "SiteFailing stays silent: the change was rolled back"
+    interval: 15s
+    input_series:
+      - series: 'ecp_site_failing{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", site="shop.example.com"}'
+        values: '1x2 stale'
+      - series: 'ecp_site_failing{job="envoy-control-plane", instance="a"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="SiteFailing", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []

@@ -82,6 +82,7 @@ func TestConsoleSites(t *testing.T) {
 	p.load("reports.example.com", "/report")
 	p.load("store.example.com", "/", "/", "/", "/", "/checkout")
 	p.findIncidents()
+	p.repair(ports[1])
 	p.findRequest()
 	p.edit(backend)
 }

@@ -130,4 +130,55 @@ rules: [{to: a}, {matches: [{method: {service: broken}}], to: b}]`, f.address(82
 	if stats := f.admin(t, "/stats?filter=cluster.gateway.*(external.upstream_rq|_cx_connect_ms)"); stats != "" {
 		t.Errorf("the stats_matcher of the manual keeps:\n%s", stats)
 	}
+	f.checkRecreatedCounters(t)
+	f.checkIntendedResponses(t)
+}
+
+// awaitSite waits until a site's health, number of requests and reason start with want.
+func (f *fleet) awaitSite(t *testing.T, host, want string) {
+	t.Helper()
+	testkit.Eventually(t, host+" is "+want, func() error {
+		x := must(api.Site(t.Context(), f.name, host, 0)).Traffic
+		if !strings.HasPrefix(fmt.Sprint(x.Health, " ", x.Requests, " ", x.Reason), want) {
+			return fmt.Errorf("%+v", x)
+		}
+		return nil
+	})
+}
+
+func (f *fleet) checkRecreatedCounters(t *testing.T) {
+	calls := slices.Concat(slices.Repeat([]call{{url: "http://raw.test:81/", header: headers{"Test-Fail: 500 99"}, want: "500"}}, 6),
+		slices.Repeat([]call{{url: "http://raw.test:81/", want: "a"}}, 10))
+	f.check(t, calls...)
+	f.awaitSite(t, "raw.test", "degraded 17 ")
+	f.change(t, f.update(strings.Replace(fmt.Sprintf(rawSites, f.ip, 81+portOffset), "stat_prefix: raw", "stat_prefix: changed", 1)))
+	testkit.Until(t, "Envoy drops the counter", func() bool { return f.admin(t, "/stats?filter=vhost.raw.*5xx") == "" })
+	f.check(t, calls...)
+	f.awaitSite(t, "raw.test", "degraded 33 ")
+}
+
+func (f *fleet) checkIntendedResponses(t *testing.T) {
+	f.change(t, f.update(routeWith("SecurityPolicy", "private", "authorization: {defaultAction: Deny}")+`
+--- HTTPRouteFilter down
+directResponse: {statusCode: 503}
+--- HTTPRoute idle
+hostnames: [idle.test]
+rules: [{to: a}, {matches: [{path: {value: /down}}], filters: [`+routeFilterRef("down")+`]}]
+--- HTTPRoute invalid
+hostnames: [invalid.test]
+rules: [{}]
+--- HTTPRoute checked
+hostnames: [checked.test]
+rules: [{to: dead}]
+--- BackendTrafficPolicy checked
+targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: checked}]
+healthCheck: {active: {type: HTTP, http: {path: /}}}`))
+	f.awaitSite(t, "checked.test", "failing 0 no healthy backend")
+	testkit.Eventually(t, "Envoy has its listeners", func() error { return f.warm(t) })
+	f.check(t, slices.Repeat([]call{
+		{url: "http://private.test/", want: "403"}, {url: "http://idle.test/down", want: "503"}, {url: "http://invalid.test/", want: "500"},
+	}, 12)...)
+	f.awaitSite(t, "private.test", "healthy 12 an access rule")
+	f.awaitSite(t, "idle.test", "healthy 12 ")
+	f.awaitSite(t, "invalid.test", "failing 12 the route has a fixed response")
 }

@@ -36,7 +36,9 @@ type Query struct {
 	// Unset: the answer has nothing from the request log.
 	Requests *RequestQuery `protobuf:"bytes,5,opt,name=requests,proto3" json:"requests,omitempty"`
 	// Asks for the evidence of the site check in the first of the fleets.
-	Spans         []*Span `protobuf:"bytes,6,rep,name=spans,proto3" json:"spans,omitempty"`
+	Spans []*Span `protobuf:"bytes,6,rep,name=spans,proto3" json:"spans,omitempty"`
+	// If set, routes and request counts get timelines that end with this slot; see traffic.TimelineSlot.
+	TimelineSlot  int64 `protobuf:"varint,7,opt,name=timeline_slot,json=timelineSlot,proto3" json:"timeline_slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -111,6 +113,13 @@ func (x *Query) GetSpans() []*Span {
 		return x.Spans
 	}
 	return nil
+}
+
+func (x *Query) GetTimelineSlot() int64 {
+	if x != nil {
+		return x.TimelineSlot
+	}
+	return 0
 }
 
 // Selection chooses the rows of each fleet.
@@ -476,7 +485,9 @@ type Fleet struct {
 	// Streams that have reported only once. A rate needs two reports.
 	Starting uint32 `protobuf:"varint,6,opt,name=starting,proto3" json:"starting,omitempty"`
 	// A memory limit has recently caused metrics to be dropped.
-	Truncated     bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	Truncated bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The clusters with unhealthy hosts, by statistics name. Set only with Query.timeline_slot.
+	Unhealthy     map[string]*Hosts `protobuf:"bytes,8,rep,name=unhealthy,proto3" json:"unhealthy,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -560,6 +571,13 @@ func (x *Fleet) GetTruncated() bool {
 	return false
 }
 
+func (x *Fleet) GetUnhealthy() map[string]*Hosts {
+	if x != nil {
+		return x.Unhealthy
+	}
+	return nil
+}
+
 // Row is the traffic of one cluster, listener or route.
 type Row struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -577,6 +595,7 @@ type Row struct {
 	// The number of proxies on which most requests fail, and the first of their names.
 	FailingProxies uint32 `protobuf:"varint,7,opt,name=failing_proxies,json=failingProxies,proto3" json:"failing_proxies,omitempty"`
 	FailingProxy   string `protobuf:"bytes,8,opt,name=failing_proxy,json=failingProxy,proto3" json:"failing_proxy,omitempty"`
+	Trend          *Trend `protobuf:"bytes,9,opt,name=trend,proto3" json:"trend,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -667,17 +686,103 @@ func (x *Row) GetFailingProxy() string {
 	return ""
 }
 
+func (x *Row) GetTrend() *Trend {
+	if x != nil {
+		return x.Trend
+	}
+	return nil
+}
+
+// Trend is one node's share of a traffic.Trend.
+type Trend struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Successes       []float32              `protobuf:"fixed32,1,rep,packed,name=successes,proto3" json:"successes,omitempty"`
+	Errors          []float32              `protobuf:"fixed32,2,rep,packed,name=errors,proto3" json:"errors,omitempty"`
+	LatestSuccesses float32                `protobuf:"fixed32,3,opt,name=latest_successes,json=latestSuccesses,proto3" json:"latest_successes,omitempty"`
+	LatestErrors    float32                `protobuf:"fixed32,4,opt,name=latest_errors,json=latestErrors,proto3" json:"latest_errors,omitempty"`
+	Succeeded       bool                   `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Trend) Reset() {
+	*x = Trend{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Trend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Trend) ProtoMessage() {}
+
+func (x *Trend) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Trend.ProtoReflect.Descriptor instead.
+func (*Trend) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Trend) GetSuccesses() []float32 {
+	if x != nil {
+		return x.Successes
+	}
+	return nil
+}
+
+func (x *Trend) GetErrors() []float32 {
+	if x != nil {
+		return x.Errors
+	}
+	return nil
+}
+
+func (x *Trend) GetLatestSuccesses() float32 {
+	if x != nil {
+		return x.LatestSuccesses
+	}
+	return 0
+}
+
+func (x *Trend) GetLatestErrors() float32 {
+	if x != nil {
+		return x.LatestErrors
+	}
+	return 0
+}
+
+func (x *Trend) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
+}
+
 type Hosts struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Healthy       uint32                 `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	Total         uint32                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Healthy uint32                 `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
+	Total   uint32                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	// The number of proxies that see no healthy host. Set only in Fleet.unhealthy.
+	ProxiesWithNone uint32 `protobuf:"varint,3,opt,name=proxies_with_none,json=proxiesWithNone,proto3" json:"proxies_with_none,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -689,7 +794,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -702,7 +807,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Hosts) GetHealthy() uint32 {
@@ -715,6 +820,13 @@ func (x *Hosts) GetHealthy() uint32 {
 func (x *Hosts) GetTotal() uint32 {
 	if x != nil {
 		return x.Total
+	}
+	return 0
+}
+
+func (x *Hosts) GetProxiesWithNone() uint32 {
+	if x != nil {
+		return x.ProxiesWithNone
 	}
 	return 0
 }
@@ -736,7 +848,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +860,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +873,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Agent) GetFleet() string {
@@ -810,7 +922,7 @@ type UnhealthyHost struct {
 
 func (x *UnhealthyHost) Reset() {
 	*x = UnhealthyHost{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +934,7 @@ func (x *UnhealthyHost) String() string {
 func (*UnhealthyHost) ProtoMessage() {}
 
 func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +947,7 @@ func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnhealthyHost.ProtoReflect.Descriptor instead.
 func (*UnhealthyHost) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UnhealthyHost) GetCluster() string {
@@ -872,7 +984,7 @@ type RequestQuery struct {
 
 func (x *RequestQuery) Reset() {
 	*x = RequestQuery{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +996,7 @@ func (x *RequestQuery) String() string {
 func (*RequestQuery) ProtoMessage() {}
 
 func (x *RequestQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1009,7 @@ func (x *RequestQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestQuery.ProtoReflect.Descriptor instead.
 func (*RequestQuery) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RequestQuery) GetWindowMs() int64 {
@@ -937,7 +1049,7 @@ type RequestFilter struct {
 
 func (x *RequestFilter) Reset() {
 	*x = RequestFilter{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1061,7 @@ func (x *RequestFilter) String() string {
 func (*RequestFilter) ProtoMessage() {}
 
 func (x *RequestFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1074,7 @@ func (x *RequestFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestFilter.ProtoReflect.Descriptor instead.
 func (*RequestFilter) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RequestFilter) GetHost() string {
@@ -1040,7 +1152,7 @@ type RequestCursor struct {
 
 func (x *RequestCursor) Reset() {
 	*x = RequestCursor{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1164,7 @@ func (x *RequestCursor) String() string {
 func (*RequestCursor) ProtoMessage() {}
 
 func (x *RequestCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1177,7 @@ func (x *RequestCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCursor.ProtoReflect.Descriptor instead.
 func (*RequestCursor) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RequestCursor) GetNodes() map[string]int64 {
@@ -1096,7 +1208,7 @@ type RequestAnswer struct {
 
 func (x *RequestAnswer) Reset() {
 	*x = RequestAnswer{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1220,7 @@ func (x *RequestAnswer) String() string {
 func (*RequestAnswer) ProtoMessage() {}
 
 func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1233,7 @@ func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestAnswer.ProtoReflect.Descriptor instead.
 func (*RequestAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RequestAnswer) GetNode() string {
@@ -1172,7 +1284,7 @@ type FleetRequests struct {
 
 func (x *FleetRequests) Reset() {
 	*x = FleetRequests{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1296,7 @@ func (x *FleetRequests) String() string {
 func (*FleetRequests) ProtoMessage() {}
 
 func (x *FleetRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1309,7 @@ func (x *FleetRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetRequests.ProtoReflect.Descriptor instead.
 func (*FleetRequests) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FleetRequests) GetName() string {
@@ -1278,7 +1390,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1402,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1415,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Request) GetArrival() int64 {
@@ -1439,16 +1551,18 @@ type RequestCount struct {
 	Cause  string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
 	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The bits of a requestlog.effect.
-	Effect        uint32  `protobuf:"varint,4,opt,name=effect,proto3" json:"effect,omitempty"`
-	Count         float64 `protobuf:"fixed64,5,opt,name=count,proto3" json:"count,omitempty"`
-	Route         string  `protobuf:"bytes,6,opt,name=route,proto3" json:"route,omitempty"`
+	Effect uint32  `protobuf:"varint,4,opt,name=effect,proto3" json:"effect,omitempty"`
+	Count  float64 `protobuf:"fixed64,5,opt,name=count,proto3" json:"count,omitempty"`
+	Route  string  `protobuf:"bytes,6,opt,name=route,proto3" json:"route,omitempty"`
+	// The entries in each slot, newest first.
+	Timeline      []uint32 `protobuf:"varint,7,rep,packed,name=timeline,proto3" json:"timeline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RequestCount) Reset() {
 	*x = RequestCount{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1574,7 @@ func (x *RequestCount) String() string {
 func (*RequestCount) ProtoMessage() {}
 
 func (x *RequestCount) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1587,7 @@ func (x *RequestCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCount.ProtoReflect.Descriptor instead.
 func (*RequestCount) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RequestCount) GetSite() string {
@@ -1518,18 +1632,26 @@ func (x *RequestCount) GetRoute() string {
 	return ""
 }
 
+func (x *RequestCount) GetTimeline() []uint32 {
+	if x != nil {
+		return x.Timeline
+	}
+	return nil
+}
+
 var File_internal_traffic_trafficpb_traffic_proto protoreflect.FileDescriptor
 
 const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
-	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\xef\x01\n" +
+	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\x94\x02\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06fleets\x18\x02 \x03(\tR\x06fleets\x12-\n" +
 	"\x04rows\x18\x03 \x01(\v2\x19.ecp.traffic.v1.SelectionR\x04rows\x12!\n" +
 	"\funhealthy_in\x18\x04 \x03(\tR\vunhealthyIn\x128\n" +
 	"\brequests\x18\x05 \x01(\v2\x1c.ecp.traffic.v1.RequestQueryR\brequests\x12*\n" +
-	"\x05spans\x18\x06 \x03(\v2\x14.ecp.traffic.v1.SpanR\x05spans\"r\n" +
+	"\x05spans\x18\x06 \x03(\v2\x14.ecp.traffic.v1.SpanR\x05spans\x12#\n" +
+	"\rtimeline_slot\x18\a \x01(\x03R\ftimelineSlot\"r\n" +
 	"\tSelection\x12\x1b\n" +
 	"\twindow_ms\x18\x01 \x01(\x03R\bwindowMs\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x1a\n" +
@@ -1556,7 +1678,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"end_age_ms\x18\x02 \x01(\x03R\bendAgeMs\x12#\n" +
 	"\rproxy_seconds\x18\x03 \x01(\x02R\fproxySeconds\x12\x16\n" +
-	"\x06counts\x18\x04 \x03(\x02R\x06counts\"\xe1\x01\n" +
+	"\x06counts\x18\x04 \x03(\x02R\x06counts\"\xfa\x02\n" +
 	"\x05Fleet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x04rows\x18\x02 \x03(\v2\x13.ecp.traffic.v1.RowR\x04rows\x12\x18\n" +
@@ -1564,7 +1686,11 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\x10interval_seconds\x18\x04 \x01(\x01R\x0fintervalSeconds\x12\x1c\n" +
 	"\treporting\x18\x05 \x01(\rR\treporting\x12\x1a\n" +
 	"\bstarting\x18\x06 \x01(\rR\bstarting\x12\x1c\n" +
-	"\ttruncated\x18\a \x01(\bR\ttruncated\"\xfd\x01\n" +
+	"\ttruncated\x18\a \x01(\bR\ttruncated\x12B\n" +
+	"\tunhealthy\x18\b \x03(\v2$.ecp.traffic.v1.Fleet.UnhealthyEntryR\tunhealthy\x1aS\n" +
+	"\x0eUnhealthyEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecp.traffic.v1.HostsR\x05value:\x028\x01\"\xaa\x02\n" +
 	"\x03Row\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -1574,10 +1700,18 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"last_error\x18\x06 \x01(\x03R\tlastError\x12'\n" +
 	"\x0ffailing_proxies\x18\a \x01(\rR\x0efailingProxies\x12#\n" +
-	"\rfailing_proxy\x18\b \x01(\tR\ffailingProxy\"7\n" +
+	"\rfailing_proxy\x18\b \x01(\tR\ffailingProxy\x12+\n" +
+	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\xab\x01\n" +
+	"\x05Trend\x12\x1c\n" +
+	"\tsuccesses\x18\x01 \x03(\x02R\tsuccesses\x12\x16\n" +
+	"\x06errors\x18\x02 \x03(\x02R\x06errors\x12)\n" +
+	"\x10latest_successes\x18\x03 \x01(\x02R\x0flatestSuccesses\x12#\n" +
+	"\rlatest_errors\x18\x04 \x01(\x02R\flatestErrors\x12\x1c\n" +
+	"\tsucceeded\x18\x05 \x01(\bR\tsucceeded\"c\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\rR\ahealthy\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\rR\x05total\"\x9c\x01\n" +
+	"\x05total\x18\x02 \x01(\rR\x05total\x12*\n" +
+	"\x11proxies_with_none\x18\x03 \x01(\rR\x0fproxiesWithNone\"\x9c\x01\n" +
 	"\x05Agent\x12\x14\n" +
 	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12\x14\n" +
 	"\x05proxy\x18\x02 \x01(\tR\x05proxy\x12\x0e\n" +
@@ -1649,14 +1783,15 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x10 \x01(\tR\trequestId\x12\x16\n" +
 	"\x06client\x18\x11 \x01(\tR\x06client\x12\x16\n" +
-	"\x06policy\x18\x12 \x01(\tR\x06policy\"\x94\x01\n" +
+	"\x06policy\x18\x12 \x01(\tR\x06policy\"\xb0\x01\n" +
 	"\fRequestCount\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06effect\x18\x04 \x01(\rR\x06effect\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\x01R\x05count\x12\x14\n" +
-	"\x05route\x18\x06 \x01(\tR\x05routeB?Z=github.com/org/envoy-control-plane/internal/traffic/trafficpbb\x06proto3"
+	"\x05route\x18\x06 \x01(\tR\x05route\x12\x1a\n" +
+	"\btimeline\x18\a \x03(\rR\btimelineB?Z=github.com/org/envoy-control-plane/internal/traffic/trafficpbb\x06proto3"
 
 var (
 	file_internal_traffic_trafficpb_traffic_proto_rawDescOnce sync.Once
@@ -1670,7 +1805,7 @@ func file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP() []byte {
 	return file_internal_traffic_trafficpb_traffic_proto_rawDescData
 }
 
-var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_internal_traffic_trafficpb_traffic_proto_goTypes = []any{
 	(*Query)(nil),         // 0: ecp.traffic.v1.Query
 	(*Selection)(nil),     // 1: ecp.traffic.v1.Selection
@@ -1680,41 +1815,46 @@ var file_internal_traffic_trafficpb_traffic_proto_goTypes = []any{
 	(*Period)(nil),        // 5: ecp.traffic.v1.Period
 	(*Fleet)(nil),         // 6: ecp.traffic.v1.Fleet
 	(*Row)(nil),           // 7: ecp.traffic.v1.Row
-	(*Hosts)(nil),         // 8: ecp.traffic.v1.Hosts
-	(*Agent)(nil),         // 9: ecp.traffic.v1.Agent
-	(*UnhealthyHost)(nil), // 10: ecp.traffic.v1.UnhealthyHost
-	(*RequestQuery)(nil),  // 11: ecp.traffic.v1.RequestQuery
-	(*RequestFilter)(nil), // 12: ecp.traffic.v1.RequestFilter
-	(*RequestCursor)(nil), // 13: ecp.traffic.v1.RequestCursor
-	(*RequestAnswer)(nil), // 14: ecp.traffic.v1.RequestAnswer
-	(*FleetRequests)(nil), // 15: ecp.traffic.v1.FleetRequests
-	(*Request)(nil),       // 16: ecp.traffic.v1.Request
-	(*RequestCount)(nil),  // 17: ecp.traffic.v1.RequestCount
-	nil,                   // 18: ecp.traffic.v1.RequestCursor.NodesEntry
+	(*Trend)(nil),         // 8: ecp.traffic.v1.Trend
+	(*Hosts)(nil),         // 9: ecp.traffic.v1.Hosts
+	(*Agent)(nil),         // 10: ecp.traffic.v1.Agent
+	(*UnhealthyHost)(nil), // 11: ecp.traffic.v1.UnhealthyHost
+	(*RequestQuery)(nil),  // 12: ecp.traffic.v1.RequestQuery
+	(*RequestFilter)(nil), // 13: ecp.traffic.v1.RequestFilter
+	(*RequestCursor)(nil), // 14: ecp.traffic.v1.RequestCursor
+	(*RequestAnswer)(nil), // 15: ecp.traffic.v1.RequestAnswer
+	(*FleetRequests)(nil), // 16: ecp.traffic.v1.FleetRequests
+	(*Request)(nil),       // 17: ecp.traffic.v1.Request
+	(*RequestCount)(nil),  // 18: ecp.traffic.v1.RequestCount
+	nil,                   // 19: ecp.traffic.v1.Fleet.UnhealthyEntry
+	nil,                   // 20: ecp.traffic.v1.RequestCursor.NodesEntry
 }
 var file_internal_traffic_trafficpb_traffic_proto_depIdxs = []int32{
 	1,  // 0: ecp.traffic.v1.Query.rows:type_name -> ecp.traffic.v1.Selection
-	11, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
+	12, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
 	3,  // 2: ecp.traffic.v1.Query.spans:type_name -> ecp.traffic.v1.Span
 	6,  // 3: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
-	9,  // 4: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
-	14, // 5: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
+	10, // 4: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
+	15, // 5: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
 	4,  // 6: ecp.traffic.v1.Answer.evidence:type_name -> ecp.traffic.v1.Evidence
 	5,  // 7: ecp.traffic.v1.Evidence.periods:type_name -> ecp.traffic.v1.Period
 	7,  // 8: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
-	8,  // 9: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
-	10, // 10: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
-	12, // 11: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
-	13, // 12: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
-	18, // 13: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
-	15, // 14: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
-	16, // 15: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
-	17, // 16: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	19, // 9: ecp.traffic.v1.Fleet.unhealthy:type_name -> ecp.traffic.v1.Fleet.UnhealthyEntry
+	9,  // 10: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
+	8,  // 11: ecp.traffic.v1.Row.trend:type_name -> ecp.traffic.v1.Trend
+	11, // 12: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
+	13, // 13: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
+	14, // 14: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
+	20, // 15: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
+	16, // 16: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
+	17, // 17: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
+	18, // 18: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
+	9,  // 19: ecp.traffic.v1.Fleet.UnhealthyEntry.value:type_name -> ecp.traffic.v1.Hosts
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_internal_traffic_trafficpb_traffic_proto_init() }
@@ -1728,7 +1868,7 @@ func file_internal_traffic_trafficpb_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_traffic_trafficpb_traffic_proto_rawDesc), len(file_internal_traffic_trafficpb_traffic_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

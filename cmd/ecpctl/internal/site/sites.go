@@ -19,10 +19,12 @@ import (
 const sitesHelp = `List the hostnames that the tenant's fleets serve, worst first, with their traffic, backends,
 certificates and protection. With HOST, show that site and the figures of each of its rules.
 
-HEALTH is failing if half of the requests get errors: 5xx, cut-off responses or gRPC server errors. It
-is degraded from 1% of errors, or if ten or more requests all get 4xx, and slow if half wait a second
-or more for the response headers. DETAIL gives the most frequent cause; "ecpctl logs" lists the
-requests. The exit code does not depend on health.`
+HEALTH is failing with an unusable certificate, without a healthy backend, or if half of the latest
+requests get errors: 5xx, cut-off responses or gRPC server errors. It is degraded from 1% of errors,
+with an unhealthy endpoint, or if ten or more requests all get a 4xx that no policy asked for. It is
+slow if half wait a second or more for the response headers. DETAIL gives the most frequent cause;
+"ecpctl logs" lists the requests. A failing HOST is shown with the last change before the failure, and
+the command that reverts it. The exit code does not depend on health.`
 
 // SitesCommand returns the command "ecpctl sites".
 func SitesCommand(env *cli.Env) *cobra.Command {
@@ -203,6 +205,15 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 			requests += ", slow " + share(&x.SlowPercent, x)
 		}
 		t.Row("Requests:", requests)
+	}
+	if c := s.LastChange; c != nil {
+		t.Row("Last change:", fmt.Sprintf("%s %s at %s%s", c.Kind, c.Name, cli.FormatTime(c.At), cli.Prefixed(": ", c.Detail)))
+		if c.Revert != "" {
+			t.Row("To revert:", cli.Advice(c.Revert))
+		}
+		if c.LaterRevisions > 0 {
+			t.Row("Warning:", "that also reverts "+cli.Plural(int(c.LaterRevisions), "later revision")+"; preview it with --dry-run")
+		}
 	}
 	if x.Partial != "" {
 		t.Row("Partial:", cli.Advice(x.Partial))

@@ -38,6 +38,15 @@ groups:
           summary: "{{ $labels.instance }} may be serving stale configuration to proxies"
           description: The node has not reached a quorum since it started, and is serving the last state on its disk.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/ServingStale.md
+      - alert: SiteFailing
+        # The range bridges a change of leader.
+        expr: max by (job, tenant, fleet, site) (max_over_time(ecp_site_failing[1m])) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ if $labels.site }}Site {{ $labels.site }} in fleet {{ $labels.fleet }} (tenant {{ $labels.tenant }}) is{{ else }}{{ $value }} more sites are{{ end }} down"
+          description: Visitors get errors or cannot connect. "ecpctl sites HOST" gives the cause, and the command that reverts the last change.
+          runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/SiteFailing.md
       - alert: EndpointsGone
         expr: max by (job, tenant, fleet) (ecp_fleet_emptied_clusters) > 0
         for: 2m

@@ -1,0 +1,102 @@
+package sitelist
+
+import (
+	"time"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
+)
+
+const (
+	// alarmErrors must arrive in at least alarmReports before traffic raises an alarm.
+	alarmErrors, alarmReports = 10 - half, 2
+	// missedSuccesses is the number of a site's usual successes that must be overdue.
+	missedSuccesses = 10
+)
+
+// Alarms decides which of a fleet's sites somebody must be told about. That needs more evidence than
+// their health, because strangers can add errors at will. The zero value is ready for use.
+type Alarms struct {
+	slot  int64             // of the timelines; 0 before the first update
+	sites map[string]*alarm // only those that have had requests
+}
+
+// alarm outlasts the nodes' history, so that only a success ends an outage.
+type alarm struct {
+	// seen never decreases, so that the requests of a node that was missing do not count again.
+	seen      traffic.Timeline
+	succeeded bool
+	// overdue is when the lack of further successes stops being chance. It is zero if they were too rare.
+	overdue time.Time
+	// errors and reports count from the last success.
+	errors  float64
+	reports int
+	raised  bool
+}
+
+// Update takes in the current traffic, and returns the hosts of the sites that are down.
+func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
+	slot, next := traffic.TimelineSlot(l.Now), make(map[string]*alarm, len(a.sites))
+	for _, site := range sites {
+		var x alarm
+		if old := a.sites[site.Host]; old != nil {
+			x = *old
+		}
+		t := l.trend(site, site.Statistics)
+		if a.slot == 0 && t.Succeeded && t.failing { // a new leader inherits the outage
+			x.overdue = l.Now
+		}
+		x.update(&t, int(slot-a.slot), l.Now)
+		if len(site.Statistics) == 0 && !t.failing { // such as a maintenance page, which has no successes
+			x.raised = false
+		}
+		if x != (alarm{}) {
+			next[site.Host] = new(x)
+		}
+		f := l.fault(site)
+		// In panic mode, Envoy uses unhealthy endpoints. A new site waits for its certificate.
+		excused := f.backend && t.Latest.Successes > 0 || f.pending && !x.succeeded
+		if x.raised || f.health == wire.TrafficFailing && !excused {
+			down = append(down, site.Host)
+		}
+	}
+	a.slot, a.sites = slot, next
+	return down
+}
+
+// update takes in a trend that is some slots newer than the last.
+func (x *alarm) update(t *trend, shift int, now time.Time) {
+	var added traffic.Outcomes
+	before, successes, busy := x.seen, 0., time.Duration(0)
+	for i, o := range t.Timeline {
+		var old traffic.Outcomes
+		if j := i - shift; j >= 0 && j < len(before) {
+			old = before[j]
+		}
+		x.seen[i] = traffic.Outcomes{Successes: max(o.Successes, old.Successes), Errors: max(o.Errors, old.Errors)}
+		added.Add(traffic.Outcomes{Successes: x.seen[i].Successes - old.Successes, Errors: x.seen[i].Errors - old.Errors})
+		if o.Successes > 0 {
+			successes, busy = successes+o.Successes, busy+traffic.MinWindow
+		}
+	}
+	unreachable := t.failing && t.log.Recent.Unreachable()
+	if added.Successes >= half {
+		x.succeeded, x.overdue = true, time.Time{}
+		if successes >= missedSuccesses-half {
+			x.overdue = now.Add(time.Duration(float64(busy) * missedSuccesses / successes))
+		}
+		if !unreachable || added.Errors < added.Successes {
+			x.errors, x.reports, x.raised = 0, 0, false
+			return
+		}
+	}
+	if added.Errors < half {
+		return
+	}
+	x.errors, x.reports = x.errors+added.Errors, x.reports+1
+	// Strangers can neither take a backend off the network nor stop other visitors' successes.
+	stopped := !now.Before(x.overdue) && now.Sub(x.overdue) < traffic.MaxWindow
+	proven := stopped || unreachable && (t.Succeeded || x.succeeded)
+	x.raised = x.raised || proven && t.failing && x.errors >= alarmErrors && x.reports >= alarmReports
+}

@@ -1,0 +1,98 @@
+package sitelist
+
+import (
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/requestlog"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// phase is a number of equal reports, ten seconds apart, and the state after the last of them.
+type phase struct {
+	reports               int
+	ok, failed, unhealthy float64 // the cluster has two hosts
+	unreachable, elected  bool
+	health                string
+	alarm                 bool
+}
+
+func TestHealthAndAlarmsOverTime(t *testing.T) {
+	working := phase{reports: 30, ok: 100, health: "healthy"}
+	for name, phases := range map[string][]phase{
+		"long outage": {
+			working,
+			{reports: 1, failed: 20, health: "failing"},
+			{reports: 1, failed: 20, health: "failing", alarm: true},
+			{reports: 100, failed: 20, health: "failing", alarm: true},
+			{reports: 2, failed: 20, elected: true, health: "failing", alarm: true},
+			{reports: 100, health: "idle", alarm: true},
+			{reports: 1, ok: 1, health: "healthy"},
+		},
+		"repair":                   {working, {reports: 30, failed: 100, health: "failing", alarm: true}, {reports: 1, ok: 9, health: "degraded"}},
+		"rare requests":            {working, {reports: 9, failed: 1, health: "failing"}, {reports: 1, failed: 1, health: "failing", alarm: true}},
+		"one burst":                {working, {reports: 1, failed: 500, health: "failing"}, {reports: 9, health: "failing"}},
+		"flood":                    {working, {reports: 60, ok: 1, failed: 9000, health: "failing"}},
+		"never worked":             {{reports: 60, failed: 50, unreachable: true, health: "failing"}},
+		"stranger on a quiet site": {{reports: 3, ok: 1, health: "healthy"}, {reports: 90, failed: 50, health: "failing"}},
+		"stranger at night":        {working, {reports: 60, health: "idle"}, {reports: 60, failed: 50, health: "failing"}},
+		"backend dies at night":    {working, {reports: 60, health: "idle"}, {reports: 2, failed: 5, unreachable: true, health: "failing", alarm: true}},
+		"health checks": {
+			{reports: 2, unhealthy: 1, health: "degraded"},
+			{reports: 1, unhealthy: 2, health: "failing", alarm: true},
+			{reports: 1, unhealthy: 2, ok: 5, health: "failing"},
+			{reports: 1, health: "healthy"},
+		},
+	} {
+		store, now, alarms := traffic.NewStore(prometheus.NewRegistry()), time.Unix(1_800_000_007, 0), Alarms{}
+		stream, ok, failed := store.Open("", "f", "p"), 0., 0.
+		site := &explain.Site{Host: "h", Rules: []*wire.SiteRule{{}}, Statistics: []string{"r"}, Clusters: []string{"c"}}
+		for i, p := range phases {
+			if p.elected {
+				alarms = Alarms{}
+			}
+			var health string
+			var alarm bool
+			for range p.reports {
+				now, ok, failed = now.Add(10*time.Second), ok+p.ok, failed+p.failed
+				stream.Add([]traffic.Sample{
+					{Kind: traffic.Route, Name: []byte("r"), Metric: traffic.Responses2xx, Value: ok},
+					{Kind: traffic.Route, Name: []byte("r"), Metric: traffic.Responses5xx, Value: failed},
+					{Name: []byte("c"), Metric: traffic.TotalHosts, Value: 2},
+					{Name: []byte("c"), Metric: traffic.HealthyHosts, Value: 2 - p.unhealthy},
+				}, 0, now)
+				l := liveAt(store, now, p.unreachable)
+				alarms.Update(l, []*explain.Site{site}) // the leader sees each report twice
+				health, alarm = l.Site(site).Health, len(alarms.Update(l, []*explain.Site{site})) > 0
+				if alarm && !p.alarm || len(l.Order([]*explain.Site{site})[rank(health)]) != 1 {
+					t.Fatalf("%s, phase %d: a false alarm, or the wrong order", name, i)
+				}
+			}
+			if health != p.health || alarm != p.alarm {
+				t.Errorf("%s, phase %d: %s, alarm %t", name, i, health, alarm)
+			}
+		}
+	}
+}
+
+func liveAt(store *traffic.Store, now time.Time, unreachable bool) *Live {
+	answers := []*trafficpb.Answer{{Fleets: store.Answer(&trafficpb.Query{
+		Fleets: []string{"f"}, TimelineSlot: traffic.TimelineSlot(now),
+		Rows: &trafficpb.Selection{Routes: true, WindowMs: traffic.MaxWindow.Milliseconds()},
+	}, now)}}
+	if unreachable {
+		counts := []*trafficpb.RequestCount{{Site: "h", Cause: wire.CauseConnectFailed, Effect: 1, Count: 1, Timeline: []uint32{1}}}
+		answers[0].Requests = &trafficpb.RequestAnswer{Fleets: []*trafficpb.FleetRequests{{Name: "f", Counts: counts}}}
+	}
+	return &Live{
+		Now: now, Routes: traffic.MergeRoutes(answers)["f"], Log: requestlog.Summarize(answers)["f"],
+		Revision: fsm.NewRevision(&fsmpb.Revision{}, nil), StatName: func(name string, _ []byte) string { return name },
+	}
+}

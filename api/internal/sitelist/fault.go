@@ -1,0 +1,83 @@
+package sitelist
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/explain"
+)
+
+// fault is ill health that needs no request to show. The zero value means that there is none.
+type fault struct {
+	health, reason string
+	// backend is set if the backends are the cause, and pending if a certificate is yet to come.
+	backend, pending bool
+}
+
+// worsen returns the worse of the fault's health and another.
+func (f fault) worsen(health string) string {
+	if f.health != "" && rank(f.health) < rank(health) {
+		return f.health
+	}
+	return health
+}
+
+func (f fault) addTo(x *wire.SiteTraffic) {
+	if f.reason != "" && x.Reason != "" {
+		f.reason += "; "
+	}
+	x.Health, x.Reason = f.worsen(x.Health), f.reason+x.Reason
+}
+
+func (l *Live) fault(site *explain.Site) fault {
+	if problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, l.Now); problem != "" {
+		return fault{health: wire.TrafficFailing, reason: problem, pending: pending}
+	}
+	for _, name := range site.Credentials {
+		// The figures cannot tell these 401s from wrong passwords.
+		if secret, ok := l.State.Secret(l.Tenant, name); !ok || !fsm.Serves(secret, l.Fleet) {
+			return fault{health: wire.TrafficFailing, reason: fmt.Sprintf("the fleet has no secret %s, so its users cannot log in", name)}
+		}
+	}
+	return l.backendFault(site.Clusters)
+}
+
+// backendFault is failing if no cluster has a healthy endpoint on most proxies, and degraded if some
+// endpoint is unhealthy.
+func (l *Live) backendFault(clusters []string) fault {
+	down, reason := 0, ""
+	for _, name := range clusters {
+		cluster, _ := l.Revision.Resource(fsm.TypeCluster, name)
+		if service := l.emptyService(cluster); service != "" {
+			down, reason = down+1, "service "+service+" has no endpoints"
+		} else if h := l.Routes.Unhealthy[l.StatName(name, cluster.GetBody())]; h != nil {
+			reason = cmp.Or(reason, fmt.Sprintf("%d of %d endpoints of %s are unhealthy", h.Total-h.Healthy, h.Total, name))
+			if 2*int(h.ProxiesWithNone) > l.Routes.Reporting {
+				down++
+			}
+		}
+	}
+	switch {
+	case reason == "":
+		return fault{}
+	case down == len(clusters):
+		return fault{health: wire.TrafficFailing, reason: "no healthy backend: " + reason, backend: true}
+	}
+	return fault{health: wire.TrafficDegraded, reason: reason, backend: true}
+}
+
+// emptyService returns a cluster's service if its list of endpoints is empty. A missing list proves
+// nothing, because proxies keep the endpoints of a deleted service.
+func (l *Live) emptyService(cluster *fsmpb.Resource) string {
+	for _, ref := range cluster.GetReferences() {
+		if ref.GetKind() == fsmpb.Reference_ENDPOINTS && ref.GetOurs() {
+			if e, ok := l.State.Endpoints(l.Tenant, ref.GetName()); ok && !fsm.HasEndpoints(e.GetBody()) {
+				return ref.GetName()
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,110 @@
+package traffic
+
+import (
+	"time"
+
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// Outcomes counts the requests that show whether a site works. A 4xx shows neither.
+type Outcomes struct {
+	// Successes are responses below 400.
+	Successes, Errors float64
+	// Masked are those of the Successes that the request log knows to be errors, as with gRPC.
+	Masked float64
+}
+
+// Add adds other to o.
+func (o *Outcomes) Add(other Outcomes) {
+	o.Successes, o.Errors, o.Masked = o.Successes+other.Successes, o.Errors+other.Errors, o.Masked+other.Masked
+}
+
+// Net returns the successes and errors, with the masked errors among the latter.
+func (o *Outcomes) Net() (successes, errors float64) {
+	return max(0, o.Successes-o.Masked), o.Errors + o.Masked
+}
+
+// Timeline has the outcomes in each slot of the history, newest first.
+type Timeline [slots]Outcomes
+
+// TimelineSlot returns the Query.timeline_slot of timelines that end now.
+func TimelineSlot(now time.Time) int64 { return slotAt(now) }
+
+// Trend is the course of some routes' responses.
+type Trend struct {
+	Timeline
+	// Latest sums each proxy's latest report.
+	Latest Outcomes
+	// Succeeded is set if a proxy has counted a success, however long ago.
+	Succeeded bool
+}
+
+func (a *amounts) successes() float32 {
+	return float32(a.sum(Responses1xx, Responses2xx, Responses3xx))
+}
+
+// addTrends adds what the health of sites needs to an answer about routes.
+func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	trends, unhealthy := make(map[*row]*trafficpb.Trend, len(out.Rows)), map[*row]*trafficpb.Hosts{}
+	for _, encoded := range out.Rows {
+		r := f.rows[Route][encoded.Name]
+		if r == nil || r.history == nil { // swept in the meantime
+			continue
+		}
+		values := make([]float32, 2*slots)
+		encoded.Trend = &trafficpb.Trend{Successes: values[:slots], Errors: values[slots:]}
+		trends[r] = encoded.Trend
+		for i := range r.history {
+			x := &r.history[i]
+			if age := slot - x.number; age >= 0 && age < slots {
+				values[age], values[slots+age] = x.successes(), x.counters[Responses5xx]
+			}
+		}
+	}
+	for s := range f.streams {
+		if !s.current(now) {
+			continue
+		}
+		out.IntervalSeconds = max(out.IntervalSeconds, s.interval.Seconds())
+		for r, x := range s.series {
+			if t := trends[r]; t != nil {
+				t.LatestSuccesses, t.LatestErrors = t.LatestSuccesses+x.successes(), t.LatestErrors+x.counters[Responses5xx]
+				t.Succeeded = t.Succeeded || x.totals[Responses2xx] > 0 || x.totals[Responses3xx] > 0
+			} else if x.report == s.reports && x.hosts.anyUnhealthy() {
+				view := &trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected(), ProxiesWithNone: 1 - min(x.hosts.healthy, 1)}
+				unhealthy[r] = worseHosts(unhealthy[r], view)
+			}
+		}
+	}
+	out.Unhealthy = map[string]*trafficpb.Hosts{}
+	for name, r := range f.rows[Cluster] {
+		if h := unhealthy[r]; h != nil {
+			out.Unhealthy[name] = h
+		}
+	}
+}
+
+// worseHosts merges a, which may be nil, into b.
+func worseHosts(a, b *trafficpb.Hosts) *trafficpb.Hosts {
+	if a != nil && a.Healthy < b.Healthy {
+		b.Healthy, b.Total = a.Healthy, a.Total
+	}
+	b.ProxiesWithNone += a.GetProxiesWithNone()
+	return b
+}
+
+// Trend sums the named routes. It lacks the proxies of nodes that are too old to send trends.
+func (r *Routes) Trend(names []string) (out Trend) {
+	for _, name := range names {
+		for _, t := range r.trends[name] {
+			for i := range min(len(out.Timeline), len(t.GetSuccesses()), len(t.GetErrors())) {
+				out.Timeline[i].Add(Outcomes{Successes: float64(t.Successes[i]), Errors: float64(t.Errors[i])})
+			}
+			out.Latest.Add(Outcomes{Successes: float64(t.GetLatestSuccesses()), Errors: float64(t.GetLatestErrors())})
+			out.Succeeded = out.Succeeded || t.GetSucceeded()
+		}
+	}
+	return out
+}
