@@ -127,7 +127,7 @@ func TestHangingProgram(t *testing.T) {
 	s := runSet(t, o, time.Second)
 	s.rolledOut(t)
 	p := s.pod(0)
-	pid, began := p.process(), time.Now()
+	pid := p.process()
 	if err := p.signal(19); err != nil {
 		t.Fatal(err)
 	}
@@ -135,14 +135,15 @@ func TestHangingProgram(t *testing.T) {
 	if faults, restarts := s.taken(); len(faults) != 0 || len(restarts) != 1 || !strings.Contains(restarts[0], "liveness") {
 		t.Errorf("restarts: %q, faults: %q", restarts, faults)
 	}
-	if took := time.Since(began); took < 2*time.Second {
-		t.Errorf("it was killed after %s, before the end of its grace period", took)
-	}
 	if err := p.signal(19); err != nil {
 		t.Fatal(err)
 	}
+	removed := time.Now()
 	p.remove(p.grace())
 	<-p.gone
+	if took := time.Since(removed); took < 2*time.Second {
+		t.Errorf("it was killed %s after its removal, before the end of its grace period", took)
+	}
 	if faults, _ := s.taken(); len(faults) != 1 || !strings.Contains(faults[0], "killed: it had not ended after 2s") {
 		t.Errorf("faults: %q", faults)
 	}
