@@ -95,7 +95,7 @@ function Sites({ fleet, r }: { fleet: Fleet; r: Rollout }) {
     <>
       <p>Site check: <Badge state={check.result} />{!check.findings && <small> {check.detail}</small>}</p>
       {check.findings && <ul>{check.findings.map((f) => <li><Badge state={f.result} /> <b>{f.site}</b> <code>{f.rule}</code>: {f.detail}</li>)}</ul>}
-      {check.findings && r.state !== "Degraded" && <Command text={`ecpctl rollout undo --fleet ${word(fleet.name)} --to ${check.last_good ?? r.from}`} />}
+      {check.findings && r.state !== "Degraded" && <Command text={`ecpctl rollout undo --fleet ${word(fleet.name)} --to ${check.last_good ?? r.from} --tenant ${word(fleet.tenant)}`} />}
     </>
   );
 }

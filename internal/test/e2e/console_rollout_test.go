@@ -42,6 +42,7 @@ func TestConsoleRollout(t *testing.T) {
 	p.sees("3 synced", "Healthy")
 
 	p.approve()
+	p.showFinding()
 	p.refuseUndo()
 	p.promoteAndAbort()
 	p.undo()
@@ -115,6 +116,21 @@ func (p *rolloutPage) approve() {
 	p.sees("Step 2 is waiting for approval", "Approval completes the rollout")
 	p.press("Approve")
 	p.wantRollout(3, 2, wire.RolloutHealthy)
+}
+
+// showFinding adds a finding to the responses about revision 3, since these proxies have no traffic.
+func (p *rolloutPage) showFinding() {
+	p.sees("Site check:", "unknown")
+	p.does("add a finding", `(() => {
+		const real = window.realFetch = fetch, findings = [{site: "shop.test", rule: "`+markup+`", result: "broken", detail: "no successes"}];
+		window.fetch = async (url, init) => !/(edge|rollout)(\?.*)?$/.test(url) || /events/.test(url) ? real(url, init) :
+			Response.json({...await (await real(url, init)).json(), site_finding: "broken", site_check: {result: "broken", last_good: 1, findings}});
+		return "";
+	})()`)
+	put(p.t, p.fleet, `{}`) // makes the page reload its data
+	p.sees("Healthy, site broken", "shop.test "+markup+": no successes", "rollout undo --fleet edge --to 1")
+	p.accessible()
+	p.does("remove the finding", `(window.fetch = realFetch, "")`)
 }
 
 // refuseUndo does not undo revision 4, which is a rollback.
