@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
 const (
@@ -34,6 +35,8 @@ type Deps struct {
 	State func() *fsm.State
 	// Proxies counts a fleet's proxies on this node, and those of them that may send entries.
 	Proxies func(tenant, fleet string) (reporting, connected int)
+	// Journal also counts the entries. It may be nil.
+	Journal *journal.Journal
 }
 
 // Store holds one node's share of the request log. It is safe for concurrent use.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
 const (
@@ -137,6 +139,7 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 		return fmt.Errorf("fleet %q has been deleted", st.key.fleet)
 	}
 	var r reader
+	var evidence []journal.Count
 	r.each(message, func(b []byte) {
 		entries++
 		x := r.record(b)
@@ -149,6 +152,7 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 		known.blamePolicy(e)
 		o.effect = known.explainIntended(e, o.effect)
 		o.cause, o.reason = e.Cause, e.Reason
+		evidence = appendEvidence(evidence, e, o)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if e.Site != "" {
@@ -157,6 +161,8 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 		e.Arrival = s.advance(now)
 		s.push(st.fleet, e)
 	}, httpLogs, logEntry)
+	source := journal.Source{Journal: s.deps.Journal, Tenant: st.key.tenant, Fleet: st.key.fleet, Proxy: st.proxy}
+	source.Log(evidence, now)
 	st.debt, st.idleSince = max(0, entries*minEntryCost-len(message)), time.Now()
 	s.metrics.received.Add(float64(entries))
 	s.metrics.read.Add(float64(len(message)))

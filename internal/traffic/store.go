@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
 const (
@@ -30,7 +32,7 @@ const (
 	smallTenant = 1. / 32
 
 	// Approximate sizes, including map entries. A row's name is extra.
-	rowBytes, historyBytes, seriesBytes = 160, 2304, 448
+	rowBytes, historyBytes, seriesBytes = 176, 2304, 448
 
 	slots = int64(MaxWindow/MinWindow) + 1
 	// maxGap is the longest time between two reports of a stream. Envoy allows at most five minutes.
@@ -39,6 +41,9 @@ const (
 
 // Store holds one node's share of the live traffic. It is safe for concurrent use.
 type Store struct {
+	// Journal also gets the responses of routes. Set it before the first call of Open.
+	Journal *journal.Journal
+
 	limit, fleetLimit int64
 	bytes             atomic.Int64
 	nextSweep         atomic.Int64 // nanoseconds since the Unix epoch
@@ -71,6 +76,7 @@ type fleet struct {
 
 // row is a cluster, listener or route, shared by all of a fleet's streams.
 type row struct {
+	name            string
 	seen, lastError time.Time
 	history         *[slots]slot // nil until there is traffic
 	// hosts is the latest count from a proxy that sees no unhealthy host. Keeping it here means that
@@ -128,6 +134,7 @@ func (s *Store) Open(tenantName, fleetName, proxy string) *Stream {
 		s.fleets[key] = f
 	}
 	stream := &Stream{fleet: f, proxy: proxy, series: map[*row]*series{}}
+	stream.journal = journal.Source{Journal: s.Journal, Tenant: tenantName, Fleet: fleetName, Proxy: proxy}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.streams[stream] = struct{}{}

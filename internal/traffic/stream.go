@@ -5,6 +5,8 @@ import (
 	"math"
 	"time"
 	"unicode/utf8"
+
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
 // lateness is how long after its second missed report an open stream stops being current.
@@ -15,6 +17,10 @@ type Stream struct {
 	fleet  *fleet
 	proxy  string
 	series map[*row]*series
+
+	journal journal.Source
+	// responses collects the counts for the journal during Add.
+	responses []journal.Count
 
 	reports  int           // so far
 	at       time.Time     // arrival of the latest report
@@ -73,7 +79,8 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 	s.fleet.store.sweep(now)
 	s.fleet.mu.Lock()
 	defer s.fleet.mu.Unlock()
-	if s.reports > 0 && (stamp != 0 && stamp == s.stamp || stamp == 0 && !now.After(s.at)) {
+	continued := s.reports > 0 && (stamp != 0 && stamp == s.stamp || stamp == 0 && !now.After(s.at))
+	if continued {
 		s.batched = true
 	} else {
 		s.beginReport(stamp, now)
@@ -106,6 +113,11 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 			s.recoverRestarts(s.fleet.rows[x.Kind][string(x.Name)])
 		}
 	}
+	s.journal.Report(journal.Message{
+		Interval: s.interval, Counts: s.responses, Continued: continued,
+		Incomplete: s.lossyRoutes || s.batched && s.reports <= 2,
+	}, now)
+	s.responses = nil
 }
 
 // Close ends the stream. Its latest report stays current while the proxy reconnects.
@@ -204,8 +216,8 @@ func (s *Stream) row(x *Sample) *row {
 		if !utf8.Valid(x.Name) || !s.reserveRow(x.Name, x.Kind == Route) {
 			return nil
 		}
-		r = &row{route: x.Kind == Route}
-		rows[string(x.Name)] = r
+		r = &row{name: string(x.Name), route: x.Kind == Route}
+		rows[r.name] = r
 	}
 	r.seen = s.at
 	return r
@@ -311,6 +323,10 @@ func (s *Stream) count(r *row, x *series, m Metric, n float64) {
 		return
 	}
 	x.counters[m] += float32(n)
+	if r.route && m <= Responses5xx {
+		outcomes := [...]journal.Outcome{Responses4xx: journal.ClientError, Responses5xx: journal.ServerError}
+		s.responses = append(s.responses, journal.Count{Name: r.name, Outcome: outcomes[m], N: float32(n)})
+	}
 	s.spread(r, func(a *amounts, share float64) { a.counters[m] += float32(n * share) })
 	if m == Responses5xx || m == ConnectFailures || m == NoHealthyUpstream || m == NoCluster || m == GRPCErrors {
 		r.lastError = s.at

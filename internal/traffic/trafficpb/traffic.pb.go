@@ -343,8 +343,10 @@ type Evidence struct {
 	Periods []*Period              `protobuf:"bytes,1,rep,name=periods,proto3" json:"periods,omitempty"`
 	// The most frequent reason of the logged failures.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Some proxy that runs one of the revisions has not sent a report that counts yet.
-	Waiting       bool `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// The reporting proxies that run one of the revisions, and those of them whose latest report is
+	// left out.
+	Proxies       uint32 `protobuf:"varint,3,opt,name=proxies,proto3" json:"proxies,omitempty"`
+	Waiting       uint32 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,11 +395,18 @@ func (x *Evidence) GetReason() string {
 	return ""
 }
 
-func (x *Evidence) GetWaiting() bool {
+func (x *Evidence) GetProxies() uint32 {
+	if x != nil {
+		return x.Proxies
+	}
+	return 0
+}
+
+func (x *Evidence) GetWaiting() uint32 {
 	if x != nil {
 		return x.Waiting
 	}
-	return false
+	return 0
 }
 
 // Period sums reports that began at about the same time, or log entries.
@@ -1667,11 +1676,12 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x14\n" +
 	"\x05names\x18\x03 \x03(\tR\x05names\x12\x1c\n" +
 	"\n" +
-	"max_age_ms\x18\x04 \x01(\x03R\bmaxAgeMs\"n\n" +
+	"max_age_ms\x18\x04 \x01(\x03R\bmaxAgeMs\"\x88\x01\n" +
 	"\bEvidence\x120\n" +
 	"\aperiods\x18\x01 \x03(\v2\x16.ecp.traffic.v1.PeriodR\aperiods\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\awaiting\x18\x03 \x01(\bR\awaiting\"\x85\x01\n" +
+	"\aproxies\x18\x03 \x01(\rR\aproxies\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\rR\awaiting\"\x85\x01\n" +
 	"\x06Period\x12 \n" +
 	"\fstart_age_ms\x18\x01 \x01(\x03R\n" +
 	"startAgeMs\x12\x1c\n" +

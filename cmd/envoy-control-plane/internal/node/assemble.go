@@ -23,6 +23,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
+	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 	"github.com/org/envoy-control-plane/xds"
 )
@@ -41,8 +43,9 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 		restoreSigner = nil
 	}
 	s.traffic = traffic.NewStore(s.registry)
+	s.traffic.Journal = journal.New(lateCluster{s}.State, s.registry)
 	s.requests = requestlog.NewStore(requestlog.Deps{
-		Node: c.NodeID, Registry: s.registry, State: lateCluster{s}.State,
+		Node: c.NodeID, Registry: s.registry, State: lateCluster{s}.State, Journal: s.traffic.Journal,
 		Proxies: func(tenant, fleet string) (int, int) { return s.xds.RequestLogProxies(tenant, fleet) },
 	})
 	var err error
@@ -71,6 +74,8 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	if err != nil {
 		return nil, err
 	}
+	s.siteCheck = sitecheck.New(log.With("part", "rollouts"), s.cluster)
+	s.rollouts.BeforeStable = s.siteCheck
 	metrics.RegisterNode(s.registry, c, s.warnings, s.cluster)
 	if c.BackupTarget != nil {
 		s.backup = backup.New(backup.Config{
@@ -168,6 +173,7 @@ func (s *server) answerTraffic(q *trafficpb.Query) *trafficpb.Answer {
 	now := time.Now()
 	return &trafficpb.Answer{
 		Fleets: s.traffic.Answer(q, now), Agents: s.agents.UnhealthyHosts(q, now), Requests: s.requests.Answer(q, now),
+		Evidence: s.traffic.Journal.Answer(q, now),
 	}
 }
 

@@ -34,6 +34,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/keys/reseal"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 	"github.com/org/envoy-control-plane/xds"
 )
 
@@ -70,10 +71,11 @@ type server struct {
 
 	xdsAddresses atomic.Pointer[map[string]string] // by node ID; see watchAddresses
 
-	guard    *outbound.Guard
-	rollouts *rollout.Driver
-	renewals *certificates.Renewer
-	sources  *sources.Driver
+	guard     *outbound.Guard
+	rollouts  *rollout.Driver
+	siteCheck *sitecheck.Checker
+	renewals  *certificates.Renewer
+	sources   *sources.Driver
 }
 
 // run runs the node until ctx ends or a part fails, and then stops all parts in
@@ -169,6 +171,7 @@ func (s *server) startLeaderJobs() {
 	resealer := &reseal.Resealer{Cluster: s.cluster, Keys: s.cfg.Keys, Log: s.log.With("part", "resealing")}
 	s.group.start(stageLeaderJobs, "reaper", s.reaper.Run)
 	s.group.start(stageLeaderJobs, "rollouts", s.rollouts.Run)
+	s.group.start(stageLeaderJobs, "site check", s.siteCheck.Run)
 	s.group.start(stageLeaderJobs, "upgrades", upgrades.Run)
 	s.group.start(stageLeaderJobs, "renewals", s.renewals.Run)
 	s.group.start(stageLeaderJobs, "sources", s.sources.Run)

@@ -1,0 +1,174 @@
+// Package sitecheck finds the changes that break a site. The leader compares each rule that a rollout
+// changes (package impact) with the same rule's earlier traffic (package journal), so one proxy is
+// enough, and delivery never waits.
+//
+// A false rollback is worse than a missed one. So failures alone never decide, and missing evidence
+// counts in favour of the change. Only the verdict enters the Raft log.
+package sitecheck
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+	"github.com/org/envoy-control-plane/internal/wait"
+)
+
+const (
+	interval = time.Second
+	// maxConcurrent is the number of fleets that are evaluated at the same time.
+	maxConcurrent = 64
+)
+
+// Cluster is the part of cluster.Node that a Checker uses.
+type Cluster interface {
+	WhileLeading(ctx context.Context, do func(ctx context.Context, term uint64) error) error
+	State() *fsm.State
+	Gather(ctx context.Context, q *fsmpb.Query) (answers []*fsmpb.Answer, failed map[string]error)
+	GatherTraffic(ctx context.Context, q *trafficpb.Query) (answers []*trafficpb.Answer, failed map[string]error)
+	Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error)
+}
+
+// Checker checks the rollouts of all fleets while its node leads.
+type Checker struct {
+	log     *slog.Logger
+	cluster Cluster
+
+	mu      sync.Mutex
+	watches map[fleetKey]*watch // of the fleets with an unstable revision
+}
+
+type fleetKey struct{ tenant, fleet string }
+
+type watch struct {
+	mu      sync.Mutex // held during an evaluation
+	lineage lineage
+	checks  map[checkKey]*check
+}
+
+// checkKey includes the rollout's start, because a restore reuses revision numbers.
+type checkKey struct {
+	revision uint64
+	started  int64
+}
+
+// New returns a Checker.
+func New(log *slog.Logger, c Cluster) *Checker {
+	return &Checker{log: log, cluster: c, watches: map[fleetKey]*watch{}}
+}
+
+// Run checks rollouts whenever the node leads, until ctx ends.
+func (c *Checker) Run(ctx context.Context) error {
+	return c.cluster.WhileLeading(ctx, func(ctx context.Context, _ uint64) error {
+		defer c.forget()
+		var working sync.WaitGroup
+		defer working.Wait()
+		slots := make(chan struct{}, maxConcurrent)
+		for wait.Sleep(ctx, interval) {
+			for key := range c.unstableFleets() {
+				w := c.watch(key)
+				if !w.mu.TryLock() {
+					continue // a slow fleet does not delay the others
+				}
+				slots <- struct{}{}
+				working.Go(func() {
+					defer w.mu.Unlock()
+					c.evaluate(ctx, key, w, 0)
+					<-slots
+				})
+			}
+		}
+		return nil
+	})
+}
+
+// Conclude ends the checks up to a revision that is about to become stable.
+func (c *Checker) Conclude(ctx context.Context, tenant, fleet string, revision uint64) {
+	key := fleetKey{tenant, fleet}
+	w := c.watch(key)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c.evaluate(ctx, key, w, revision)
+}
+
+// unstableFleets also forgets all other fleets.
+func (c *Checker) unstableFleets() map[fleetKey]bool {
+	st, unstable := c.cluster.State(), map[fleetKey]bool{}
+	for t := range st.Tenants("") {
+		for f := range st.Fleets(t.Name, "") {
+			if f.GetProof().GetUnprovedSince() > 0 {
+				unstable[fleetKey{f.Tenant, f.Name}] = true
+			}
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.watches, func(key fleetKey, _ *watch) bool { return !unstable[key] })
+	return unstable
+}
+
+func (c *Checker) watch(key fleetKey) *watch {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.watches[key] == nil {
+		c.watches[key] = &watch{}
+	}
+	return c.watches[key]
+}
+
+func (c *Checker) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.watches)
+}
+
+// evaluate proposes the verdicts that are due, which includes all up to the revision final.
+func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final uint64) {
+	st := c.cluster.State()
+	f, _ := st.Fleet(key.tenant, key.fleet)
+	held := st.HeldRollout(key.tenant, key.fleet)
+	rollouts := slices.DeleteFunc(slices.Collect(st.Rollouts(key.tenant, key.fleet)), func(r *fsmpb.Rollout) bool {
+		return r != held && (r.Sites == nil || r.Sites.Result != fsmpb.SiteCheck_PENDING || r.Waits)
+	})
+	if len(rollouts) == 0 || st.ReadOnly() != nil {
+		return
+	}
+	earlier := w.checks
+	w.lineage, w.checks = lineageOf(st, f, w.lineage), map[checkKey]*check{}
+	var verdicts []*fsmpb.RolloutVerdict
+	for _, r := range slices.Backward(rollouts) {
+		id := checkKey{r.To, r.StartedAt}
+		w.checks[id] = cmp.Or(earlier[id], &check{})
+		e := evaluation{
+			check: w.checks[id], cluster: c.cluster, state: st, fleet: f, rollout: r, lineage: w.lineage, index: w.lineage.index(r.To),
+		}
+		var v *fsmpb.RolloutVerdict
+		if r == held {
+			v = e.release()
+		} else {
+			v = e.verdict(ctx, r.To <= final)
+		}
+		if v == nil {
+			continue
+		}
+		v.Tenant, v.Fleet, v.To, v.Newest = f.Tenant, f.Name, r.To, f.Revision
+		verdicts = append(verdicts, v)
+		if r != held && v.Sites.Result >= fsmpb.SiteCheck_SUSPECT {
+			c.log.Warn("a site has lost its successes after a change", "tenant", f.Tenant, "fleet", f.Name, "revision", r.To, "reason", v.Sites.Detail)
+		}
+	}
+	if len(verdicts) == 0 || ctx.Err() != nil {
+		return
+	}
+	op := &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: verdicts}}
+	if _, err := c.cluster.Propose(ctx, &fsmpb.Command{By: "rollout", Op: op}); err != nil {
+		c.log.Debug("cannot record a site check yet", "tenant", f.Tenant, "fleet", f.Name, "error", err)
+	}
+}

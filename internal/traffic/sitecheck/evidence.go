@@ -1,0 +1,119 @@
+package sitecheck
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// tally sums a rule's requests over some time.
+//
+// The statistics give the quantities, and the log only says how they divide. So it does not matter
+// that the log arrives earlier, or that only some proxies send one.
+type tally struct {
+	counts                [journal.Outcomes]float64
+	seconds, proxySeconds float64
+}
+
+// sum adds up the reports that began at most maxAgeMs ago, and the log entries of the same time.
+func sum(periods []*trafficpb.Period, maxAgeMs int64) (t tally) {
+	add := func(p *trafficpb.Period, weight float64) {
+		for i, n := range p.Counts[:min(len(p.Counts), len(t.counts))] {
+			t.counts[i] += weight * float64(n)
+		}
+	}
+	start, end := int64(0), maxAgeMs
+	for _, p := range periods {
+		if p.ProxySeconds > 0 && p.StartAgeMs <= maxAgeMs {
+			add(p, 1)
+			t.proxySeconds += float64(p.ProxySeconds)
+			start, end = max(start, p.StartAgeMs), min(end, p.EndAgeMs)
+		}
+	}
+	for _, p := range periods {
+		if overlap := min(start, p.StartAgeMs) - max(end, p.EndAgeMs); p.ProxySeconds == 0 && overlap > 0 {
+			add(p, float64(overlap)/float64(p.StartAgeMs-p.EndAgeMs))
+		}
+	}
+	t.seconds = float64(max(0, start-end)) / 1000
+	return t
+}
+
+// total adds up all periods.
+func total(e *trafficpb.Evidence) tally {
+	t := sum(e.Periods, math.MaxInt64)
+	if logged := float64(e.Proxies) * t.seconds; logged > t.proxySeconds {
+		// The reports are staggered, so they cover less time than the log.
+		t.counts[journal.Hidden] *= t.proxySeconds / logged
+	}
+	return t
+}
+
+func (t *tally) requests() float64 {
+	return t.counts[journal.Success] + t.counts[journal.ClientError] + t.counts[journal.ServerError]
+}
+
+func (t *tally) hidden() float64    { return min(t.counts[journal.Hidden], t.counts[journal.Success]) }
+func (t *tally) successes() float64 { return t.counts[journal.Success] - t.hidden() }
+func (t *tally) errors() float64    { return t.counts[journal.ServerError] + t.hidden() }
+
+// part estimates how many requests of a status class had one logged outcome rather than the other.
+func (t *tally) part(class, one, other journal.Outcome) float64 {
+	if t.counts[one] == 0 {
+		return 0
+	}
+	return t.counts[class] * t.counts[one] / (t.counts[one] + t.counts[other])
+}
+
+// baseline is a rule's traffic before a change.
+type baseline struct {
+	tally
+
+	// gap is the longest time without a success, in seconds.
+	gap float64
+}
+
+// baselineOf returns the latest stretch of steady successes, or nil if there is none or the rule was
+// already failing. It prefers a minute, because rates change.
+func baselineOf(periods []*trafficpb.Period) (b *baseline) {
+	slices.SortFunc(periods, func(a, b *trafficpb.Period) int { return cmp.Compare(a.StartAgeMs, b.StartAgeMs) })
+	for _, p := range periods {
+		if p.ProxySeconds == 0 || len(p.Counts) == 0 {
+			continue
+		}
+		t := sum(periods, p.StartAgeMs)
+		if t.successes() >= minRequests && t.successes() >= steadyShare*(t.successes()+t.errors()) {
+			b = &baseline{tally: t}
+		}
+		if b != nil && t.seconds >= baselineSeconds || t.errors() >= minRequests && t.errors() > t.successes() {
+			break
+		}
+	}
+	if b != nil {
+		b.gap = longestGap(periods)
+	}
+	return b
+}
+
+// longestGap returns the most seconds since the first success for which proxies reported none.
+func longestGap(periods []*trafficpb.Period) (longest float64) {
+	var seconds [journal.Retention / 1e9]struct{ reported, succeeded bool }
+	for _, p := range periods {
+		for age := max(0, p.EndAgeMs/1000); p.ProxySeconds > 0 && age < min(p.StartAgeMs/1000, int64(len(seconds))); age++ {
+			s := &seconds[age]
+			s.reported, s.succeeded = true, s.succeeded || len(p.Counts) > 0 && p.Counts[journal.Success] > 0
+		}
+	}
+	gap := 0.
+	for _, s := range seconds {
+		if s.succeeded {
+			longest, gap = max(longest, gap), 0
+		} else if s.reported {
+			gap++
+		}
+	}
+	return longest
+}

@@ -1,0 +1,119 @@
+package sitecheck
+
+import (
+	"fmt"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/impact"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// TestSimulation shows the effect of these numbers.
+const (
+	// A baseline needs minRequests successes, which must be steadyShare of its requests.
+	minRequests     = 10
+	steadyShare     = 0.9
+	baselineSeconds = 60
+	// minUnreachable is lower than minRequests, because no visitor can make a backend unreachable.
+	minUnreachable = 5
+	// minHidden is higher, because the successes are then the difference of two inexact counts.
+	minHidden = 50
+	// strayShare of the requests may succeed in a broken rule, such as slow ones to the old backend.
+	strayShare = 0.02
+	// collapsedShare of the expected successes make a rule suspect.
+	collapsedShare = 0.1
+	// Failures count only beyond noiseFactor times the earlier failures of the whole fleet, since
+	// those may all have been on the canary.
+	noiseFactor = 3
+)
+
+// comparison is a rule's traffic after a change, beside its baseline.
+type comparison struct {
+	tally
+
+	before  *baseline
+	aspects impact.Aspect
+	// measured is false for a rule that no longer has statistics.
+	measured bool
+}
+
+// judge returns a rule's result, and the figures for a bad one. It waits for more evidence unless
+// this is the final call.
+func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_Result, detail string) {
+	c := comparison{tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured}
+	// The missing reports may be those of the only proxies with visitors.
+	reported := c.proxySeconds > 0 && e.Waiting*10 <= e.Proxies
+	switch {
+	case reported && (c.unreachable() || c.replacedByFailures()):
+		result = fsmpb.SiteCheck_BROKEN
+	case reported && c.works():
+		return fsmpb.SiteCheck_PASSED, ""
+	case c.collapsed() && (final || reported && c.aspects&impact.Protection != 0 && c.counts[journal.Denied] >= minRequests):
+		result = fsmpb.SiteCheck_SUSPECT
+	case !final:
+		return fsmpb.SiteCheck_PENDING, ""
+	case c.errors() >= minRequests && c.errors() > c.successes():
+		result = fsmpb.SiteCheck_SUSPECT
+	case c.successes() >= minRequests:
+		return fsmpb.SiteCheck_PASSED, ""
+	default:
+		return fsmpb.SiteCheck_UNKNOWN, "too few requests or reports since the change"
+	}
+	requests := c.requests() + c.counts[journal.Invalid] + c.counts[journal.Denied] + c.counts[journal.Abandoned]
+	detail = fmt.Sprintf("%.0f of %.0f requests succeeded in %.0f s, compared with %.0f of %.0f in %.0f s before the change",
+		c.successes(), requests, c.seconds, c.before.successes(), c.before.requests(), c.before.seconds)
+	if e.Reason != "" {
+		detail += ": " + e.Reason
+	}
+	return result, detail
+}
+
+// expected scales a count of the baseline to the proxies and the time since the change.
+func (c *comparison) expected(n float64) float64 { return n * c.proxySeconds / c.before.proxySeconds }
+
+func (c *comparison) noise(earlier float64) float64 {
+	return noiseFactor * earlier * c.seconds / c.before.seconds
+}
+
+func (c *comparison) works() bool {
+	return c.successes() >= max(minUnreachable, c.expected(c.before.successes())/2, c.hidden())
+}
+
+// overdue reports whether the rule would have had successes by now, even if they come in bursts.
+func (c *comparison) overdue() bool {
+	return c.expected(c.before.successes()) >= minRequests && c.seconds > 1.5*c.before.gap
+}
+
+func (c *comparison) collapsed() bool {
+	visible := c.measured || c.counts[journal.Invalid]+c.counts[journal.Denied] > 0
+	return visible && c.overdue() && c.successes() < collapsedShare*c.expected(c.before.successes())
+}
+
+func (c *comparison) noSuccesses() bool {
+	most := min(c.requests(), c.expected(c.before.successes()))
+	return c.counts[journal.Success] <= strayShare*most || c.hidden() >= minHidden && c.successes() <= collapsedShare*most
+}
+
+// unreachable reports whether the proxies cannot use the rule's new backend.
+func (c *comparison) unreachable() bool {
+	n := c.part(journal.ServerError, journal.Unreachable, journal.Failed)
+	if !c.measured {
+		n = c.counts[journal.Invalid]
+	}
+	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && n >= minUnreachable+c.noise(c.before.errors())
+}
+
+// replacedByFailures reports whether the visitors who used to succeed now fail. Strangers can add
+// failures at will, so the successes must be missing, and the failures must arrive at their rate.
+func (c *comparison) replacedByFailures() bool {
+	failures, earlier := c.errors(), c.before.errors()
+	scanned := c.before.counts[journal.ClientError] - c.before.part(journal.ClientError, journal.Refused, journal.Misdirected)
+	if c.before.successes() >= steadyShare*(c.before.successes()+scanned) {
+		failures += c.part(journal.ClientError, journal.Misdirected, journal.Refused)
+		earlier += scanned
+	}
+	usual := c.expected(c.before.successes() + c.before.errors() + scanned)
+	return c.aspects&(impact.Backend|impact.Protocol|impact.Rewrite) != 0 && c.noSuccesses() && c.overdue() &&
+		failures >= minRequests+c.noise(earlier) && failures >= usual/2 && failures <= 2*usual
+}

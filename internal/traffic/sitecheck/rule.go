@@ -1,0 +1,135 @@
+package sitecheck
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/impact"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+const (
+	// maxFindings is the number of broken or suspect rules that a rollout lists. Further ones are only
+	// counted.
+	maxFindings  = 5
+	maxTextBytes = 256
+)
+
+// rule is a changed rule, or several that share their statistics.
+type rule struct {
+	key    ruleKey
+	change *impact.Change
+	// oldNames and newNames are its names in the journal. A removed rule has no new ones.
+	oldNames, newNames []string
+	measured           bool
+
+	baseline *baseline
+	// lastGood is the last revision in which it worked, and aspects is what has changed since.
+	lastGood uint64
+	aspects  impact.Aspect
+
+	result fsmpb.SiteCheck_Result
+	detail string
+	// looksBroken is set if the previous evaluation found it broken.
+	looksBroken bool
+}
+
+// rulesOf returns the rules that a change could have broken by accident.
+func rulesOf(d *diff) (rules []*rule) {
+	byStats := map[string]*rule{}
+	for i, c := range slices.Concat(d.Changes, d.Renamed) {
+		if c.Old == nil || len(c.Old.Stats) == 0 || c.SiteDeleted || c.New != nil && c.New.Fixed {
+			continue
+		}
+		stats := strings.Join(c.Old.Stats, "\n")
+		r := byStats[stats]
+		if r == nil && i >= len(d.Changes) {
+			continue
+		}
+		if r == nil {
+			r = &rule{key: ruleKey{c.Site, c.Rule}, change: &c}
+			rules, byStats[stats] = append(rules, r), r
+		}
+		r.oldNames, r.aspects = append(r.oldNames, namesOf(c.Site, c.Old)...), r.aspects|c.Aspects
+		if c.New != nil {
+			r.newNames, r.measured = append(r.newNames, namesOf(c.Site, c.New)...), r.measured || len(c.New.Stats) > 0
+			if r.change.New == nil {
+				r.key, r.change = ruleKey{c.Site, c.Rule}, &c
+			}
+		}
+	}
+	for _, r := range rules {
+		r.oldNames, r.newNames = distinct(r.oldNames), distinct(r.newNames)
+	}
+	return rules
+}
+
+// setBaseline combines the evidence of a rule's versions. Unstable versions without successes are
+// earlier attempts at the same change, so they neither count nor are restored.
+func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, stable uint64) {
+	var periods []*trafficpb.Period
+	for i, v := range versions {
+		t := total(evidence[i])
+		works := t.successes() > t.requests()/2 || t.successes() >= minRequests
+		switch {
+		case r.lastGood == 0 && (works || v.spans[len(v.spans)-1].First <= stable):
+			r.lastGood, periods = v.spans[0].Last, evidence[i].Periods
+		case r.lastGood == 0:
+			r.aspects |= v.aspects
+		case works:
+			periods = append(periods, evidence[i].Periods...)
+		}
+	}
+	r.baseline = baselineOf(periods)
+	if r.baseline != nil && r.change.New == nil {
+		r.result = fsmpb.SiteCheck_SUSPECT
+		r.detail = fmt.Sprintf("it served %.0f requests in %.0f s before the change", r.baseline.successes(), r.baseline.seconds)
+	}
+}
+
+// summarize returns the result of a rollout's busy rules, or nil while it is pending.
+func summarize(rules []*rule) *fsmpb.SiteCheck {
+	if len(rules) == 0 {
+		return &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_UNKNOWN, Detail: "the change affects no rule with steady traffic to compare"}
+	}
+	slices.SortStableFunc(rules, func(a, b *rule) int {
+		return cmp.Or(cmp.Compare(b.result, a.result), cmp.Compare(b.baseline.successes(), a.baseline.successes()))
+	})
+	worst, alike := rules[0], 0
+	switch {
+	case worst.result != fsmpb.SiteCheck_BROKEN && rules[len(rules)-1].result == fsmpb.SiteCheck_PENDING:
+		return nil
+	case worst.result == fsmpb.SiteCheck_PASSED:
+		return &fsmpb.SiteCheck{Result: worst.result, Detail: "every changed rule with steady traffic still has successes"}
+	}
+	check := &fsmpb.SiteCheck{Result: worst.result, Detail: cut(worst.key.String()) + ": " + worst.explanation()}
+	for _, r := range rules {
+		if r.result >= fsmpb.SiteCheck_SUSPECT && len(check.Findings) < maxFindings {
+			check.Findings = append(check.Findings, &fsmpb.SiteCheck_Finding{
+				Site: cut(r.key.site), Rule: cut(r.key.rule), Result: r.result, Detail: r.explanation(),
+			})
+		}
+		if r.result == worst.result {
+			alike++
+			if r.result >= fsmpb.SiteCheck_SUSPECT {
+				check.LastGood = min(cmp.Or(check.LastGood, r.lastGood), r.lastGood)
+			}
+		}
+	}
+	if alike > 1 {
+		check.Detail += fmt.Sprintf("; %d rules are affected", alike)
+	}
+	return check
+}
+
+func (r *rule) explanation() string {
+	if r.change.Detail == "" {
+		return cut(r.detail)
+	}
+	return cut(r.detail) + " (" + cut(r.change.Detail) + ")"
+}
+
+func cut(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxTextBytes)], "") }
