@@ -109,7 +109,7 @@ func (e *evaluation) delivered(ctx context.Context) bool {
 	for _, a := range answers {
 		synced, pending = synced+a.GetRollout().GetSynced(), pending+a.GetRollout().GetPending()
 	}
-	if float64(pending) >= strayShare*float64(synced) {
+	if float64(pending) >= leftoverShare*float64(synced) {
 		return false
 	}
 	e.acked, e.step = time.Now(), r.Step

@@ -60,6 +60,11 @@ func (t *tally) hidden() float64    { return min(t.counts[journal.Hidden], t.cou
 func (t *tally) successes() float64 { return t.counts[journal.Success] - t.hidden() }
 func (t *tally) errors() float64    { return t.counts[journal.ServerError] + t.hidden() }
 
+// strays returns the 4xx responses that are not known to be refusals.
+func (t *tally) strays() float64 {
+	return t.counts[journal.ClientError] - t.part(journal.ClientError, journal.Refused, journal.Misdirected)
+}
+
 // part estimates how many requests of a status class had one logged outcome rather than the other.
 func (t *tally) part(class, one, other journal.Outcome) float64 {
 	if t.counts[one] == 0 {
@@ -74,26 +79,34 @@ type baseline struct {
 
 	// gap is the longest time without a success, in seconds.
 	gap float64
+	// errorRate and strayRate are the errors and the 4xx responses other than refusals, per second. Each
+	// is the highest average between any earlier report and the change, since the stretch may be a lucky one.
+	errorRate, strayRate float64
+	// logged has the outcomes that occurred at any time.
+	logged [journal.Outcomes]bool
 }
 
 // baselineOf returns the latest stretch of steady successes, or nil if there is none or the rule was
 // already failing. It prefers a minute, because rates change.
-func baselineOf(periods []*trafficpb.Period) (b *baseline) {
+func baselineOf(periods []*trafficpb.Period) *baseline {
+	b, settled := &baseline{gap: longestGap(periods)}, false
 	slices.SortFunc(periods, func(a, b *trafficpb.Period) int { return cmp.Compare(a.StartAgeMs, b.StartAgeMs) })
 	for _, p := range periods {
+		for i, n := range p.Counts[:min(len(p.Counts), len(b.logged))] {
+			b.logged[i] = b.logged[i] || n > 0
+		}
 		if p.ProxySeconds == 0 || len(p.Counts) == 0 {
 			continue
 		}
 		t := sum(periods, p.StartAgeMs)
-		if t.successes() >= minRequests && t.successes() >= steadyShare*(t.successes()+t.errors()) {
-			b = &baseline{tally: t}
+		b.errorRate, b.strayRate = max(b.errorRate, t.errors()/t.seconds), max(b.strayRate, t.strays()/t.seconds)
+		if !settled && t.successes() >= minRequests && t.successes() >= steadyShare*(t.successes()+t.errors()) {
+			b.tally = t
 		}
-		if b != nil && t.seconds >= baselineSeconds || t.errors() >= minRequests && t.errors() > t.successes() {
-			break
-		}
+		settled = settled || b.seconds > 0 && t.seconds >= baselineSeconds || t.errors() >= minRequests && t.errors() > t.successes()
 	}
-	if b != nil {
-		b.gap = longestGap(periods)
+	if b.seconds == 0 {
+		return nil
 	}
 	return b
 }

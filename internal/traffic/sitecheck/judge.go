@@ -2,6 +2,7 @@ package sitecheck
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/traffic/impact"
@@ -19,8 +20,9 @@ const (
 	minUnreachable = 5
 	// minHidden is higher, because the successes are then the difference of two inexact counts.
 	minHidden = 50
-	// strayShare of the requests may succeed in a broken rule, such as slow ones to the old backend.
-	strayShare = 0.02
+	// leftoverShare of the requests may succeed in a broken rule, such as slow ones to the old backend.
+	// As many proxies may be late.
+	leftoverShare = 0.02
 	// collapsedShare of the expected successes make a rule suspect.
 	collapsedShare = 0.1
 	// Failures count only beyond noiseFactor times the earlier failures of the whole fleet, since
@@ -43,9 +45,9 @@ type comparison struct {
 func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_Result, detail string) {
 	c := comparison{tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured}
 	// The missing reports may be those of the only proxies with visitors.
-	reported := c.proxySeconds > 0 && e.Waiting*10 <= e.Proxies
+	reported := c.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
 	switch {
-	case reported && (c.unreachable() || c.replacedByFailures()):
+	case reported && (c.unreachable() || c.replacedByFailures() && !c.flooded(e)):
 		result = fsmpb.SiteCheck_BROKEN
 	case reported && c.works():
 		return fsmpb.SiteCheck_PASSED, ""
@@ -72,9 +74,7 @@ func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_R
 // expected scales a count of the baseline to the proxies and the time since the change.
 func (c *comparison) expected(n float64) float64 { return n * c.proxySeconds / c.before.proxySeconds }
 
-func (c *comparison) noise(earlier float64) float64 {
-	return noiseFactor * earlier * c.seconds / c.before.seconds
-}
+func (c *comparison) noise(rate float64) float64 { return noiseFactor * rate * c.seconds }
 
 func (c *comparison) works() bool {
 	return c.successes() >= max(minUnreachable, c.expected(c.before.successes())/2, c.hidden())
@@ -91,29 +91,45 @@ func (c *comparison) collapsed() bool {
 }
 
 func (c *comparison) noSuccesses() bool {
-	most := min(c.requests(), c.expected(c.before.successes()))
-	return c.counts[journal.Success] <= strayShare*most || c.hidden() >= minHidden && c.successes() <= collapsedShare*most
+	expected := c.expected(c.before.successes())
+	if c.counts[journal.Success] <= leftoverShare*min(c.requests(), expected) {
+		return true
+	}
+	// The errors must have taken the place of the successes, rather than add to them.
+	return c.hidden() >= minHidden && !c.before.logged[journal.Hidden] && c.counts[journal.Success] <= 1.25*expected &&
+		c.successes() <= collapsedShare*c.hidden()
 }
 
-// unreachable reports whether the proxies cannot use the rule's new backend.
+// unreachable reports whether the proxies cannot use the rule's new backend. If one could not use the
+// old backend either, that may be its own problem.
 func (c *comparison) unreachable() bool {
 	n := c.part(journal.ServerError, journal.Unreachable, journal.Failed)
 	if !c.measured {
 		n = c.counts[journal.Invalid]
 	}
-	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && n >= minUnreachable+c.noise(c.before.errors())
+	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && !c.before.logged[journal.Unreachable] &&
+		n >= max(minUnreachable+c.noise(c.before.errorRate), steadyShare*c.requests())
 }
 
 // replacedByFailures reports whether the visitors who used to succeed now fail. Strangers can add
 // failures at will, so the successes must be missing, and the failures must arrive at their rate.
 func (c *comparison) replacedByFailures() bool {
-	failures, earlier := c.errors(), c.before.errors()
-	scanned := c.before.counts[journal.ClientError] - c.before.part(journal.ClientError, journal.Refused, journal.Misdirected)
-	if c.before.successes() >= steadyShare*(c.before.successes()+scanned) {
+	b := c.before
+	failures, earlier := c.errors(), b.errorRate
+	if b.successes() >= steadyShare*(b.successes()+b.strays()) {
 		failures += c.part(journal.ClientError, journal.Misdirected, journal.Refused)
-		earlier += scanned
+		earlier += b.strayRate
 	}
-	usual := c.expected(c.before.successes() + c.before.errors() + scanned)
+	usual := c.expected(b.successes() + b.errors() + b.strays())
 	return c.aspects&(impact.Backend|impact.Protocol|impact.Rewrite) != 0 && c.noSuccesses() && c.overdue() &&
 		failures >= minRequests+c.noise(earlier) && failures >= usual/2 && failures <= 2*usual
+}
+
+// flooded reports whether the log shows a burst of failures, whose average may resemble the usual rate.
+func (c *comparison) flooded(e *trafficpb.Evidence) bool {
+	usual := c.before.requests() / c.before.proxySeconds * float64(e.Proxies)
+	return slices.ContainsFunc(e.Periods, func(p *trafficpb.Period) bool {
+		seconds := float64(p.StartAgeMs-p.EndAgeMs) / 1000
+		return p.ProxySeconds == 0 && len(p.Counts) > 0 && float64(slices.Max(p.Counts)) > minUnreachable+noiseFactor*usual*seconds
+	})
 }

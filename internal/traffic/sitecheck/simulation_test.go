@@ -1,0 +1,167 @@
+package sitecheck_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
+)
+
+func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
+
+// TestSimulation moves a site to another working backend, under random combinations of hazards.
+func TestSimulation(t *testing.T) {
+	t.Parallel()
+	results := map[fsmpb.SiteCheck_Result]int{}
+	for seed := range testkit.Seeds(t, 1000) {
+		synctest.Test(t, func(t *testing.T) {
+			r, hazards := goodChange(t, seed)
+			results[r.Sites.Result]++
+			if r.Sites.Result == fsmpb.SiteCheck_BROKEN || r.State == fsmpb.Rollout_DEGRADED {
+				t.Logf("seed %d with %q: %s", seed, hazards, r.Sites.Detail)
+			}
+		})
+	}
+	t.Log(results)
+	if results[fsmpb.SiteCheck_BROKEN] > 0 || results[fsmpb.SiteCheck_PASSED] < results[fsmpb.SiteCheck_UNKNOWN] {
+		t.Error("good changes must never be broken, and should mostly pass")
+	}
+}
+
+func goodChange(t *testing.T, seed uint64) (r *fsmpb.Rollout, hazards []string) {
+	t.Helper()
+	routes := []route{{"shop", "/", "old"}, {"shop", "/legacy", "closed"}}
+	w := newWorld(t, seed, []int{1, 2, 5, 20}[seed%4], routes...)
+	has := func(hazard string) bool {
+		if w.rand.IntN(4) > 0 {
+			return false
+		}
+		hazards = append(hazards, hazard)
+		return true
+	}
+	changeAt := time.Minute + w.upTo(2*time.Minute)
+	addHazards(w, changeAt, has)
+	w.run(changeAt)
+	routes[0].backend = "new"
+	if has("reordered rules") {
+		slices.Reverse(routes)
+	}
+	revision := w.apply(routes...)
+	node := w.rand.IntN(len(w.nodes))
+	for _, event := range []struct {
+		name string
+		do   func()
+	}{
+		{"restarting proxy", func() { w.restart(w.proxies[0]) }},
+		{"dead node", func() { w.killNode(node) }},
+		{"new leader", w.elect},
+		{"restarting node", func() { w.killNode(node); w.startNode(node) }},
+		{"later reordering", func() { w.apply(routes[1], routes[0]) }},
+	} {
+		if has(event.name) {
+			w.run(w.upTo(10 * time.Second))
+			event.do()
+		}
+	}
+	if next := w.await(revision).SupersededBy; next > 0 {
+		revision = next
+	}
+	return w.await(revision), hazards
+}
+
+func addHazards(w *world, changeAt time.Duration, has func(hazard string) bool) {
+	rate := pick(w, .2, .5, 1, 2, 5, 20)
+	nearChange := func() time.Duration { return changeAt - 20*time.Second + w.upTo(40*time.Second) }
+	cycle, stopAt := tick, time.Hour
+	if has("bursts") {
+		cycle = 5*time.Second + w.upTo(40*time.Second)
+	}
+	if has("traffic stops") {
+		stopAt = nearChange()
+	}
+	users := visitors{site: "shop", path: "/", rate: func(now time.Duration) float64 {
+		if now > stopAt || now%cycle >= tick {
+			return 0
+		}
+		return rate * float64(cycle) / float64(tick)
+	}}
+	if has("one busy proxy") {
+		users.proxies = 1
+	}
+	w.visitors = []visitors{users, {site: "shop", path: "/legacy", rate: steady(rate)}}
+	stranger := func(from time.Duration, factor float64) {
+		outcome := pick(w, journal.Misdirected, journal.Failed, journal.Refused, journal.Hidden, journal.Denied)
+		w.visitors = append(w.visitors, visitors{site: "shop", path: "/", outcome: outcome, rate: func(now time.Duration) float64 {
+			if now < from {
+				return 0
+			}
+			return rate * factor
+		}})
+	}
+	if has("scanner") {
+		stranger(0, pick(w, .05, .1, .5, 1))
+	}
+	if has("flood") {
+		stranger(nearChange(), 10)
+	}
+	// A stranger who replaces all visitors at their rate, just as the backend changes, cannot be told
+	// from a broken backend. The guide says so.
+	if stopAt == time.Hour && has("new scanner") {
+		stranger(nearChange(), pick(w, .5, 1, 2))
+	}
+	if has("5% errors") {
+		w.errorShare = .05
+	}
+	if has("lost reports") {
+		w.lossShare = .2
+	}
+	if has("slow ACKs") {
+		w.ackDelay = 12 * time.Second
+	}
+	if has("proxy without a network") {
+		w.backends[pick(w, w.proxies...).id] = journal.Unreachable
+	}
+	if has("sampled log") {
+		for _, p := range w.proxies[1:] {
+			p.silent = true
+		}
+	}
+	if has("canary") {
+		w.configure(&fsmpb.FleetSettings{Strategy: fsm.Preset("canary")})
+	}
+}
+
+// TestDetection logs how many bad changes are rolled back at each rate of random requests.
+func TestDetection(t *testing.T) {
+	t.Parallel()
+	seeds := slices.Collect(testkit.Seeds(t, 20))
+	for _, rate := range []float64{.05, .1, .2, .5, 1, 2, 10} {
+		line := fmt.Sprintf("%v requests/s:", rate)
+		for _, backend := range []string{"closed", "404", "500", "grpc"} {
+			var times []time.Duration
+			for _, seed := range seeds {
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, seed, []int{1, 5}[seed%2], route{"shop", "/", "old"})
+					w.visitors = []visitors{{site: "shop", path: "/", rate: steady(rate)}}
+					w.run(3*time.Minute + w.upTo(time.Minute))
+					if r := w.await(w.apply(route{"shop", "/", backend})); r.State == fsmpb.Rollout_DEGRADED {
+						times = append(times, time.Duration(r.EndedAt-r.StartedAt).Round(time.Second))
+					}
+				})
+			}
+			slices.Sort(times)
+			prompt, _ := slices.BinarySearch(times, 31*time.Second)
+			line += fmt.Sprintf("  %s %d%% (%d%% in 30 s)", backend, 100*len(times)/len(seeds), 100*prompt/len(seeds))
+			if rate >= 2 && backend != "grpc" && (len(times) < len(seeds) || prompt < len(seeds)*8/10) || rate == 10 && prompt == 0 {
+				t.Errorf("%v requests/s to the backend %q: rollbacks after %v", rate, backend, times)
+			}
+		}
+		t.Log(line)
+	}
+}

@@ -1,0 +1,372 @@
+package sitecheck_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/org/envoy-control-plane/cluster/rollout"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
+	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+const (
+	tenant, fleet = "default", "edge"
+	tick          = 500 * time.Millisecond
+)
+
+// route is a rule whose backend's name says how it responds (see world.backends). Like a generated
+// one, it is named by its position in its site.
+type route struct{ site, path, backend string }
+
+// visitors send requests for one rule.
+type visitors struct {
+	site, path string
+	rate       func(elapsed time.Duration) float64
+	// outcome is what a working backend responds.
+	outcome journal.Outcome
+	// proxies limits them to the first few.
+	proxies int
+}
+
+func steady(rate float64) func(time.Duration) float64 {
+	return func(time.Duration) float64 { return rate }
+}
+
+type counter struct {
+	name   string
+	metric traffic.Metric
+}
+
+type proxy struct {
+	id       string
+	revision uint64
+	// ackAt is when it applies its assigned revision, and reportAt when it next reports.
+	ackAt, reportAt time.Time
+	node            int
+	stream          *traffic.Stream
+	counters        map[counter]float64
+	silent          bool // it sends no log
+}
+
+// world runs the real state machine, rollout driver, traffic stores and checker of three nodes in
+// simulated time, with a model of the proxies and their visitors.
+type world struct {
+	t     testing.TB
+	rand  *rand.Rand
+	began time.Time
+	state atomic.Pointer[fsm.State]
+	// spans counts the spans in the checker's queries.
+	spans  atomic.Int64
+	resign func()
+
+	configs  map[uint64][]route
+	backends map[string]journal.Outcome
+	visitors []visitors
+	// errorShare of the requests fail in any backend, and lossShare of the reports are lost.
+	errorShare, lossShare float64
+	ackDelay              time.Duration
+
+	mu      sync.Mutex
+	driver  *rollout.Driver
+	nodes   [3]*traffic.Store // nil while down
+	proxies []*proxy
+}
+
+func newWorld(t testing.TB, seed uint64, proxies int, routes ...route) *world {
+	t.Helper()
+	w := &world{
+		t: t, rand: rand.New(rand.NewPCG(seed, 1)), began: time.Now(), configs: map[uint64][]route{}, resign: func() {},
+		backends: map[string]journal.Outcome{
+			"closed": journal.Unreachable, "closed too": journal.Unreachable, "500": journal.Failed, "404": journal.Misdirected,
+			"401": journal.Refused, "grpc": journal.Hidden, "hangs": journal.Abandoned,
+		},
+	}
+	w.state.Store(fsm.New())
+	w.elect()
+	t.Cleanup(func() { w.resign() })
+	w.do(&fsmpb.Command{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{
+		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: fsm.SupportedLevel,
+	}}})
+	w.configure(nil)
+	for i := range w.nodes {
+		w.startNode(i)
+	}
+	for i := range proxies {
+		p := &proxy{id: fmt.Sprint("p", i)}
+		w.restart(p)
+		w.proxies = append(w.proxies, p)
+		w.do(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+			Node: "n", NodeStart: 1, Batch: uint64(i + 1), Reports: []*fsmpb.ProxyReport{{
+				Tenant: tenant, Id: p.id, Stream: 1,
+				Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: fleet}},
+			}},
+		}}})
+	}
+	w.apply(routes...)
+	return w
+}
+
+// elect replaces the leader with one that knows only the state.
+func (w *world) elect() {
+	w.resign()
+	log := slog.New(slog.DiscardHandler)
+	checker, driver := sitecheck.New(log, w), rollout.New(log, w)
+	driver.BeforeStable, w.driver = checker, driver
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = checker.Run(ctx) })
+	running.Go(func() { _ = driver.Run(ctx) })
+	w.resign = func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (w *world) startNode(i int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	registry := prometheus.NewRegistry()
+	w.nodes[i] = traffic.NewStore(registry)
+	w.nodes[i].Journal = journal.New(w.State, registry)
+}
+
+func (w *world) killNode(i int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.nodes[i] = nil
+	for _, p := range w.proxies {
+		if p.node == i {
+			p.node, p.stream = (i+1)%len(w.nodes), nil
+		}
+	}
+}
+
+func (w *world) restart(p *proxy) {
+	p.node, p.stream, p.counters = w.rand.IntN(len(w.nodes)), nil, map[counter]float64{}
+	p.reportAt = time.Now().Add(w.upTo(10 * time.Second))
+}
+
+func (w *world) upTo(d time.Duration) time.Duration {
+	return time.Duration(w.rand.Int64N(int64(d) + 1))
+}
+
+func (w *world) State() *fsm.State { return w.state.Load() }
+
+func (*world) WhileLeading(ctx context.Context, do func(context.Context, uint64) error) error {
+	return do(ctx, 1)
+}
+
+func (w *world) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	st, results, events := w.State().Apply(w.State().Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c}})
+	w.state.Store(st)
+	w.driver.Applied(st, events)
+	return results[0], fsm.ResultError(results[0])
+}
+
+func (w *world) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+	time.Sleep(min(tick/3, time.Duration(q.GetRollout().WaitMs)*time.Millisecond))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	a := &fsmpb.RolloutAnswer{}
+	for _, p := range w.proxies {
+		if w.assigned(p) != q.GetRollout().Revision {
+			continue
+		}
+		state := fsmpb.ProxySync_PENDING
+		if p.revision == q.GetRollout().Revision {
+			state = fsmpb.ProxySync_SYNCED
+			a.Synced++
+		}
+		a.Proxies++
+		a.Canaries = append(a.Canaries, &fsmpb.ProxySync{Proxy: p.id, State: state, AppliedMs: 1000})
+	}
+	a.Pending = a.Proxies - a.Synced
+	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: a}}}, nil
+}
+
+func (w *world) GatherTraffic(_ context.Context, q *trafficpb.Query) (answers []*trafficpb.Answer, failed map[string]error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.spans.Add(int64(len(q.Spans)))
+	for _, n := range w.nodes {
+		if n == nil {
+			failed = map[string]error{"node": errors.New("it is down")}
+		} else {
+			answers = append(answers, &trafficpb.Answer{Evidence: n.Journal.Answer(q, time.Now())})
+		}
+	}
+	return answers, failed
+}
+
+func (w *world) check(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) do(c *fsmpb.Command) *fsmpb.Result {
+	w.t.Helper()
+	result, err := w.Propose(w.t.Context(), c)
+	w.check(err)
+	return result
+}
+
+func (w *world) configure(settings *fsmpb.FleetSettings) {
+	w.do(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: tenant, Name: fleet, Settings: settings}}})
+}
+
+// apply replaces the fleet's routes, which must be grouped by site, and returns the revision.
+func (w *world) apply(routes ...route) uint64 {
+	config, host := &routev3.RouteConfiguration{Name: "x"}, &routev3.VirtualHost{}
+	for _, r := range routes {
+		if host.Name != r.site {
+			host = &routev3.VirtualHost{Name: r.site, Domains: []string{r.site}}
+			config.VirtualHosts = append(config.VirtualHosts, host)
+		}
+		name := strconv.Itoa(len(host.Routes))
+		x := &routev3.Route{
+			Name: name, StatPrefix: name, Match: &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Path{Path: r.path}},
+			Action: &routev3.Route_Route{Route: &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_Cluster{Cluster: r.backend}}},
+		}
+		if r.backend == "maintenance" {
+			x.Action = &routev3.Route_DirectResponse{DirectResponse: &routev3.DirectResponseAction{Status: 503}}
+		}
+		host.Routes = append(host.Routes, x)
+	}
+	manager, err := anypb.New(&hcmv3.HttpConnectionManager{RouteSpecifier: &hcmv3.HttpConnectionManager_Rds{Rds: &hcmv3.Rds{RouteConfigName: "x"}}})
+	w.check(err)
+	listener := &listenerv3.Listener{Name: "x", FilterChains: []*listenerv3.FilterChain{{
+		Filters: []*listenerv3.Filter{{ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: manager}}},
+	}}}
+	change := &fsmpb.ChangeFleet{Tenant: tenant, Fleet: fleet, Force: true}
+	for url, m := range map[string]proto.Message{fsm.TypeRoute: config, fsm.TypeListener: listener} {
+		body, err := proto.Marshal(m)
+		w.check(err)
+		change.Upsert = append(change.Upsert, &fsmpb.Resource{TypeUrl: url, Name: "x", Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
+	}
+	revision := w.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}).Revision
+	w.configs[revision] = slices.Clone(routes)
+	return revision
+}
+
+func (w *world) rollout(revision uint64) *fsmpb.Rollout {
+	r, _ := w.State().Rollout(tenant, fleet, revision)
+	return r
+}
+
+// await runs until a rollout's check has a result.
+func (w *world) await(revision uint64) *fsmpb.Rollout {
+	w.t.Helper()
+	for w.rollout(revision).Sites.Result == fsmpb.SiteCheck_PENDING {
+		if time.Since(w.began) > time.Hour {
+			w.t.Fatalf("no result: %v", w.rollout(revision))
+		}
+		w.run(tick)
+	}
+	return w.rollout(revision)
+}
+
+func (w *world) assigned(p *proxy) uint64 {
+	row, _ := w.State().Proxy(tenant, p.id)
+	return w.State().Delivery(tenant, fleet).RevisionFor(p.id, fsm.Place(tenant, fleet, p.id), row)
+}
+
+func (w *world) run(d time.Duration) {
+	for range d / tick {
+		time.Sleep(tick + 1) // never at the same instant as the leader, which keeps runs repeatable
+		w.mu.Lock()
+		for _, v := range w.visitors {
+			for due := v.rate(time.Since(w.began))*tick.Seconds() - w.rand.ExpFloat64(); due > 0; due -= w.rand.ExpFloat64() {
+				w.serve(w.proxies[w.rand.IntN(cmp.Or(v.proxies, len(w.proxies)))], v)
+			}
+		}
+		for _, p := range w.proxies {
+			w.sync(p)
+			w.report(p)
+		}
+		w.mu.Unlock()
+	}
+}
+
+func (w *world) sync(p *proxy) {
+	revision := w.assigned(p)
+	if revision == p.revision {
+		return
+	}
+	if p.ackAt.IsZero() {
+		p.ackAt = time.Now().Add(w.upTo(w.ackDelay))
+	}
+	if !time.Now().Before(p.ackAt) {
+		p.revision, p.ackAt = revision, time.Time{}
+	}
+	if r, _ := w.State().Revision(tenant, fleet, revision); r.Info.RollbackOf > 0 {
+		w.configs[revision] = w.configs[r.Info.RollbackOf]
+	}
+}
+
+func (w *world) serve(p *proxy, v visitors) {
+	routes := w.configs[p.revision]
+	i := slices.IndexFunc(routes, func(r route) bool { return r.site == v.site && r.path == v.path })
+	if i < 0 || routes[i].backend == "maintenance" {
+		return
+	}
+	name := strconv.Itoa(i - slices.IndexFunc(routes, func(r route) bool { return r.site == v.site }))
+	outcome := cmp.Or(w.backends[p.id], w.backends[routes[i].backend], v.outcome)
+	if outcome == journal.Success && w.rand.Float64() < w.errorShare {
+		outcome = journal.Failed
+	}
+	metrics := [journal.Outcomes]traffic.Metric{
+		journal.Success: traffic.Responses2xx, journal.Hidden: traffic.Responses2xx, journal.Refused: traffic.Responses4xx,
+		journal.Misdirected: traffic.Responses4xx, journal.Unreachable: traffic.Responses5xx, journal.Failed: traffic.Responses5xx,
+	}
+	if metrics[outcome] != 0 {
+		p.counters[counter{v.site + ".route." + name, metrics[outcome]}]++
+	}
+	// A proxy's log and metrics can go to different nodes.
+	if n := w.nodes[(p.node+1)%len(w.nodes)]; outcome != journal.Success && !p.silent && n != nil {
+		source := journal.Source{Journal: n.Journal, Tenant: tenant, Fleet: fleet, Proxy: p.id}
+		source.Log([]journal.Count{{Name: journal.LogName(v.site, name), Outcome: outcome, N: 1, Reason: "the reason"}}, time.Now())
+	}
+}
+
+func (w *world) report(p *proxy) {
+	if time.Now().Before(p.reportAt) {
+		return
+	}
+	p.reportAt = p.reportAt.Add(10 * time.Second)
+	if w.rand.Float64() < w.lossShare || w.nodes[p.node] == nil {
+		return
+	}
+	if p.stream == nil {
+		p.stream = w.nodes[p.node].Open(tenant, fleet, p.id)
+	}
+	samples := make([]traffic.Sample, 0, len(p.counters))
+	for c, n := range p.counters {
+		samples = append(samples, traffic.Sample{Kind: traffic.Route, Metric: c.metric, Name: []byte(c.name), Value: n})
+	}
+	p.stream.Add(samples, time.Now().UnixMilli(), time.Now())
+}
