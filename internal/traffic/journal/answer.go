@@ -89,13 +89,19 @@ func (f *fleet) countProxies(st *fsm.State, key fleetKey, s selection, now time.
 	if !slices.ContainsFunc(d.Revisions(), selected) {
 		return 0, 0
 	}
+	// Canaries without visitors, such as standby machines, say nothing about the other proxies.
+	representative := d.Since() == 0
 	for proxy, report := range f.proxies {
 		if now.Before(report.expires) && selected(revisionOf(st, d, key, proxy)) {
 			proxies++
+			representative = representative || now.Sub(report.succeeded) < Retention
 			if !s.includes(report.period) {
 				waiting++
 			}
 		}
+	}
+	if !representative {
+		return proxies, proxies
 	}
 	return proxies, waiting
 }

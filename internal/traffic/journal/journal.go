@@ -99,6 +99,8 @@ type fleet struct {
 type latestReport struct {
 	period  *period // nil for a stream's first report
 	expires time.Time
+	// succeeded is when the proxy last reported a success of any route.
+	succeeded time.Time
 }
 
 type periodKey struct {
@@ -142,8 +144,9 @@ type Source struct {
 	Journal              *Journal
 	Tenant, Fleet, Proxy string
 
-	revision uint64 // when the latest report arrived
-	period   *period
+	revision  uint64 // when the latest report arrived
+	period    *period
+	succeeded time.Time
 }
 
 // Message is a report of route statistics, or a part of one.
@@ -169,7 +172,10 @@ func (s *Source) Report(m Message, now time.Time) {
 			s.period = f.extend(periodKey{first: min(before, revision), last: max(before, revision)}, now.Add(-m.Interval), now)
 			s.period.proxySeconds += m.Interval.Seconds()
 		}
-		f.proxies[s.Proxy] = latestReport{s.period, now.Add(2*cmp.Or(m.Interval, resolution) + resolution)}
+		if slices.ContainsFunc(m.Counts, func(c Count) bool { return c.Outcome == Success }) {
+			s.succeeded = now
+		}
+		f.proxies[s.Proxy] = latestReport{s.period, now.Add(2*cmp.Or(m.Interval, resolution) + resolution), s.succeeded}
 		if m.Incomplete && s.period != nil {
 			f.discard(s.period)
 		}

@@ -77,8 +77,8 @@ func (t *tally) part(class, one, other journal.Outcome) float64 {
 type baseline struct {
 	tally
 
-	// gap is the longest time without a success, in seconds.
-	gap float64
+	// patience is the number of seconds without a success that may be normal.
+	patience float64
 	// errorRate and strayRate are the errors and the 4xx responses other than refusals, per second. Each
 	// is the highest average between any earlier report and the change, since the stretch may be a lucky one.
 	errorRate, strayRate float64
@@ -89,7 +89,7 @@ type baseline struct {
 // baselineOf returns the latest stretch of steady successes, or nil if there is none or the rule was
 // already failing. It prefers a minute, because rates change.
 func baselineOf(periods []*trafficpb.Period) *baseline {
-	b, settled := &baseline{gap: longestGap(periods)}, false
+	b, settled := &baseline{patience: patience(periods)}, false
 	slices.SortFunc(periods, func(a, b *trafficpb.Period) int { return cmp.Compare(a.StartAgeMs, b.StartAgeMs) })
 	for _, p := range periods {
 		for i, n := range p.Counts[:min(len(p.Counts), len(b.logged))] {
@@ -111,8 +111,9 @@ func baselineOf(periods []*trafficpb.Period) *baseline {
 	return b
 }
 
-// longestGap returns the most seconds since the first success for which proxies reported none.
-func longestGap(periods []*trafficpb.Period) (longest float64) {
+// patience derives baseline.patience from the times for which proxies reported no success. A gap
+// between two bursts is longer than it looks, by up to the reports on both sides.
+func patience(periods []*trafficpb.Period) (longest float64) {
 	var seconds [journal.Retention / 1e9]struct{ reported, succeeded bool }
 	for _, p := range periods {
 		for age := max(0, p.EndAgeMs/1000); p.ProxySeconds > 0 && age < min(p.StartAgeMs/1000, int64(len(seconds))); age++ {
@@ -120,11 +121,15 @@ func longestGap(periods []*trafficpb.Period) (longest float64) {
 			s.reported, s.succeeded = true, s.succeeded || len(p.Counts) > 0 && p.Counts[journal.Success] > 0
 		}
 	}
-	gap := 0.
+	const rounding, twoReports = 2, 20
+	gap, between := 0., false
 	for _, s := range seconds {
-		if s.succeeded {
-			longest, gap = max(longest, gap), 0
-		} else if s.reported {
+		switch {
+		case s.succeeded && between && gap > rounding:
+			longest, gap = max(longest, 1.5*(gap+twoReports)), 0
+		case s.succeeded:
+			longest, gap, between = max(longest, 1.5*gap), 0, true
+		case s.reported:
 			gap++
 		}
 	}

@@ -47,7 +47,8 @@ func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_R
 	// The missing reports may be those of the only proxies with visitors.
 	reported := c.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
 	switch {
-	case reported && (c.unreachable() || c.replacedByFailures() && !c.flooded(e)):
+	case reported && (c.unreachable() || c.replacedByFailures()) && !c.flooded(e),
+		reported && c.unreachable() && c.overdue() && c.before.errorRate == 0: // clients may be retrying
 		result = fsmpb.SiteCheck_BROKEN
 	case reported && c.works():
 		return fsmpb.SiteCheck_PASSED, ""
@@ -82,7 +83,7 @@ func (c *comparison) works() bool {
 
 // overdue reports whether the rule would have had successes by now, even if they come in bursts.
 func (c *comparison) overdue() bool {
-	return c.expected(c.before.successes()) >= minRequests && c.seconds > 1.5*c.before.gap
+	return c.expected(c.before.successes()) >= minRequests && c.seconds > c.before.patience
 }
 
 func (c *comparison) collapsed() bool {
