@@ -227,7 +227,7 @@ func (p *sitesPage) edit(backend string) {
 
 	p.press("Edit site")
 	p.press("Delete site")
-	p.sees("removed document HTTPRoute/default/shop.example.com")
+	p.sees("removed document HTTPRoute/default/shop.example.com", "no longer served")
 	p.press("Delete")
 	p.sees("4 sites")
 	p.lacks("shop.example.com")
