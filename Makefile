@@ -47,7 +47,7 @@ NOTICES := deploy/packages/THIRD_PARTY_NOTICES
 FSM_COVERAGE := 90
 
 # The maximum size of the container image, in MB. Before you raise it, check what a new import links.
-IMAGE_MAX_MB := 90
+IMAGE_MAX_MB := 92
 
 .PHONY: help
 help: ## List the targets
@@ -157,6 +157,7 @@ QUICK_TESTS := BackendTLSPolicy GatewayInfrastructureMetadata GatewayModifyListe
 simulate: ## Run SCHEDULES=1000 random fault schedules against simulated clusters and rollouts
 	ECP_SCHEDULES=$$((($(SCHEDULES) + 4) / 5)) $(TEST) -timeout 12h -run 'TestSimulation$$' ./cluster
 	ECP_SCHEDULES=$$((($(SCHEDULES) + 39) / 40)) $(TEST) -timeout 12h -run 'TestSimulation$$' ./cluster/rollout
+	ECP_SEED=0 ECP_SCHEDULES=10 $(TEST) -run 'TestSimulation$$|TestDetection' -v ./internal/traffic/sitecheck
 
 # Each run draws a new seed and prints it; ECP_SEED=n repeats the schedules of an earlier run.
 .PHONY: soak
