@@ -60,6 +60,7 @@ var limitSections = []struct {
 	{"Live traffic", []string{
 		"internal/traffic.MaxWindow", "internal/traffic.maxBytes", "internal/traffic.maxFleetBytes", "api.maxTrafficRows", "api.trafficTimeout",
 		"api.maxNamedClusters", "internal/traffic.maxFleetRows", "archive/rollup.maxLiveBytes", "--request-log-proxies",
+		"internal/traffic/journal.maxEntries", "internal/traffic/sitecheck.maxFindings",
 	}},
 	{"Request log", []string{
 		"internal/requestlog.maxAge", "internal/requestlog.maxBytes", "internal/requestlog.maxQueueEntries", "internal/requestlog.maxTextBytes",

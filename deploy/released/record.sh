@@ -337,6 +337,9 @@ fi
 if [ "$level" -ge 16 ]; then
   ecpctl expose app.example.com 10.3.0.2:80 --fleet policies --no-tls --auth-url http://10.3.0.3:4180/oauth2/auth --auth-signin /oauth2/start
 fi
+if [ "$level" -ge 17 ]; then # Every rollout above has the result of a site check.
+  ecpctl create fleet policies --site-check report
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice

@@ -26,7 +26,10 @@ spec:
   hostnames: [app.localhost]
   rules:
   - backendRefs: [{name: app.localhost, port: 80}]
-    filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /typo}}}]
+    filters:
+    - type: RequestHeaderModifier # as expose has written it
+      requestHeaderModifier: {remove: [Forwarded, X-Forwarded-Host, X-Forwarded-Port, X-Forwarded-Prefix, X-Real-IP]}
+    - {type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /typo}}}
 `
 
 // visitedSite is a fleet of real Envoys with one site, which gets steady requests.
