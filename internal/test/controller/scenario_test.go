@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -42,6 +43,8 @@ type scenario struct {
 	envoy      *local.Envoy
 	// bootstrap is merged into that of each new proxy.
 	bootstrap map[string]any
+	// metricsInterval makes new proxies send metrics.
+	metricsInterval time.Duration
 }
 
 var scenarios atomic.Int64
@@ -165,7 +168,7 @@ func (s *scenario) startProxy(id string, xds ...string) *local.Envoy {
 		xds = s.nodes.XDS()
 	}
 	testkit.Eventually(s, "the fleet", func() error { _, err := s.api.GetFleet(s.Context(), s.fleet); return err })
-	text := must(bootstrap.Envoy(bootstrap.Options{Proxy: id, Tenant: s.name, Fleet: s.fleet, XDS: xds, Own: s.bootstrap}))
+	text := must(bootstrap.Envoy(bootstrap.Options{Proxy: id, Tenant: s.name, Fleet: s.fleet, XDS: xds, Own: s.bootstrap, MetricsInterval: s.metricsInterval}))
 	envoy, err := local.StartEnvoy(s.Context(), local.EnvoyOptions{Bin: paths.Envoy, Bootstrap: text, Dir: s.TempDir()})
 	s.ok(envoy, err)
 	s.Cleanup(envoy.Kill)
