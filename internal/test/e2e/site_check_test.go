@@ -112,10 +112,10 @@ func TestBrokenSiteRollsBack(t *testing.T) {
 
 	// This rollback would remove the allow list.
 	out := s.ecpctl(3, "", "expose", "app.localhost", "127.0.0.1:1", "--no-tls", "--allow", "127.0.0.0/8", "--wait=healthy")
-	if !strings.Contains(out, "rollout undo") || s.visit() != http.StatusServiceUnavailable {
+	if !strings.Contains(out, "rollout undo --fleet edge --to 7") || s.visit() != http.StatusServiceUnavailable {
 		t.Fatal(out)
 	}
-	s.ecpctl(0, "", "rollout", "undo", "--fleet", "edge")
+	s.ecpctl(0, "", "rollout", "undo", "--fleet", "edge", "--to", "7")
 	testkit.Until(t, "undo repairs the site", func() bool { return s.visit() == http.StatusOK })
 }
 

@@ -14,6 +14,8 @@ type selection struct {
 	since       time.Time
 }
 
+func (s selection) has(revision uint64) bool { return revision >= s.first && revision <= s.last }
+
 func (s selection) includes(p *period) bool {
 	if p == nil || p.routes == nil || p.first < s.first || p.last > s.last {
 		return false
@@ -28,28 +30,29 @@ func (j *Journal) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.Ev
 	}
 	st := j.state()
 	key := keyOf(st, q.GetTenant(), q.GetFleets()[0])
+	d, counted := st.Delivery(key.tenant, key.fleet), map[selection]*trafficpb.Evidence{}
 	j.mu.Lock()
-	defer j.mu.Unlock()
 	f := j.fleets[key]
+	j.mu.Unlock()
 	if f == nil {
 		return nil
 	}
-	counted := map[selection]*trafficpb.Evidence{}
 	for _, span := range q.GetSpans() {
 		s := selection{span.GetFirst(), span.GetLast(), now.Add(-time.Duration(span.GetMaxAgeMs()) * time.Millisecond)}
-		e := f.evidence(s, span.GetNames(), now)
-		if same := counted[s]; same != nil {
-			e.Proxies, e.Waiting = same.Proxies, same.Waiting
-		} else {
-			e.Proxies, e.Waiting = f.countProxies(st, key, s, now)
-			counted[s] = e
+		// Count the proxies first, so that the evidence has the reports of all that are not waiting.
+		if counted[s] == nil && slices.ContainsFunc(d.Revisions(), s.has) {
+			counted[s] = countProxies(st, key, s, j.reporters(f, s, now))
 		}
+		e := j.evidence(f, s, span.GetNames(), now)
+		e.Proxies, e.Waiting = counted[s].GetProxies(), counted[s].GetWaiting()
 		out = append(out, e)
 	}
 	return out
 }
 
-func (f *fleet) evidence(s selection, names []string, now time.Time) *trafficpb.Evidence {
+func (j *Journal) evidence(f *fleet, s selection, names []string, now time.Time) *trafficpb.Evidence {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	out, most := &trafficpb.Evidence{}, float32(0)
 	for _, p := range f.periods {
 		if !s.includes(p) {
@@ -81,27 +84,39 @@ func (f *fleet) evidence(s selection, names []string, now time.Time) *trafficpb.
 	return out
 }
 
-// countProxies counts the reporting proxies that run a selected revision, and those of them whose
-// latest report is not selected.
-func (f *fleet) countProxies(st *fsm.State, key fleetKey, s selection, now time.Time) (proxies, waiting uint32) {
-	d := st.Delivery(key.tenant, key.fleet)
-	selected := func(revision uint64) bool { return revision >= s.first && revision <= s.last }
-	if !slices.ContainsFunc(d.Revisions(), selected) {
-		return 0, 0
+// reporter is a proxy with current metrics. It is waiting if its latest report is not selected.
+type reporter struct {
+	proxy              string
+	waiting, succeeded bool
+}
+
+func (j *Journal) reporters(f *fleet, s selection, now time.Time) (out []reporter) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for proxy, report := range f.proxies {
+		if now.Before(report.expires) {
+			out = append(out, reporter{proxy, !s.includes(report.period), now.Sub(report.succeeded) < Retention})
+		}
 	}
+	return out
+}
+
+// countProxies counts the reporters that run a selected revision.
+func countProxies(st *fsm.State, key fleetKey, s selection, reporters []reporter) *trafficpb.Evidence {
+	out, d := &trafficpb.Evidence{}, st.Delivery(key.tenant, key.fleet)
 	// Canaries without visitors, such as standby machines, say nothing about the other proxies.
 	representative := d.Since() == 0
-	for proxy, report := range f.proxies {
-		if now.Before(report.expires) && selected(revisionOf(st, d, key, proxy)) {
-			proxies++
-			representative = representative || now.Sub(report.succeeded) < Retention
-			if !s.includes(report.period) {
-				waiting++
+	for _, r := range reporters {
+		if s.has(revisionOf(st, d, key, r.proxy)) {
+			out.Proxies++
+			representative = representative || r.succeeded
+			if r.waiting {
+				out.Waiting++
 			}
 		}
 	}
 	if !representative {
-		return proxies, proxies
+		out.Waiting = out.Proxies
 	}
-	return proxies, waiting
+	return out
 }

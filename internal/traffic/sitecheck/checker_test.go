@@ -46,14 +46,15 @@ func TestVerdicts(t *testing.T) {
 		restored uint64
 		detail   string
 	}{
-		"working backend":  {[]route{shop("new"), wiki("old")}, fsmpb.SiteCheck_PASSED, 0, ""},
-		"wrong port":       {[]route{shop("closed"), wiki("new")}, fsmpb.SiteCheck_BROKEN, 1, "before the change: the reason"},
-		"backend refuses":  {[]route{shop("401"), wiki("old")}, fsmpb.SiteCheck_SUSPECT, 0, "0 of"},
-		"silence":          {[]route{shop("hangs"), wiki("old")}, fsmpb.SiteCheck_SUSPECT, 0, "0 of"},
-		"mistyped path":    {[]route{{"shop", "/x", "old"}, wiki("old")}, fsmpb.SiteCheck_SUSPECT, 0, "it served"},
-		"maintenance page": {[]route{shop("maintenance"), wiki("old")}, fsmpb.SiteCheck_UNKNOWN, 0, "no rule"},
-		"deleted site":     {[]route{wiki("old")}, fsmpb.SiteCheck_UNKNOWN, 0, "no rule"},
-		"with a deletion":  {[]route{shop("closed")}, fsmpb.SiteCheck_BROKEN, 0, "not rolled back, because it also removes"},
+		"working backend":    {[]route{shop("new"), wiki("old")}, fsmpb.SiteCheck_PASSED, 0, ""},
+		"wrong port":         {[]route{shop("closed"), wiki("new")}, fsmpb.SiteCheck_BROKEN, 1, "before the change: the reason"},
+		"backend refuses":    {[]route{shop("401"), wiki("old")}, fsmpb.SiteCheck_SUSPECT, 0, "0 of"},
+		"silence":            {[]route{shop("hangs"), wiki("old")}, fsmpb.SiteCheck_SUSPECT, 0, "0 of"},
+		"mistyped path":      {[]route{{"shop", "/x", "old"}, wiki("old")}, fsmpb.SiteCheck_SUSPECT, 0, "it served"},
+		"maintenance page":   {[]route{shop("maintenance"), wiki("old")}, fsmpb.SiteCheck_UNKNOWN, 0, "no rule"},
+		"deleted site":       {[]route{wiki("old")}, fsmpb.SiteCheck_UNKNOWN, 0, "no rule"},
+		"with TLS elsewhere": {[]route{shop("closed"), wiki("tls")}, fsmpb.SiteCheck_BROKEN, 0, "protocol of wiki"},
+		"with a deletion":    {[]route{shop("closed")}, fsmpb.SiteCheck_BROKEN, 0, "not rolled back, because it also removes"},
 	} {
 		scenario(t, name, func(w *world) { w.want(w.apply(c.routes...), c.result, c.restored, c.detail) })
 	}
@@ -127,6 +128,34 @@ func TestStrategiesAndFaults(t *testing.T) {
 		if r := w.rollout(2); r.Step != 0 {
 			w.t.Fatal(r)
 		}
+	})
+	scenario(t, "superseded retry", func(w *world) {
+		w.configure(&fsmpb.FleetSettings{Strategy: fsm.Preset("canary")})
+		w.await(w.apply(shop("closed"), wiki("old")))
+		retry := &fsmpb.ControlRollout{Tenant: tenant, Fleet: fleet, Action: fsmpb.ControlRollout_RETRY}
+		w.do(&fsmpb.Command{Op: &fsmpb.Command_ControlRollout{ControlRollout: retry}})
+		w.want(w.apply(shop("closed"), wiki("new")), fsmpb.SiteCheck_BROKEN, 0, "revert revision 4")
+	})
+	scenario(t, "long step without visitors", func(w *world) {
+		slow := fsm.Preset("prove")
+		slow.Steps[0].BakeMs = (20 * time.Minute).Milliseconds()
+		w.configure(&fsmpb.FleetSettings{Strategy: slow})
+		revision := w.apply(shop("closed"), wiki("old"))
+		w.visitors[0].rate = steady(0)
+		w.run(5 * time.Minute)
+		w.visitors[0].rate = steady(5)
+		before := w.spans.Load()
+		w.run(5 * time.Minute)
+		if w.spans.Load() != before {
+			w.t.Error("the step is still judged by an outdated baseline")
+		}
+		w.want(revision, fsmpb.SiteCheck_BROKEN, 1, "")
+	})
+	scenario(t, "gRPC errors in a sampled log", func(w *world) {
+		for _, p := range w.proxies[1:] {
+			p.silent = true
+		}
+		w.want(w.apply(shop("grpc"), wiki("old")), fsmpb.SiteCheck_SUSPECT, 0, "")
 	})
 	scenario(t, "hold until a fix", func(w *world) {
 		hold := fsm.Preset("prove")

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// maxWatch ends the check of a complete revision whose bake time is longer.
+	// maxWatch is how long a step is judged, since its baseline gets out of date.
 	maxWatch = 4 * time.Minute
-	// nodeGrace is how long an unresponsive node delays the result that no rule has traffic.
+	// nodeGrace is how long an unresponsive node delays a result that its evidence could change.
 	nodeGrace    = 5 * time.Second
 	queryTimeout = 2 * time.Second
 	// maxQuerySpans keeps a node's response below the size limit of gRPC.
@@ -47,6 +47,15 @@ type evaluation struct {
 // verdict returns nil while the check continues, which it cannot after the final call.
 func (e *evaluation) verdict(ctx context.Context, final bool) *fsmpb.RolloutVerdict {
 	r := e.rollout
+	switch {
+	case e.acked.IsZero(), time.Since(e.acked) <= maxWatch:
+	case e.step != r.Step:
+		*e.check = check{} // the proxies that lacked the revision until now give a new baseline
+	case r.Steps[r.Step].GetReach().GetAll():
+		final = true
+	default:
+		return nil
+	}
 	if len(e.rules) == 0 && e.index >= 0 && len(e.query(ctx, []*trafficpb.Span{{}})) > 0 {
 		e.rules = e.withBaselines(ctx, rulesOf(e.lineage[e.index].diff()))
 	}
@@ -54,14 +63,14 @@ func (e *evaluation) verdict(ctx context.Context, final bool) *fsmpb.RolloutVerd
 		return nil
 	}
 	if len(e.rules) > 0 && e.index >= 0 && e.delivered(ctx) {
-		e.judgeRules(ctx, final || r.SpreadAt > 0 && time.Since(e.acked) > maxWatch)
+		e.judgeRules(ctx, final)
 	}
 	v := &fsmpb.RolloutVerdict{Sites: summarize(e.rules)}
 	if v.Sites == nil {
 		return nil
 	}
 	if v.Sites.Result == fsmpb.SiteCheck_BROKEN && r.Sites.Mode == fsmpb.SiteCheck_ROLLBACK {
-		if obstacle := e.lineage.obstacle(e.state, e.fleet, v.Sites.LastGood); obstacle != "" {
+		if obstacle := e.lineage.obstacle(e.state, e.fleet, v.Sites.LastGood, e.rules); obstacle != "" {
 			v.Sites.Detail += "; the change was not rolled back, because " + cut(obstacle)
 		} else {
 			v.Action = fsmpb.RolloutVerdict_FAIL
@@ -126,19 +135,30 @@ func (e *evaluation) judgeRules(ctx context.Context, final bool) {
 	for i, evidence := range e.gather(ctx, groups) {
 		r := rules[i]
 		r.result, r.detail = judge(r, evidence, final)
-		// A report can have several messages, so its successes may still be on their way.
-		confirmed := r.looksBroken || final
-		r.looksBroken = r.result == fsmpb.SiteCheck_BROKEN
 		switch {
 		case groups[i] == nil:
 			r.result, r.detail = fsmpb.SiteCheck_UNKNOWN, "a later revision has changed the rule again"
-		case r.looksBroken && confirmed:
-			broken = append(broken, r)
-		case r.looksBroken:
-			r.result = fsmpb.SiteCheck_PENDING
+		case r.result == fsmpb.SiteCheck_BROKEN:
+			broken, r.brokenSince = append(broken, r), cmp.Or(r.brokenSince, time.Now())
+		default:
+			r.brokenSince = time.Time{}
 		}
 	}
 	e.excuseOutages(ctx, broken)
+	// The successes may be in the next message of a report, or on a node that is slow to respond.
+	doubt := interval / 2
+	if e.partial {
+		doubt = nodeGrace
+	}
+	for _, r := range broken {
+		switch {
+		case r.result != fsmpb.SiteCheck_BROKEN, time.Since(r.brokenSince) >= doubt:
+		case final:
+			r.result = fsmpb.SiteCheck_SUSPECT
+		default:
+			r.result = fsmpb.SiteCheck_PENDING
+		}
+	}
 }
 
 // excuseOutages clears the rules whose old backend has started to fail for unchanged rules too.
@@ -205,9 +225,13 @@ func (e *evaluation) query(ctx context.Context, spans []*trafficpb.Span) []*traf
 
 // release returns the verdict that ends a hold once later revisions have changed all broken rules.
 func (e *evaluation) release() *fsmpb.RolloutVerdict {
-	for _, finding := range e.rollout.Sites.Findings {
+	for i, finding := range e.rollout.Sites.Findings {
+		if finding.Result != fsmpb.SiteCheck_BROKEN {
+			break
+		}
+		unlisted := i == maxFindings-1 // further rules may be broken
 		key := ruleKey{finding.Site, finding.Rule}
-		if e.index < 0 || finding.Result == fsmpb.SiteCheck_BROKEN && e.lineage.future(e.index, key, nil, e.acked, e.acked) != nil {
+		if e.index < 0 || unlisted || e.lineage.future(e.index, key, nil, e.acked, e.acked) != nil {
 			return nil
 		}
 	}

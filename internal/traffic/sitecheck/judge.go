@@ -50,13 +50,13 @@ func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_R
 	case reported && (c.unreachable() || c.replacedByFailures()) && !c.flooded(e),
 		reported && c.unreachable() && c.overdue() && c.before.errorRate == 0: // clients may be retrying
 		result = fsmpb.SiteCheck_BROKEN
-	case reported && c.works():
+	case reported && c.works() && !c.hasNewHiddenErrors():
 		return fsmpb.SiteCheck_PASSED, ""
 	case c.collapsed() && (final || reported && c.aspects&impact.Protection != 0 && c.counts[journal.Denied] >= minRequests):
 		result = fsmpb.SiteCheck_SUSPECT
 	case !final:
 		return fsmpb.SiteCheck_PENDING, ""
-	case c.errors() >= minRequests && c.errors() > c.successes():
+	case c.errors() >= minRequests && c.errors() > c.successes(), c.hasNewHiddenErrors() && c.hidden() >= minRequests:
 		result = fsmpb.SiteCheck_SUSPECT
 	case c.successes() >= minRequests:
 		return fsmpb.SiteCheck_PASSED, ""
@@ -96,9 +96,14 @@ func (c *comparison) noSuccesses() bool {
 	if c.counts[journal.Success] <= leftoverShare*min(c.requests(), expected) {
 		return true
 	}
-	// The errors must have taken the place of the successes, rather than add to them.
-	return c.hidden() >= minHidden && !c.before.logged[journal.Hidden] && c.counts[journal.Success] <= 1.25*expected &&
-		c.successes() <= collapsedShare*c.hidden()
+	return c.hasNewHiddenErrors() && c.hidden() >= minHidden && c.successes() <= collapsedShare*c.hidden()
+}
+
+// hasNewHiddenErrors reports whether errors that only the log shows have taken the place of successes,
+// rather than added to them. If only some proxies send a log, they may be all of the requests.
+func (c *comparison) hasNewHiddenErrors() bool {
+	return !c.before.logged[journal.Hidden] && c.hidden() > leftoverShare*c.requests() &&
+		c.counts[journal.Success] <= 1.25*c.expected(c.before.successes())
 }
 
 // unreachable reports whether the proxies cannot use the rule's new backend. If one could not use the

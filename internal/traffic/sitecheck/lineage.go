@@ -110,7 +110,7 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 		case renamed != nil:
 			names = namesOf(key.site, renamed.Old)
 			v.spans = append(v.spans, spanOf(s.from))
-		case s.skipsReverted():
+		case s.skips():
 			v.spans = append(v.spans, spanOf(s.from))
 		default:
 			v.spans[len(v.spans)-1].First = s.from
@@ -119,7 +119,8 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 	return versions
 }
 
-func (s step) skipsReverted() bool { return s.rollout == nil && s.from+1 < s.to }
+// skips reports whether superseded or reverted revisions lie between the step's own.
+func (s step) skips() bool { return s.from+1 < s.to }
 
 // future returns the spans of a rule from step i on, whose proxies had ACKed it at the given time. It
 // returns nil if a later complete revision changes the rule again; that one's check then takes over.
@@ -137,7 +138,7 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 		case renamed != nil:
 			names, acked = namesOf(key.site, renamed.New), time.Unix(0, s.rollout.SpreadAt)
 			spans = append(spans, spanOf(s.to))
-		case s.skipsReverted():
+		case s.skips():
 			spans = append(spans, spanOf(s.to))
 		default:
 			spans[len(spans)-1].Last = s.to
@@ -147,18 +148,32 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 }
 
 // obstacle says why the fleet must not return to a revision automatically, or returns "".
-func (l lineage) obstacle(st *fsm.State, f *fsmpb.Fleet, to uint64) string {
+func (l lineage) obstacle(st *fsm.State, f *fsmpb.Fleet, to uint64, rules []*rule) string {
 	target, kept := st.Revision(f.Tenant, f.Name, to)
 	if !kept || to < f.Proof.Stable {
 		return fmt.Sprintf("the site last worked in revision %d, before the stable one", to)
 	}
 	for _, s := range l {
-		if s.to > to && s.rollout.GetSites().GetMode() != fsmpb.SiteCheck_ROLLBACK && len(s.diff().Changes) > 0 {
-			return fmt.Sprintf("that would revert revision %d, which is a rollback, a retry or an urgent change", s.to)
+		for n := s.to; n > max(s.from, to) && len(s.diff().Changes) > 0; n-- { // including superseded ones
+			if r, _ := st.Rollout(f.Tenant, f.Name, n); r.GetSites().GetMode() != fsmpb.SiteCheck_ROLLBACK {
+				return fmt.Sprintf("that would revert revision %d, which may be a rollback, a retry or an urgent change", n)
+			}
 		}
 	}
 	newest, _ := st.Revision(f.Tenant, f.Name, f.Revision)
-	return impact.Compare(target, newest).Unsafe
+	d, sites, details := impact.Compare(target, newest), map[string]bool{}, map[string]bool{}
+	for _, r := range rules {
+		if r.result == fsmpb.SiteCheck_BROKEN {
+			sites[r.key.site], details[r.change.Detail] = true, true
+		}
+	}
+	for _, c := range d.Changes {
+		// TLS towards a backend is a protection, unless it is part of the error.
+		if c.Aspects&impact.Protocol != 0 && !sites[c.Site] && !details[c.Detail] {
+			return "it also changes the backend protocol of " + c.Site
+		}
+	}
+	return d.Unsafe
 }
 
 // namesOf returns a route's names in the journal.

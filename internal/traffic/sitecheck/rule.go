@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/traffic/impact"
@@ -33,8 +34,8 @@ type rule struct {
 
 	result fsmpb.SiteCheck_Result
 	detail string
-	// looksBroken is set if the previous evaluation found it broken.
-	looksBroken bool
+	// brokenSince is when evaluations began to find it broken.
+	brokenSince time.Time
 }
 
 // rulesOf returns the rules that a change could have broken by accident.

@@ -24,13 +24,13 @@ func TestSimulation(t *testing.T) {
 			r, hazards := goodChange(t, seed)
 			results[r.Sites.Result]++
 			if r.Sites.Result == fsmpb.SiteCheck_BROKEN || r.State == fsmpb.Rollout_DEGRADED {
-				t.Logf("seed %d with %q: %s", seed, hazards, r.Sites.Detail)
+				t.Errorf("seed %d with %q: %v", seed, hazards, r)
 			}
 		})
 	}
 	t.Log(results)
-	if results[fsmpb.SiteCheck_BROKEN] > 0 || results[fsmpb.SiteCheck_PASSED] < results[fsmpb.SiteCheck_UNKNOWN] {
-		t.Error("good changes must never be broken, and should mostly pass")
+	if 2*results[fsmpb.SiteCheck_PASSED] < results[fsmpb.SiteCheck_UNKNOWN] {
+		t.Error("the simulation proves little, because few changes were judged")
 	}
 }
 

@@ -14,9 +14,12 @@ import (
 	"testing"
 	"time"
 
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -262,11 +265,17 @@ func (w *world) apply(routes ...route) uint64 {
 	listener := &listenerv3.Listener{Name: "x", FilterChains: []*listenerv3.FilterChain{{
 		Filters: []*listenerv3.Filter{{ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: manager}}},
 	}}}
+	tls, err := anypb.New(&tlsv3.UpstreamTlsContext{})
+	w.check(err)
+	socket := &corev3.TransportSocket{ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: tls}}
 	change := &fsmpb.ChangeFleet{Tenant: tenant, Fleet: fleet, Force: true}
-	for url, m := range map[string]proto.Message{fsm.TypeRoute: config, fsm.TypeListener: listener} {
+	for id, m := range map[[2]string]proto.Message{
+		{fsm.TypeRoute, "x"}: config, {fsm.TypeListener, "x"}: listener,
+		{fsm.TypeCluster, "old"}: &clusterv3.Cluster{Name: "old"}, {fsm.TypeCluster, "tls"}: &clusterv3.Cluster{TransportSocket: socket},
+	} {
 		body, err := proto.Marshal(m)
 		w.check(err)
-		change.Upsert = append(change.Upsert, &fsmpb.Resource{TypeUrl: url, Name: "x", Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
+		change.Upsert = append(change.Upsert, &fsmpb.Resource{TypeUrl: id[0], Name: id[1], Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
 	}
 	revision := w.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}).Revision
 	w.configs[revision] = slices.Clone(routes)
