@@ -57,17 +57,27 @@ func (s *State) judgeStall(agent *fsmpb.Agent, c *fsmpb.RecordCrash, now int64) 
 		return stallIgnored, 0
 	}
 	switch r := s.deliveredAt(f, agent.Id, since); {
-	case r.GetState() == fsmpb.Rollout_DEGRADED:
+	case r.GetState() == fsmpb.Rollout_DEGRADED, s.HeldRollout(f.Tenant, f.Name) != nil: // an operator decides about a hold
 	case r == nil || agent.StalledAt > 0 && since-agent.StalledAt < chronicWindow:
 		if since-agent.StalledAt >= chronicRefresh {
 			return stallChronic, 0
 		}
-	case c.StallKilled || now-since >= maxStall:
+	case c.StallKilled || now-since >= maxStall || proof.StalledUntil > now && overtime(r, now) >= maxStall:
 		return stallFails, r.To
 	case now+stallHold-proof.StalledUntil >= minStall:
 		return stallHolds, r.To
 	}
 	return stallIgnored, 0
+}
+
+// overtime returns how long ago a rollout's bake time should have ended. Short stalls that recur
+// would otherwise extend it for ever.
+func overtime(r *fsmpb.Rollout, now int64) int64 {
+	if r.State != fsmpb.Rollout_PROGRESSING {
+		return 0
+	}
+	bake := stepOf(r).GetStep().GetBakeMs() + 2*r.Strategy.GetBakeMs() // an earlier revision may bake first
+	return now - max(stepOf(r).Since, r.SpreadAt) - bake*int64(time.Millisecond)
 }
 
 // deliveredAt returns the rollout of the unstable revision that a proxy had at some time, or nil.

@@ -107,6 +107,14 @@ func TestStalls(t *testing.T) {
 			wantAfter(w, 110, baking, 1)
 			wantAfter(w, 5, healthy, 2)
 		},
+		"recurring stalls have a deadline": func(w *world, e *envoy) {
+			w.change()
+			for range 13 {
+				w.stall(e, 35*time.Second, false)
+				w.sleep(time.Minute)
+			}
+			wantAfter(w, 0, degraded, 3)
+		},
 		"a kept Envoy has a deadline": func(w *world, e *envoy) {
 			w.change()
 			w.stall(e, time.Hour, false)
