@@ -43,6 +43,8 @@ NEXT_CRDS        := $(TOOLS)/gateway-api-crds/$(GATEWAY_API_NEXT_VERSION)
 PEBBLE           := $(TOOLS)/pebble/$(PEBBLE_VERSION)
 STEP_CA          := $(TOOLS)/step-ca/$(STEP_CA_VERSION)/step-ca
 SERVERS          := $(TOOLS)/servers/$(call checksum,deploy/local/servers.txt)/bin
+KUBELET          := $(TOOLS)/kubelet/$(call checksum,deploy/local/kubelet.txt)/bin
+CONTAINERD       := $(TOOLS)/containerd/$(call checksum,deploy/local/containerd.txt)
 TRAEFIK          := $(TOOLS)/traefik/$(call checksum,deploy/local/traefik.txt)/bin/traefik
 CADDY            := $(TOOLS)/caddy/$(call checksum,deploy/local/caddy.txt)/bin/caddy
 OAUTH2_PROXY     := $(TOOLS)/oauth2-proxy/$(call checksum,deploy/local/oauth2-proxy.txt)/bin/oauth2-proxy
@@ -131,6 +133,10 @@ helm: $(HELM) ## Install Helm and print its path
 kubernetes: $(SERVERS)/consul $(DEFINITIONS) ## Install the Kubernetes binaries and CRDs for tests and print their paths
 	@echo $(SERVERS)
 	@echo $(DEFINITIONS)
+
+.PHONY: kubelet
+kubelet: $(SERVERS)/consul $(KUBELET)/kubelet $(CONTAINERD) $(HELM) ## Install the programs of a real Kubernetes node and print their directories
+	@echo $(SERVERS) $(KUBELET) $(CONTAINERD) $(dir $(HELM))
 
 .PHONY: traefik
 traefik: $(TRAEFIK) ## Install Traefik, a baseline for ecpbench, and print its path
@@ -239,6 +245,15 @@ $(PEBBLE)/pebble:
 # Nomad is open source up to 1.6.
 $(SERVERS)/consul: | deploy/local/servers.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
+
+$(KUBELET)/kubelet: | deploy/local/kubelet.txt
+	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $| >&2
+
+# These Debian packages are only unpacked, so that no service starts. Needs apt's package lists.
+$(CONTAINERD): | deploy/local/containerd.txt
+	@mkdir -p $(@D) && work="$$(mktemp -d $(@D)/new.XXXXXX)" && trap 'rm -rf "$$work"' EXIT && cd "$$work" && \
+	  xargs apt-get -qq download <$(CURDIR)/$| >&2 && for package in *.deb; do dpkg -x "$$package" root || exit; done && \
+	  { mv -T root $@ || test -d $@; }
 
 $(CADDY): | deploy/local/caddy.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
