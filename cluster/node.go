@@ -45,6 +45,8 @@ type Node struct {
 	ready atomic.Bool
 	// stale: the state comes from this disk, and no majority has confirmed it.
 	stale atomic.Bool
+	// unconfirmed and behind are set by watchLag.
+	unconfirmed, behind atomic.Bool
 	// outdated is set when the cluster was recovered without this node's data.
 	outdated atomic.Pointer[string]
 	// duplicates are the hosts that share a node id, by that id.
@@ -160,7 +162,8 @@ func (n *Node) meta() *clusterpb.Meta {
 		ServerId: n.ident.ServerID(), ClusterId: id.ClusterId, Recovery: lastRecovery(id.Recoveries),
 		Host: n.cfg.Advertise, RaftPort: uint32(n.cfg.RaftPort),
 		Zone: n.cfg.Zone, Voter: n.willing(), Start: n.start.UnixNano(),
-		Streams: uint32(n.deps.Streams()), Draining: n.deps.Draining(), Ready: n.Ready(),
+		Streams: uint32(n.deps.Streams()), Ready: n.Ready(),
+		Draining: n.deps.Draining() || n.Behind(), // other nodes must not rebalance towards this one
 	}
 }
 
