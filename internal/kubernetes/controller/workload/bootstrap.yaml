@@ -1,6 +1,7 @@
 # What managed proxies add to the output of "ecpctl bootstrap". The kubelet expands $(VARIABLE).
 node:
   metadata: {live_metrics_only: true}
+  client_features: [ecp.complete-first-ack] # for /ready
 admin:
   ignore_global_conn_limit: true # for the preStop hook and scrapes
 stats_config:
@@ -49,13 +50,43 @@ static_resources:
                     - name: ecp_status
                       domains: ["*"]
                       routes:
-                        # It stays 200 while Envoy drains, so that kube-proxy can still use a node's
-                        # last, terminating pod.
-                        - match: {path: /ready}
+                        # A pod that was ready stays ready: after a later rejection, and while Envoy drains,
+                        # so that kube-proxy can still use a node's last, terminating pod. The flag is a
+                        # runtime value, because each worker has its own Lua state.
+                        - match: {path: /ready, runtime_fraction: {runtime_key: ecp.ready, default_value: {numerator: 0}}}
                           direct_response: {status: 200}
+                        # Envoy also finishes its initialization when it rejects its configuration.
+                        - match: {path: /ready}
+                          direct_response: {status: 503}
+                          typed_per_filter_config:
+                            envoy.filters.http.lua:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.LuaPerRoute
+                              source_code:
+                                inline_string: |
+                                  function envoy_on_request(request)
+                                    local function admin(method, path)
+                                      local headers, body = request:httpCall("ecp_admin",
+                                        {[":method"] = method, [":path"] = path, [":authority"] = "admin"}, "", 5000)
+                                      assert(headers[":status"] == "200", body)
+                                      return "\n" .. (body or "")
+                                    end
+                                    local stats = admin("GET", "/stats?usedonly&type=Counters&filter=update_(rejected|success)")
+                                    for name in stats:gmatch("\n([^\n]+)%.update_rejected: [1-9]") do
+                                      if not stats:find("\n" .. name .. ".update_success: ", 1, true) then
+                                        request:respond({[":status"] = "503"}, "Envoy has rejected its configuration: " .. name)
+                                      end
+                                    end
+                                    admin("POST", "/runtime_modify?ecp.ready=100")
+                                    request:respond({[":status"] = "200"}, "")
+                                  end
+                        # This needs a worker and the main thread. The admin page is cheap, and always succeeds.
+                        - match: {path: /live}
+                          route: {cluster: ecp_admin, prefix_rewrite: /hot_restart_version}
                         - match: {path: /stats/prometheus, headers: [{name: ":method", string_match: {exact: GET}}]}
                           route: {cluster: ecp_admin}
                 http_filters:
+                  - name: envoy.filters.http.lua
+                    typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua}
                   - name: envoy.filters.http.router
                     typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
   clusters:

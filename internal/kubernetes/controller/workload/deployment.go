@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strconv"
@@ -65,7 +66,23 @@ func Deployment(in Input) (*appsv1.Deployment, error) {
 	if err := checkShell(d.Spec.Template.Spec.Containers); err != nil {
 		return nil, err
 	}
+	preferPatchedProbes(d.Spec.Template.Spec.Containers)
 	return d, nil
+}
+
+func statusProbe(page string) corev1.ProbeHandler {
+	return corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: page, Port: intstr.FromInt32(statusPort)}}
+}
+
+// preferPatchedProbes drops the default handler where a patch has added another: a probe may have only one.
+func preferPatchedProbes(containers []corev1.Container) {
+	for _, c := range containers {
+		for _, p := range []*corev1.Probe{c.StartupProbe, c.LivenessProbe} {
+			if p != nil && (p.Exec != nil || p.TCPSocket != nil || p.GRPC != nil) {
+				p.HTTPGet = nil
+			}
+		}
+	}
 }
 
 // checkShell refuses Envoy's distroless images, in which the hook would fail and every rollout would
@@ -123,8 +140,15 @@ func envoyContainer(in Input, s envoyproxy.Spec) (corev1.Container, error) {
 			}},
 		},
 		Ports: []corev1.ContainerPort{{Name: "metrics", ContainerPort: statusPort, Protocol: corev1.ProtocolTCP}},
+		// The status port is silent until the nodes have responded, and a restart would not end that wait.
+		StartupProbe: &corev1.Probe{ProbeHandler: statusProbe("/live"), PeriodSeconds: 1, FailureThreshold: math.MaxInt32},
+		LivenessProbe: &corev1.Probe{
+			ProbeHandler: statusProbe("/live"), PeriodSeconds: 5, TimeoutSeconds: 5, FailureThreshold: 6,
+			// A hung Envoy cannot drain, so the preStop hook would use up the pod's grace period.
+			TerminationGracePeriodSeconds: new(int64(1)),
+		},
 		ReadinessProbe: &corev1.Probe{
-			ProbeHandler:  corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: "/ready", Port: intstr.FromInt32(statusPort)}},
+			ProbeHandler:  statusProbe("/ready"),
 			PeriodSeconds: 2,
 			// A new proxy gets the stable revision first, and a more recent one a moment later.
 			SuccessThreshold: 2,

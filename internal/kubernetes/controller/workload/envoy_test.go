@@ -51,7 +51,7 @@ func TestPodWithEnvoy(t *testing.T) {
 		t.Errorf("without a configuration, the probe gets %s", response.Status)
 	}
 	first := h.newSecret(h.cas)
-	h.mount(first)
+	h.checkFirstRejection(status, first)
 	h.responds(status+"/ready", http.StatusOK, "")
 	h.responds(siteURL, http.StatusOK, "hello")
 	h.prints("public-ecp-a", "proxies", "--fleet", h.in.Fleet)
@@ -60,6 +60,8 @@ func TestPodWithEnvoy(t *testing.T) {
 	h.checkOIDC()
 	h.checkTelemetry(status)
 	h.checkRenewal(first)
+	h.checkLaterRejection(status)
+	h.checkLiveness(pod, status)
 	h.checkDrain(status)
 	pod.Kill()
 
@@ -94,6 +96,7 @@ func (h *harness) newSecret(cas *pki.CAs) *corev1.Secret {
 
 func (h *harness) checkStatusPort(status string) {
 	h.responds(status+"/ready", http.StatusOK, "")
+	h.responds(status+"/live", http.StatusOK, "")
 	h.responds(status+"/stats/prometheus?usedonly", http.StatusOK, "envoy_server_live")
 	for _, line := range []string{
 		"GET /", "GET /stats", "GET /config_dump", "POST /quitquitquit", "POST /stats/prometheus",

@@ -54,6 +54,9 @@ func TestSettings(t *testing.T) {
 		envoyDeployment("patch: {value: {spec: {template: {spec: {securityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}}}}}}"): {
 			`"securityContext":{"runAsNonRoot":true,"sysctls"`,
 		},
+		envoyDeployment("patch: {value: {spec: {template: {spec: {containers: [{name: envoy, livenessProbe: {tcpSocket: {port: 80}}}]}}}}}"): {
+			`"livenessProbe":{"tcpSocket"`,
+		},
 
 		pod("topologySpreadConstraints: [{maxSkew: 2, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]"): {
 			`hostname","whenUnsatisfiable":"ScheduleAnyway",` + selector, `"zone","whenUnsatisfiable":"DoNotSchedule",` + selector,

@@ -100,7 +100,8 @@ spec:
            "node": {
             "client_features": [
              "xds.config.supports-resource-ttl",
-             "xds.config.resource-in-sotw"
+             "xds.config.resource-in-sotw",
+             "ecp.complete-first-ack"
             ],
             "cluster": "shop.public",
             "id": "$(POD_NAME)",
@@ -284,6 +285,12 @@ spec:
                    "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
                    "http_filters": [
                     {
+                     "name": "envoy.filters.http.lua",
+                     "typed_config": {
+                      "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua"
+                     }
+                    },
+                    {
                      "name": "envoy.filters.http.router",
                      "typed_config": {
                       "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router"
@@ -303,7 +310,38 @@ spec:
                          "status": 200
                         },
                         "match": {
+                         "path": "/ready",
+                         "runtime_fraction": {
+                          "default_value": {
+                           "numerator": 0
+                          },
+                          "runtime_key": "ecp.ready"
+                         }
+                        }
+                       },
+                       {
+                        "direct_response": {
+                         "status": 503
+                        },
+                        "match": {
                          "path": "/ready"
+                        },
+                        "typed_per_filter_config": {
+                         "envoy.filters.http.lua": {
+                          "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.LuaPerRoute",
+                          "source_code": {
+                           "inline_string": "function envoy_on_request(request)\n  local function admin(method, path)\n    local headers, body = request:httpCall(\"ecp_admin\",\n      {[\":method\"] = method, [\":path\"] = path, [\":authority\"] = \"admin\"}, \"\", 5000)\n    assert(headers[\":status\"] == \"200\", body)\n    return \"\\n\" .. (body or \"\")\n  end\n  local stats = admin(\"GET\", \"/stats?usedonly\u0026type=Counters\u0026filter=update_(rejected|success)\")\n  for name in stats:gmatch(\"\\n([^\\n]+)%.update_rejected: [1-9]\") do\n    if not stats:find(\"\\n\" .. name .. \".update_success: \", 1, true) then\n      request:respond({[\":status\"] = \"503\"}, \"Envoy has rejected its configuration: \" .. name)\n    end\n  end\n  admin(\"POST\", \"/runtime_modify?ecp.ready=100\")\n  request:respond({[\":status\"] = \"200\"}, \"\")\nend\n"
+                          }
+                         }
+                        }
+                       },
+                       {
+                        "match": {
+                         "path": "/live"
+                        },
+                        "route": {
+                         "cluster": "ecp_admin",
+                         "prefix_rewrite": "/hot_restart_version"
                         }
                        },
                        {
@@ -411,6 +449,14 @@ spec:
                 admin 'POST /healthcheck/fail'
                 sleep 10
                 while admin 'GET /stats?filter=downstream_cx_active' | grep -v '^listener\.admin\.' | grep -q '^listener\..*: [1-9]'; do sleep 1; done
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /live
+            port: 19001
+          periodSeconds: 5
+          terminationGracePeriodSeconds: 1
+          timeoutSeconds: 5
         name: envoy
         ports:
         - containerPort: 19001
@@ -434,6 +480,12 @@ spec:
             drop:
             - ALL
           readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 2147483647
+          httpGet:
+            path: /live
+            port: 19001
+          periodSeconds: 1
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /run/envoy/identity
