@@ -164,12 +164,16 @@ func (n *Node) removeAsLeader(ctx context.Context, nodeID string) error {
 		}
 		return errNotLeader
 	}
+	why := "an operator removed it"
+	if n.cfg.isAutoscaled(nodeID) {
+		why = "the autoscaled node stopped, or " + why
+	}
 	for _, id := range going {
-		n.log.Info("removing a node at an operator's request", "server_id", id)
+		n.log.Info("removing a node on request", "server_id", id, "why", why)
 		if err := n.membership.apply(rt, remove, raft.Server{ID: raft.ServerID(id)}); err != nil {
 			return err
 		}
-		n.membership.record(ctx, rt, "an operator removed it")
+		n.membership.record(ctx, rt, why)
 	}
 	return nil
 }
@@ -222,10 +226,11 @@ const leaveTimeout = 500 * time.Millisecond
 
 // Leave stops the node gracefully: it hands the leadership over, tells gossip that it
 // leaves, and answers the open requests of other nodes. Then Raft and the stores stop
-// and Run returns, and after that Leave. The node stays a member of the cluster.
+// and Run returns, and after that Leave. The node stays a member, unless it is autoscaled.
 func (n *Node) Leave(ctx context.Context) error {
 	err := n.StepDown(ctx)
 	if rt := n.rt.Load(); rt != nil {
+		n.resign(ctx, rt)
 		if gone := rt.gossip.Leave(leaveTimeout); gone != nil {
 			n.log.Debug("gossip: cannot announce that this node is leaving", "error", gone)
 		}

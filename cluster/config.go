@@ -66,6 +66,8 @@ type Config struct {
 	// ForgetAfter is how long a non-voter must be silent before it is removed; 0:
 	// it stays.
 	ForgetAfter time.Duration
+	// Autoscaled means that the non-voters outside InitialMembers are members only while they run.
+	Autoscaled bool
 	// StateBudget is the cluster's state budget while this node leads, in bytes. It applies to every
 	// write that the node accepts as leader. 0 leaves the budget unchanged.
 	StateBudget uint64

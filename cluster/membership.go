@@ -24,6 +24,8 @@ type membership struct {
 	// changing is held during a change. Changes happen one at a time, and each is recorded in the
 	// log before the next one begins.
 	changing chanMutex
+	// resigned keeps a stopping node from joining again.
+	resigned atomic.Bool
 
 	// Results of the leader's most recent probes:
 
@@ -95,6 +97,7 @@ func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessT
 	m.measureSkew(infos)
 	m.n.watchDiskSpace(ctx, rt, servers, infos)
 	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
+	m.markScaledDown(statuses, seen)
 	m.seen.Store(&statuses)
 	due := plan(statuses)
 	m.next.Store(&due)

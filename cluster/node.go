@@ -90,6 +90,9 @@ func New(cfg Config, deps Deps) (*Node, error) {
 		fatal: make(chan error, 1), leaving: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	n.bootstrap, n.membership = &bootstrapper{n: n}, newMembership(n)
+	if err := n.allowRejoin(); err != nil { // a full disk must not keep the node from starting
+		n.log.Warn("cannot record that this node may rejoin the cluster", "error", err)
+	}
 	if err := n.loadInitialBackup(); err != nil {
 		return nil, err
 	}

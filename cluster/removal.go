@@ -48,15 +48,15 @@ func (n *Node) watchRemoval(ctx context.Context) error {
 			continue
 		}
 		by := n.excludedBy(n.probeConfigured(ctx, rt), rt.raft)
-		switch {
-		case by == "":
-		case n.ident.get().Admitted:
+		switch autoscaled := n.cfg.isAutoscaled(n.cfg.NodeID); {
+		case by == "" && !autoscaled, n.membership.resigned.Load():
+		case n.ident.get().Admitted && !autoscaled:
 			if n.acceptRemoval(by) {
 				return nil
 			}
 		default:
 			// The node never was a member: a leader added it and died before that was
-			// committed.
+			// committed. Or it is autoscaled, and may no longer know any of the members.
 			if _, err := n.bootstrap.join(ctx, rt); err != nil {
 				n.log.Warn("cannot rejoin the cluster", "error", err)
 			}
@@ -99,7 +99,7 @@ func (n *Node) acceptRemoval(by string) bool {
 // An error does not end the node: watchRemoval tries again.
 func (n *Node) markAdmitted() {
 	st := n.State()
-	if n.ident.get().Admitted || st.FeatureLevel() == fsm.BaseLevel {
+	if n.ident.get().Admitted || st.FeatureLevel() == fsm.BaseLevel || n.cfg.isAutoscaled(n.cfg.NodeID) {
 		return
 	}
 	// Raft's configuration may come from an entry that is never committed, the

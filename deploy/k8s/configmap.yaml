@@ -2,7 +2,8 @@
 # StatefulSet, and credentials are in the Secret.
 #   JOIN resolves to all nodes, whether or not they are ready.
 #   INITIAL_MEMBERS bootstrap the cluster once, and are its only voters (VOTER).
-#   FORGET_AFTER=0 lets a pod return with its name and data after a scale-down.
+#   AUTOSCALED makes the other pods members only while they run.
+#   FORGET_AFTER=0 lets any pod return with its name and data, also with an older image.
 #   GOMEMLIMIT is 90% of the container's memory limit.
 #   INSECURE_XDS admits proxies without certificates; the NetworkPolicy then
 #   controls which ones can connect.
@@ -17,6 +18,7 @@ metadata:
     app.kubernetes.io/instance: envoy-control
     app.kubernetes.io/component: node
 data:
+  AUTOSCALED: "true"
   BOOTSTRAP_EXPECT: "3"
   DATA_DIR: "/data"
   FORGET_AFTER: "0"

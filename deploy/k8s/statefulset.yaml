@@ -33,7 +33,7 @@ spec:
         app.kubernetes.io/component: node
       annotations:
         # Settings are read at startup, so a change must restart the pods.
-        checksum/config: c2a026cc3088798f4d97798cedb1735e3f78d0f34f96959c439b1e5938808cad
+        checksum/config: 0d51a4082c329abd44f565056cca67ac0929abeb67ac3e7412986ace8f0c4f1f
         prometheus.io/scrape: "true"
         prometheus.io/port: "9090"
     spec:

@@ -184,9 +184,8 @@ resources:
 persistence:
   size: 10Gi
   storageClass: ""
-  # Volume retention policy on scale-down. Retain: the node stays a cluster member, and a returning
-  # pod resumes with its data. Delete: the cluster forgets removed nodes, and scaling to 0 deletes
-  # the cluster.
+  # Volume retention policy on scale-down. Retain: a returning pod rejoins with its data.
+  # Delete: it starts empty, and scaling to 0 deletes the cluster.
   whenScaled: Retain
 
 serviceAccount:

@@ -14,7 +14,7 @@ func ClusterConfig(c *Config) cluster.Config {
 		NodeID: c.NodeID, DataDir: c.DataDir, Bind: c.Bind, Advertise: c.Advertise,
 		RaftPort: c.RaftPort, GossipPort: c.GossipPort, Join: c.join,
 		NoNewCluster: c.Identity.noNewCluster(), BootstrapExpect: c.bootstrapExpect, InitialMembers: c.initialMembers,
-		Restore: c.restore, FromCluster: c.fromCluster,
+		Restore: c.restore, FromCluster: c.fromCluster, Autoscaled: c.autoscaled,
 		NonVoter: !c.voter, Zone: c.zone, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,
 		GossipKeys: c.Identity.GossipKeys, ReplaceAfter: c.replaceAfter, ForgetAfter: c.forgetAfter, LogAhead: logAhead, Build: build.Version(),
 		APIAddress: c.Advertised(c.HTTPPort), XDSAddress: c.Advertised(c.XDSPort),

@@ -46,6 +46,7 @@ type Config struct {
 	staleAfter      time.Duration
 	finalizeAfter   time.Duration
 	replaceAfter    time.Duration
+	autoscaled      bool
 	forgetAfter     time.Duration
 
 	DatabaseURL, DatabaseReadURL string
@@ -133,6 +134,7 @@ var Settings = []Setting{
 	{"finalize-after", "FINALIZE_AFTER"},
 	{"replace-after", "REPLACE_AFTER"},
 	{"forget-after", "FORGET_AFTER"},
+	{"autoscaled", "AUTOSCALED"},
 	{"database-url", "DATABASE_URL"},
 	{"database-read-url", "DATABASE_READ_URL"},
 	{"archive-overflow", "ARCHIVE_OVERFLOW"},
@@ -227,6 +229,8 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.replaceAfter, "replace-after", 5*time.Minute, "how long a voter may be unreachable "+
 		"before another node is promoted to replace it; 0: forever")
 	flags.DurationVar(&c.forgetAfter, "forget-after", 24*time.Hour, "how long a non-voter may be unreachable before it is removed from the cluster; 0: forever")
+	flags.BoolVar(&c.autoscaled, "autoscaled", false, "with --initial-members, all other non-voters leave the cluster when they stop "+
+		"or have been unreachable for a minute, and rejoin with their data; set it on every node")
 	flags.StringVar(&c.DatabaseURL, "database-url", "", "Postgres URL of the event archive, or none to turn off archiving for the whole cluster (default: no archive on this node)")
 	flags.StringVar(&c.DatabaseReadURL, "database-read-url", "", "Postgres URL for history and report queries, "+
 		"such as a read replica (default: --database-url)")
