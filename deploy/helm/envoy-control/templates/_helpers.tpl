@@ -41,6 +41,16 @@ is left out, because another tool may be about to create it. */}}
 {{- end -}}
 {{- end }}
 
+{{/* The name of a hook's Job. Arguments: list ROOT KEY. "kubectl apply" cannot change a Job, so a release that
+chooses its image gets new names with new values. Other releases keep the names that scripts may use. */}}
+{{- define "ec.job" -}}
+{{- $root := index . 0 -}}
+{{- include "ec.fullname" $root }}-{{ index . 1 -}}
+{{- if or $root.Values.image.tag $root.Values.image.digest -}}
+-{{ list $root.Chart.Version $root.Chart.AppVersion $root.Values | toJson | sha256sum | trunc 8 -}}
+{{- end -}}
+{{- end }}
+
 {{/* The metadata of the objects that must exist before the create-keys Job starts. */}}
 {{- define "ec.createKeysMetadata" -}}
 name: {{ include "ec.fullname" . }}-create-keys

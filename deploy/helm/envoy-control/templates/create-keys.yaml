@@ -53,7 +53,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}
+  name: {{ include "ec.job" (list . "create-keys") }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "ec.labels" (list . "create-keys") | nindent 4 }}

@@ -62,6 +62,10 @@ spec:
       terminationGracePeriodSeconds: 120
       securityContext:
         {{- include "ec.podSecurity" (list $ 70) | nindent 8 }}
+      {{- with $.Values.tolerations }}
+      tolerations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- if $read }}
       initContainers:
         - name: copy

@@ -27,7 +27,7 @@ identity.enabled there is no CA to verify HTTPS with, so restTLS must be turned 
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "ec.fullname" . }}-voters
+  name: {{ include "ec.job" (list . "voters") }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "ec.labels" (list . "client") | nindent 4 }}
@@ -37,6 +37,7 @@ metadata:
 spec:
   backoffLimit: 2
   activeDeadlineSeconds: 240
+  ttlSecondsAfterFinished: 600
   template:
     metadata:
       labels:
@@ -51,6 +52,14 @@ spec:
       {{- end }}
       securityContext:
         {{- include "ec.podSecurity" (list . 65532) | nindent 8 }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- if $tokens }}
       initContainers:
         - name: token

@@ -19,6 +19,14 @@ spec:
   {{- end }}
   securityContext:
     {{- include "ec.podSecurity" (list . 65532) | nindent 4 }}
+  {{- with .Values.nodeSelector }}
+  nodeSelector:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- with .Values.tolerations }}
+  tolerations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   containers:
     - name: ready
       image: {{ include "ec.image" . }}
