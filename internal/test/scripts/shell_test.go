@@ -33,7 +33,7 @@ func TestShellcheck(t *testing.T) {
 // TestScriptsHaveManners: the scripts use strict mode, show their help without a
 // cluster, and have a separate exit code for wrong arguments.
 func TestScriptsHaveManners(t *testing.T) {
-	want := []string{"backup.sh", "blue-green-deploy.sh", "restore.sh", "rolling-update.sh", "run-smoke-tests.sh"}
+	want := []string{"backup.sh", "blue-green-deploy.sh", "offline.sh", "restore.sh", "rolling-update.sh", "run-smoke-tests.sh"}
 	if got := scripts(t); strings.Join(got, " ") != strings.Join(want, " ") {
 		t.Errorf("scripts are %v, want %v", got, want)
 	}
@@ -57,6 +57,7 @@ func TestScriptsHaveManners(t *testing.T) {
 	for _, misuse := range []script{
 		{name: "backup.sh", args: []string{"--to"}},
 		{name: "backup.sh"},
+		{name: "offline.sh", args: []string{"doctor"}},
 		{name: "backup.sh", args: []string{"--to", "x", "--keep", "all"}},
 		{name: "backup.sh", args: []string{"--to", "x", "--s3", "bucket"}},
 		{name: "restore.sh", args: []string{"set", "--state"}},
