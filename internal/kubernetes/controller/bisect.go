@@ -180,7 +180,7 @@ func (f *fleet) recover(ctx context.Context, p progress) error {
 	case t.revision != p.To || !t.onSpread || several:
 		f.suspectAll = true
 	default:
-		f.failed(t, hold{reasonRolloutFailed, p.cause()})
+		f.failed(t, hold{reasonRolloutFailed, p.cause()}, f.releaseAfter(p))
 	}
 	return nil
 }
@@ -214,9 +214,9 @@ func (f *fleet) idleRoutes(ctx context.Context, base documents, revision, failed
 }
 
 // failed holds the change of a failed trial, or splits its changes.
-func (f *fleet) failed(t trial, h hold) {
+func (f *fleet) failed(t trial, h hold, r release) {
 	if t.alone != nil {
-		f.hold(t.alone, t.fingerprint, h, release{})
+		f.hold(t.alone, t.fingerprint, h, r)
 	} else {
 		f.groups = append(split(t.changes, 2), f.groups...)
 	}
@@ -241,7 +241,7 @@ func (f *fleet) refused(t trial, sent []string, err error) {
 	if len(f.groups) > 0 {
 		f.groups = f.groups[1:]
 	}
-	f.failed(t, hold{reasonRefused, describe(refusal)})
+	f.failed(t, hold{reasonRefused, describe(refusal)}, release{})
 }
 
 // locate returns the first error of each document in a refusal, which may be nil.

@@ -35,6 +35,8 @@ type fleet struct {
 	// needs is nil until the first plan. Until then, the fleet keeps all endpoints and secrets.
 	needs           atomic.Pointer[needs]
 	credentialNeeds atomic.Pointer[credentialNeeds]
+	// rejection is nil until [leader.syncPods] has asked the nodes.
+	rejection atomic.Pointer[rejection]
 
 	// stored has the documents of the fleet's latest revision, as of the log index.
 	stored          documents
@@ -191,8 +193,8 @@ func (f *fleet) load(ctx context.Context, revision uint64) (documents, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Without the kind, its objects would seem to have been deleted.
-		if i := f.objects[o.kind]; i == nil || !i.HasSynced() {
+		// Without the kind, its objects would seem to have been deleted. Without a Gateway, all are removed anyway.
+		if i := f.objects[o.kind]; (i == nil || !i.HasSynced()) && f.gatewayOf(f.name) != nil {
 			return nil, fmt.Errorf("the fleet has the document %s, but the controller cannot list that kind; "+
 				"install its CRD, or remove the document with `ecpctl delete document`", o.id)
 		}

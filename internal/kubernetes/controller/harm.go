@@ -39,6 +39,8 @@ type release struct {
 	Failures int `json:"failures,omitempty"`
 	// Late is as in bisection.
 	Late bool `json:"late,omitempty"`
+	// AfterRejection makes the hold last while a proxy rejects its configuration.
+	AfterRejection bool `json:"after_rejection,omitempty"`
 }
 
 func (r release) isRetry() bool { return r.Proxies > 0 && r.Failures == 0 }
@@ -49,6 +51,9 @@ func (r release) note() string {
 		return ""
 	}
 	what := "this change may not be the cause, and is tried again"
+	if r.AfterRejection {
+		return "; " + what + " once no pod rejects its configuration"
+	}
 	if r.isRetry() {
 		what = "this change is tried once more"
 	}
@@ -122,6 +127,9 @@ func (f *fleet) holdSuspects(h *harm, labels map[string]string) {
 // isDue reports whether a hold ends now. Otherwise, the fleet is queued when its time has come, and
 // whenever a proxy connects.
 func (f *fleet) isDue(h heldChange, connected int) bool {
+	if r := f.rejection.Load(); h.release.AfterRejection && (r == nil || r.message != "") {
+		return false
+	}
 	if wait := time.Until(h.release.After); wait > 0 {
 		f.fleetQueue.AddAfter(f.name, wait)
 		return false

@@ -37,6 +37,7 @@ type leader struct {
 	credentials                          *mirror[storedCredentials]
 	discovery                            discovery
 	proxyQueue                           *queue   // of IDs of Gateways
+	podQueue                             *queue   // of names of fleets
 	proxyStates                          sync.Map // from the ID of a Gateway to its *proxyState
 	// level is the feature level of the nodes, as of the last audit.
 	level atomic.Uint32
@@ -55,6 +56,7 @@ func newLeader(c *Controller, recorder record.EventRecorder) *leader {
 	l.credentials = newMirror(c, "credentials", l.syncCredentials)
 	l.discovery.queue = c.newQueue("discovery", l.discover)
 	l.proxyQueue = c.newQueue("proxies", l.syncProxies)
+	l.podQueue = c.newQueue("pods", l.syncPods)
 	return l
 }
 
@@ -104,6 +106,7 @@ func (l *leader) run(ctx context.Context) error {
 	}
 	for _, q := range []*queue{
 		l.fleetQueue, l.reportQueue, l.statusQueue, l.endpoints.queue, l.secrets.queue, l.credentials.queue, l.discovery.queue,
+		l.podQueue,
 	} {
 		running.Go(func() { q.run(ctx) })
 	}
@@ -290,6 +293,7 @@ func (l *leader) audit(ctx context.Context) error {
 	err := l.auditSecrets(ctx, func(fleet string) bool { return strings.ContainsAny(fleet, "._") && !foreign[fleet] })
 	for _, f := range l.allFleets() {
 		f.wake()
+		l.podQueue.Add(f.name)
 	}
 	return err
 }
@@ -298,9 +302,11 @@ func (l *leader) audit(ctx context.Context) error {
 func (l *leader) watchTenant(ctx context.Context) {
 	query := client.EventQuery{SinceIndex: l.API.Index(), Kinds: []string{
 		"fleet_put", "fleet_deleted", "revision_created", "rollout_moved", "proxy_connected", "proxy_disconnected",
+		"proxy_rejected", "proxy_recovered",
 	}}
 	for _, f := range l.allFleets() {
 		l.fleetQueue.Add(f.name)
+		l.podQueue.Add(f.name)
 	}
 	for event, err := range l.API.Events(ctx, query) {
 		if err != nil {
@@ -311,6 +317,7 @@ func (l *leader) watchTenant(ctx context.Context) {
 		}
 		if l.fleet(event.Fleet) != nil {
 			l.fleetQueue.Add(event.Fleet)
+			l.podQueue.AddAfter(event.Fleet, 2*minRetry) // the delay merges bursts
 		}
 	}
 }

@@ -172,6 +172,9 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	if kind == kindGateway && len(settings) > 0 {
 		metadata["annotations"] = settings
 	}
+	if kind == kindGateway && o.Labels[kinds.LabelPassThrough] == "true" {
+		metadata["labels"] = fields{kinds.LabelPassThrough: "true"}
+	}
 	if value, set := settings[policyapi.AnnotationSettings]; set && slices.Contains(policyKinds, kind) {
 		metadata["annotations"] = fields{policyapi.AnnotationSettings: value}
 	}

@@ -173,3 +173,10 @@ func FuzzDocument(f *testing.F) {
 		}
 	})
 }
+
+func TestGatewayKeepsOnlyThePassThroughLabel(t *testing.T) {
+	o := put(t, newCache(t), "Gateway/shop/edge metadata: {labels: {team: a, ecp.internal/pass-through: 'true'}}, spec: {}")
+	if !bytes.Contains(o.document, []byte(`"labels":{"ecp.internal/pass-through":"true"}`)) {
+		t.Errorf("got %s", o.document)
+	}
+}

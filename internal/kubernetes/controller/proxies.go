@@ -75,6 +75,7 @@ func (l *leader) syncProxies(ctx context.Context, id string) error {
 		condition = proxiesNotReady(reasonNoResources, "%v", err)
 	}
 	p.record(condition)
+	l.podQueue.Add(fleetName(gateway))
 	return err
 }
 

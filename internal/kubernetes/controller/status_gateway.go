@@ -66,6 +66,7 @@ func (l *leader) syncGateway(ctx context.Context, id string, o *object) error {
 	// An address that cannot be assigned is the more lasting problem of the two.
 	unlessProgrammed(&wanted.Conditions, cmp.Or(reserved, unassigned, unserved, proxies.unavailable))
 	unlessProgrammed(&wanted.Conditions, r.notAcknowledged())
+	proxies.quoteRejection(wanted.Conditions)
 	return errors.Join(serviceErr, updateStatus(ctx, l, o, func(o *object, status *gatewayv1.GatewayStatus) {
 		status.Addresses, status.AttachedListenerSets = addresses, wanted.AttachedListenerSets
 		status.Conditions = mergeConditions(status.Conditions, l.withIgnoredPolicies(o, wanted.Conditions), o.Generation)

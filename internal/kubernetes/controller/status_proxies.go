@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -27,6 +28,7 @@ const (
 	reasonScaledToZero      = "ScaledToZero"
 	reasonPodsUnavailable   = "PodsUnavailable"
 	reasonRolloutStuck      = "RolloutStuck"
+	reasonRejected          = "ConfigurationRejected"
 	reasonNotRenewed        = "CertificateNotRenewed"
 	reasonInvalidAnnotation = "InvalidAnnotation"
 	reasonPending           = string(gatewayv1.GatewayReasonPending)
@@ -81,6 +83,13 @@ func (s *proxyState) addConditions(conditions *[]metav1.Condition) {
 		meta.SetStatusCondition(conditions, falseCondition(accepted, reasonInvalidSettings, s.condition.Message))
 	}
 	meta.SetStatusCondition(conditions, s.condition)
+}
+
+// quoteRejection adds the cause of unready pods to Programmed, which stays true while other pods serve.
+func (s *proxyState) quoteRejection(conditions []metav1.Condition) {
+	if c := meta.FindStatusCondition(conditions, programmed); c != nil && s.condition.Reason == reasonRejected {
+		c.Message = strings.TrimPrefix(c.Message+"; "+s.condition.Message, "; ")
+	}
 }
 
 // record publishes the state of the proxies. Events and metrics work without the nodes; the status does not.
@@ -169,7 +178,13 @@ func (p *proxySet) readiness() metav1.Condition {
 		}
 		stuck = stuck || c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse
 	}
+	var rejected *rejection
+	if f := p.fleet(fleetName(p.gateway)); f != nil {
+		rejected = f.rejection.Load()
+	}
 	switch {
+	case rejected != nil && rejected.message != "" && d.Status.ReadyReplicas < max(d.Status.Replicas, *d.Spec.Replicas):
+		return proxiesNotReady(reasonRejected, "%s has unready pods, and %s", name, rejected.message)
 	case stuck:
 		return proxiesNotReady(reasonRolloutStuck, "the new pods of %s have not become ready in time; %s", name, advice)
 	case *d.Spec.Replicas == 0:

@@ -30,5 +30,5 @@ func (f *fleet) timedOut(t trial) {
 		f.groups = f.groups[1:]
 	}
 	f.failed(t, hold{reasonRefused, "the control plane timed out while validating and translating this object; " +
-		"split it, or use fewer matches, hostnames and regular expressions"})
+		"split it, or use fewer matches, hostnames and regular expressions"}, release{})
 }

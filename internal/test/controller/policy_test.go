@@ -212,4 +212,16 @@ func TestPolicies(t *testing.T) {
 	s.waitUntilStable()
 	s.restart() // for an audit
 	testkit.Until(t, "the secrets are deleted", func() bool { return s.secrets() == "" })
+
+	// The fleet still has a policy when its Gateway and the CRD are deleted.
+	s.stop()
+	s.envoy.Kill()
+	s.delete("Gateway/edge")
+	s.delete("CustomResourceDefinition/securitypolicies.gateway.envoyproxy.io")
+	testkit.Until(t, "the CRD is gone", func() bool {
+		text, err := kube.Do(t.Context(), http.MethodGet, "/apis/gateway.envoyproxy.io/v1alpha1", "", "")
+		return err == nil && !strings.Contains(string(text), "securitypolicies")
+	})
+	s.start()
+	testkit.Until(t, "the fleet is deleted", func() bool { return len(collect(s, s.api.Fleets(t.Context()))) == 0 })
 }
