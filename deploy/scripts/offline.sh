@@ -53,6 +53,7 @@ if $dry_run; then
   exit 0
 fi
 
+# shellcheck disable=SC2317 # called through within
 finished() {
   code=$(kube get pod "$pod" -o 'jsonpath={.status.containerStatuses[?(@.name=="api")].state.terminated.exitCode}')
   [ -n "$code" ]
