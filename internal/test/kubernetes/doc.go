@@ -8,7 +8,8 @@
 // printed. The autoscaler's metrics, `kubectl exec` and other Kubernetes versions are not tested.
 //
 // TestQuickStart, TestGeneratedKeys and the tests of self-managed proxies are exceptions. Each has a
-// cluster of its own from package emulator, whose pods run as processes.
+// cluster of its own from package emulator, whose pods run as processes. TestRealNode, which only
+// `make node-test` runs, uses the real kubelet and containers of internal/test/node.
 //
 // All tests have the full build tag, because `make kubernetes` must first download the Kubernetes
 // binaries.

@@ -25,6 +25,7 @@ import (
 // controller and the Envoys start from their pods' specifications, so the controller has only the
 // chart's RBAC.
 type guide struct {
+	// Cluster is nil on the real node.
 	*emulator.Cluster
 
 	t    *testing.T
@@ -41,6 +42,21 @@ func openGuide(t *testing.T) *guide {
 	if !namespace.Enter(t, func() error { return nil }, "ECP_BUILT=1", isolated+"=1") {
 		return nil
 	}
+	g := newGuide(t)
+	var err error
+	g.Cluster, err = emulator.Start(t.Context(), emulator.Options{
+		Tools: tools, Dir: t.TempDir(), CSI: g.issue, Crashed: func(err error) { t.Error(err) }, Logf: t.Logf,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server = &api{g.ControlPlane}
+	t.Cleanup(g.close)
+	silenceCurl(t)
+	return g
+}
+
+func newGuide(t *testing.T) *guide {
 	g := &guide{t: t, dir: t.TempDir(), issuers: t.TempDir()}
 	root, err := filepath.Abs("../../..")
 	if err := errors.Join(err, os.Symlink(filepath.Join(root, "deploy"), filepath.Join(g.dir, "deploy"))); err != nil {
@@ -53,17 +69,12 @@ func openGuide(t *testing.T) *guide {
 		}
 		g.text += string(text)
 	}
-	g.Cluster, err = emulator.Start(t.Context(), emulator.Options{
-		Tools: tools, Dir: t.TempDir(), CSI: g.issue, Crashed: func(err error) { t.Error(err) }, Logf: t.Logf,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server = &api{g.ControlPlane}
-	t.Cleanup(g.close)
+	return g
+}
+
+func silenceCurl(t *testing.T) {
 	// When curl retries, it prints a warning that looks like one of the API server's.
 	shell(t, "printf 'silent\\nshow-error\\n' >$HOME/.curlrc")
-	return g
 }
 
 func (g *guide) close() {
@@ -71,7 +82,7 @@ func (g *guide) close() {
 		g.t.Error(err)
 	}
 	if g.t.Failed() {
-		for _, pod := range g.Pods("") {
+		for _, pod := range g.Cluster.Pods("") {
 			g.t.Logf("%s:\n%s", pod.Name, pod.LogTail())
 		}
 	}
@@ -94,7 +105,7 @@ func (g *guide) installCRDs(path string) {
 }
 
 func (g *guide) waitForCRDs() {
-	if err := g.WaitForCRDs(g.t.Context()); err != nil {
+	if err := server.WaitForCRDs(g.t.Context()); err != nil {
 		g.t.Fatal(err)
 	}
 }
@@ -111,14 +122,19 @@ func (g *guide) commands(heading string) string {
 }
 
 // follow runs the first code block under a heading, and checks that it prints each of want. Only the
-// download of the CRDs and `kubectl port-forward` are replaced.
+// download of the CRDs is replaced, and in the emulator `kubectl port-forward`.
 func (g *guide) follow(heading string, want ...string) {
 	g.t.Helper()
 	crds := filepath.Join(tools.GatewayAPI, "standard")
 	commands := regexp.MustCompile(`https://\S+/standard-install.yaml`).ReplaceAllLiteralString(g.commands(heading), crds)
 	if forward := regexp.MustCompile(`kubectl .* port-forward service/envoy-control-api 8080 .*`); forward.MatchString(commands) {
+		if g.onRealNode() {
+			defer g.forwardAPI() // unlike kubectl, it survives a restart of the nodes
+			defer g.portForward(forward.FindString(commands))()
+		} else {
+			g.forwardAPI()
+		}
 		commands = forward.ReplaceAllString(commands, "")
-		g.forwardAPI()
 	}
 	start := time.Now()
 	out := g.shell(commands)
@@ -168,26 +184,21 @@ func (g *guide) wantResponse(want string, args ...string) {
 }
 
 // wantHello waits until one proxy forwards a port and path, such as ":80/", to the application.
-func (g *guide) wantHello(proxy *emulator.Pod, target string) {
+func (g *guide) wantHello(proxy startedPod, target string) {
 	g.t.Helper()
 	g.wantResponse(greeting+"200", "--header", "Host: "+helloHost, "http://"+proxy.IP+target)
 }
 
 // waitUntilDeleted waits until the pods have finished their graceful termination.
-func (g *guide) waitUntilDeleted(pods []*emulator.Pod) {
+func (g *guide) waitUntilDeleted(pods []startedPod) {
 	for _, pod := range pods {
 		must(g.t, "kubectl", "-n", pod.Namespace, "wait", "--for=delete", "pod/"+pod.Name, "--timeout=3m")
 	}
 }
 
 // serialNumbers returns those of the certificates that a pod's Envoy has loaded.
-func (g *guide) serialNumbers(pod *emulator.Pod) string {
-	var out []byte
-	if err := pod.Do(func() (err error) {
-		out, err = command(g.t.Context(), "curl", "--silent", "--fail", "http://127.0.0.1:9901/certs").Output()
-		return err
-	}); err != nil {
-		g.t.Fatal(err)
-	}
-	return strings.Join(regexp.MustCompile(`"serial_number": "\w+"`).FindAllString(string(out), -1), " ")
+func (g *guide) serialNumbers(pod startedPod) string {
+	out := pod.bash(g.t, `exec 3<>/dev/tcp/127.0.0.1/9901 &&
+printf 'GET /certs HTTP/1.1\r\nHost: admin\r\nConnection: close\r\n\r\n' >&3 && grep serial_number <&3`)
+	return strings.Join(regexp.MustCompile(`"serial_number": "\w+"`).FindAllString(out, -1), " ")
 }

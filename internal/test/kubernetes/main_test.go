@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	code := local.RunTests(m, func(setup context.Context, dir string) error {
-		if os.Getenv(isolated) != "" {
-			return nil // the test starts a cluster that runs pods
+		if os.Getenv(isolated) != "" || os.Getenv(realNode) != "" {
+			return nil // the test has a cluster that runs pods
 		}
 		classes := filepath.Join(tools.GatewayAPI, "standard/gateway.networking.k8s.io_gatewayclasses.yaml")
 		plane, err := emulator.StartControlPlane(setup, tools, dir, "--filename="+tools.Definitions, "--filename="+classes)

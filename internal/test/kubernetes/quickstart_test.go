@@ -18,7 +18,6 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
-	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
 )
 
 const (
@@ -31,14 +30,23 @@ const (
 // Gateway under load.
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
-	policyCRDs, err := local.Make(t.Context(), "policy-crds")
+	crds := policyCRDs(t)
+	if g := openGuide(t); g != nil {
+		g.quickStart(crds)
+	}
+}
+
+// policyCRDs returns the directory of Envoy Gateway's CRDs, which it may have to download.
+func policyCRDs(t *testing.T) string {
+	paths, err := local.Make(t.Context(), "policy-crds")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := openGuide(t)
-	if g == nil {
-		return
-	}
+	return paths[0]
+}
+
+func (g *guide) quickStart(policyCRDs string) {
+	t := g.t
 	if n := strings.Count(strings.ReplaceAll(g.commands("Serve HTTPS"), "\\\n", ""), "\n"); n != 5 {
 		t.Errorf("the guide needs %d commands to serve HTTPS, want 5", n)
 	}
@@ -68,12 +76,13 @@ func TestQuickStart(t *testing.T) {
 	stop()
 
 	deployment := get[appsv1.Deployment](t, "/apis/apps/v1/namespaces/default/deployments/"+proxies)
-	if now := g.proxyPods(); *deployment.Spec.Replicas != 5 || len(now) != 5 || !maps.Equal(now, current) {
+	same := func(a, b startedPod) bool { return a.UID == b.UID }
+	if now := g.proxyPods(); *deployment.Spec.Replicas != 5 || len(now) != 5 || !maps.EqualFunc(now, current, same) {
 		t.Errorf("the Deployment asks for %d pods and has %v, want the five pods %v",
 			*deployment.Spec.Replicas, slices.Sorted(maps.Keys(now)), slices.Sorted(maps.Keys(current)))
 	}
 
-	g.installCRDs(filepath.Join(policyCRDs[0], "gateway.envoyproxy.io_securitypolicies.yaml"))
+	g.installCRDs(filepath.Join(policyCRDs, "gateway.envoyproxy.io_securitypolicies.yaml"))
 	g.follow("Protect a route")
 	g.wantResponse("403", "--header", "Host: "+helloHost, "http://"+address)
 	g.checkPermissions()
@@ -99,11 +108,12 @@ func (g *guide) trustHello() *tls.Config {
 }
 
 // proxyPods returns the Gateway's pods that are not terminating, by name.
-func (g *guide) proxyPods() map[string]*emulator.Pod {
-	found := map[string]*emulator.Pod{}
-	for name, pod := range pods(g.t, "default") {
-		if strings.HasPrefix(name, proxies+"-") && pod.DeletionTimestamp == nil {
-			found[name] = g.Pod(pod.Namespace, name)
+func (g *guide) proxyPods() map[string]startedPod {
+	found := map[string]startedPod{}
+	current := pods(g.t, "default")
+	for _, pod := range g.Pods(proxies + "-") {
+		if now, ok := current[pod.Name]; ok && now.DeletionTimestamp == nil {
+			found[pod.Name] = pod
 		}
 	}
 	return found
@@ -111,7 +121,7 @@ func (g *guide) proxyPods() map[string]*emulator.Pod {
 
 // scaleAndRestart replaces the proxies, and scales them to five. It returns the previous pods, which
 // may still be draining.
-func (g *guide) scaleAndRestart() []*emulator.Pod {
+func (g *guide) scaleAndRestart() []startedPod {
 	old := g.Pods(proxies + "-")
 	g.follow("Scale and restart")
 	if n := len(g.proxyPods()); n != 3 {
@@ -201,23 +211,28 @@ func (g *guide) addListener(address string) {
 
 // addRoute checks that a new route reaches every proxy.
 func (g *guide) addRoute(name string) {
-	g.shell(fmt.Sprintf(`kubectl create -f - <<EOF
-apiVersion: gateway.networking.k8s.io/v1
-kind: HTTPRoute
-metadata: {name: %[1]s}
-spec:
-  parentRefs: [{name: public, sectionName: extra}]
-  rules: [{matches: [{path: {value: /%[1]s}}], backendRefs: [{name: hello, port: 80}]}]
-EOF`, name))
+	g.createRoute(name, "extra")
 	for _, pod := range g.proxyPods() {
 		g.wantResponse(greeting+"200", "http://"+pod.IP+":8080/"+name)
 	}
 }
 
+// createRoute routes the path /NAME of a listener to the application.
+func (g *guide) createRoute(name, listener string) {
+	g.shell(fmt.Sprintf(`kubectl create -f - <<EOF
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: %[1]s}
+spec:
+  parentRefs: [{name: public, sectionName: %[2]s}]
+  rules: [{matches: [{path: {value: /%[1]s}}], backendRefs: [{name: hello, port: 80}]}]
+EOF`, name, listener))
+}
+
 // replaceCertificate checks that the running proxies load a new certificate. With the old one revoked,
 // a new route can reach them only if the nodes accept the new one.
 func (g *guide) replaceCertificate() {
-	before := map[*emulator.Pod]string{}
+	before := map[startedPod]string{}
 	for _, pod := range g.proxyPods() {
 		before[pod] = g.serialNumbers(pod)
 	}

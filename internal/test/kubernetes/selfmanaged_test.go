@@ -46,7 +46,7 @@ func TestSelfManagedProxiesWithCertManager(t *testing.T) {
 
 	for _, pod := range g.Pods("public-envoy-") {
 		before := g.serialNumbers(pod)
-		if err := pod.RenewCSIVolumes(); err != nil {
+		if err := g.Pod(pod.Namespace, pod.Name).RenewCSIVolumes(); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Until(t, pod.Name+" loads its renewed certificate", func() bool { return g.serialNumbers(pod) != before })
