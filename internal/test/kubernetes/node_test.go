@@ -36,6 +36,17 @@ func TestRealNode(t *testing.T) {
 		run  func(*guide)
 	}{
 		{"guide", (*guide).quickStartAndClear},
+		{"upgrade", (*guide).upgradeFromRelease},
+		{"low-ports", (*guide).rejectLowPorts},
+		{"old-envoy", (*guide).rejectOldEnvoy},
+		{"suspended-envoy", (*guide).suspendEnvoy},
+		{"restart", (*guide).restartProxies},
+		{"pass-through", (*guide).passThrough},
+		{"scale", (*guide).scaleNodes},
+		{"taints", (*guide).upgradeOnTaintedNode},
+		{"rendered-chart", (*guide).applyRenderedChart},
+		{"lost-quorum", (*guide).recoverQuorum},
+		{"deleted-crd", (*guide).deleteGatewayAndCRD},
 	} {
 		passed := t.Run(c.name, func(t *testing.T) {
 			g := *shared
