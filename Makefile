@@ -178,6 +178,14 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	ECP_SCHEDULES=70 $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
 	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./api/resource ./archive ./internal/test/statefulset
 	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./internal/test/faults
+	@$(MAKE) --no-print-directory node-test
+
+# The node has no network access, so everything is downloaded and built before it starts.
+.PHONY: node-test
+node-test: export ECP_UPGRADE_FROM ?= 8e015195
+node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes guide, an upgrade and pod failures on a real kubelet (TESTS=regexp); needs root
+	$(GO) run ./deploy/released/stage $(ECP_UPGRADE_FROM) true
+	cd internal/test/kubernetes && ECP_BUILT=1 $(TEST) $(FULL) -timeout 1h -exec $(CURDIR)/internal/test/node/run.sh -v -run 'RealNode/($(value TESTS))'
 
 .PHONY: coverage
 coverage: ## Check the statement coverage of fsm
