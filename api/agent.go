@@ -133,7 +133,7 @@ func (c *call) agentJSON(st *fsm.State, row *fsmpb.Agent, reports agentstatus.Re
 		Version: r.GetAgentVersion(), EnvoyVersion: r.GetEnvoyVersion(), CertificateExpiry: instantJSON(r.GetCertificateNotAfter()),
 		InstalledEnvoyVersion: upgrade.Installed(r),
 	}
-	out.Health = reports.Health(row, time.Now())
+	out.Health, out.ReportPending = reports.Health(row, time.Now()), reports.Pending(row, time.Now())
 	if d := row.GetDrain(); d != nil {
 		out.Drain = &wire.AgentDrain{At: instantJSON(d.At), By: d.By, Message: d.Message}
 	}

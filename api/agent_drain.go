@@ -44,7 +44,7 @@ func (s *Server) setDrain(c *call, command *fsmpb.DrainAgent) (*answer, error) {
 }
 
 // notServing returns the machines in an agent's fleet that report that they do not serve. An offline
-// agent reports nothing, and its Envoy may well be serving.
+// agent reports nothing, and its Envoy may well be serving, unless it was stopped cleanly.
 func (s *Server) notServing(ctx context.Context, st *fsm.State, of *fsmpb.Agent) (ids []string) {
 	q := &fsmpb.AgentsQuery{Tenant: of.GetTenant(), Brief: true}
 	var rows []*fsmpb.Agent
@@ -57,7 +57,7 @@ func (s *Server) notServing(ctx context.Context, st *fsm.State, of *fsmpb.Agent)
 	for _, row := range rows {
 		state, health := reports.State(st, row, now), reports.Health(row, now)
 		serving := state == wire.AgentOnline && (health == "" || health == wire.AgentServing)
-		if !serving && state != wire.AgentOffline {
+		if !serving && state != wire.AgentOffline || health == wire.AgentDrained {
 			ids = append(ids, row.GetId())
 		}
 	}

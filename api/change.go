@@ -3,6 +3,8 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -208,6 +210,8 @@ func (s *Server) wouldChange(
 	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, r)
 	row, _ := before.Fleet(tenant, fleet)
 	body.Revision = row.GetRevision()
+	body.TranslatorOnly = ch != nil && ch.plan != nil && ch.plan.Retranslates && len(body.Documents) == 0 &&
+		!slices.ContainsFunc(body.Changed, func(x wire.Change) bool { return !strings.HasPrefix(x.Name, fsm.GeneratedPrefix) })
 	for _, changes := range [][]wire.Change{body.Changed, body.Documents} {
 		for i := range changes {
 			changes[i].Version = "" // a real change would have another index

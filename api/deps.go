@@ -45,6 +45,8 @@ type Deps struct {
 	// TrafficRows returns the number of clusters and listeners for which this node has the live traffic of
 	// some fleets. It may be nil.
 	TrafficRows func(tenant string, fleets []string) int
+	// Stale reports whether the node is cut off from the leader or behind it. It may be nil.
+	Stale func() bool
 	// Ready lists the parts of the node. The node is ready when all of them are OK.
 	Ready func() []wire.Part
 	// Auth finds out who sends a request. When it is nil, Config.Signed says how; without a

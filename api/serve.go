@@ -185,6 +185,9 @@ func (s *Server) stamp(c *call) {
 	if c.epoch != "" {
 		header.Set(wire.HeaderEpoch, c.epoch)
 	}
+	if s.deps.Stale != nil && c.query.Get("consistency") != "strong" && s.deps.Stale() {
+		header.Set(wire.HeaderStale, "true")
+	}
 }
 
 // problem returns the answer for an error.

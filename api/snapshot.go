@@ -83,7 +83,7 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 	out := wire.Restored{
 		SHA256: hex.EncodeToString(from.SHA256[:]), DryRun: dry, Epoch: here.Identity().GetEpoch(),
 		From:    wire.RestoredFrom{Cluster: foreign, Epoch: from.Identity().GetEpoch(), Index: from.Index(), Seq: from.Seq()},
-		Warning: s.decryptionWarning(from.State),
+		Warning: s.decryptionWarning(from.State), Paused: pausedByRestore(from.State),
 	}
 	if dry {
 		return &answer{body: out}, nil
@@ -109,6 +109,18 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 	}
 	out.Index, out.Epoch = r.GetIndex(), s.deps.Cluster.State().Identity().GetEpoch()
 	return &answer{body: out}, nil
+}
+
+// pausedByRestore lists the fleets of a backup that a restore returns to their stable revision.
+func pausedByRestore(st *fsm.State) (out []wire.PausedFleet) {
+	for t := range st.Tenants("") {
+		for f := range st.Fleets(t.GetName(), "") {
+			if stable := f.GetProof().GetStable(); stable != 0 && stable != f.Revision {
+				out = append(out, wire.PausedFleet{Tenant: f.Tenant, Fleet: f.Name, Revision: f.Revision, Stable: stable})
+			}
+		}
+	}
+	return out
 }
 
 // decryptionWarning describes the values in a backup that this node cannot decrypt. A valid signature does not

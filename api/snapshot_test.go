@@ -151,3 +151,22 @@ func TestRestoreOfAnotherCluster(t *testing.T) {
 		t.Error("no fleet")
 	}
 }
+
+func TestRestoreListsPausedFleets(t *testing.T) {
+	t.Parallel()
+	r := newRolling(t)
+	restore := func(query string) []wire.PausedFleet {
+		backup := string(r.get(snapshotPath).raw)
+		return decoded[wire.Restored](r.put(snapshotPath+query, backup, "Content-Type", wire.MediaSnapshot), 200).Paused
+	}
+	if got := restore("?dry_run=true"); got != nil {
+		t.Errorf("a stable fleet is listed: %+v", got)
+	}
+	r.change(cluster("new", ""))
+	want := wire.PausedFleet{Tenant: "default", Fleet: "edge", Revision: 2, Stable: 1}
+	for _, query := range []string{"?dry_run=true", ""} {
+		if got := restore(query); len(got) != 1 || got[0] != want || query == "" && r.due()[1] != 4 {
+			t.Errorf("restore%s lists %+v, and the proxies are due %v", query, got, r.due())
+		}
+	}
+}

@@ -68,6 +68,9 @@ func TestNodeWithoutBetterPeersIsNotBehind(t *testing.T) {
 				w := newNetwork()
 				sites := newSites(t, c.nodes, w.plug)
 				upAll(sites)
+				if n := sites[0].node; !n.Unconfirmed() && !n.Ready() {
+					t.Error("a starting node is confirmed")
+				}
 				awaitReady(t, sites...)
 				for i := range c.cut {
 					w.split(i)

@@ -48,6 +48,9 @@ type Options struct {
 	// BeforeWrite, if set, is called before each call that may change the cluster. It is not called
 	// for dry runs or retries.
 	BeforeWrite func()
+	// OnStale, if set, makes a read try the other servers when a node marks its response as possibly
+	// out of date. If none is current, the read returns the stale response, and OnStale is called.
+	OnStale func(server string)
 	// Strong makes every read reflect all writes acknowledged before it. Strong reads fail without
 	// a quorum.
 	Strong bool
@@ -83,11 +86,14 @@ type session struct {
 	tokenFunc     func(context.Context) (string, error)
 	tokenRejected func()
 	beforeWrite   func()
+	onStale       func(string)
 
 	waitForReady bool
 
 	// current is the index in servers of the one to ask first.
 	current atomic.Int64
+	// allStaleAt is when a search last found no current node, in Unix nanoseconds.
+	allStaleAt atomic.Int64
 
 	mu sync.Mutex
 	// index is the highest Ecp-Index seen in epoch, "" while none is known.
@@ -101,6 +107,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, strong: o.Strong, retryFor: o.RetryFor, attempt: attemptOneOfMany, userAgent: o.UserAgent,
 		http:      &http.Client{Transport: o.Transport, CheckRedirect: noRedirect},
 		tokenFunc: o.TokenFunc, tokenRejected: o.TokenRejected, beforeWrite: o.BeforeWrite, waitForReady: o.WaitForReady,
+		onStale: o.OnStale,
 	}
 	for _, server := range o.Servers {
 		base, err := baseURL(server)

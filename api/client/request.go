@@ -45,6 +45,8 @@ type request struct {
 	// once: there is no second attempt, and an answer of any status is a success unless it is
 	// a problem document.
 	once bool
+	// rejectStale makes an attempt fail with errStale instead of reading a stale response.
+	rejectStale bool
 }
 
 // changesState reports whether the request is a write other than a dry run or a diff.

@@ -49,25 +49,36 @@ func (s *session) do(ctx context.Context, r *request, out any) error {
 	unknown, mayRenew := false, s.tokenRejected != nil && !r.once
 	for round := 0; ; round++ {
 		pause, deaf := pauseAfter(round), true
-		var last error
+		var last, untrusted error
 		for range s.servers {
 			place := s.current.Load()
-			err := s.try(ctx, s.servers[place], r, out)
+			err := s.tryCurrent(ctx, place, r, out)
 			if mayRenew && CodeOf(err) == wire.CodeUnauthenticated {
 				mayRenew = false
 				s.tokenRejected()
-				err = s.try(ctx, s.servers[place], r, out)
+				err = s.tryCurrent(ctx, place, r, out)
 			}
 			if err == nil {
 				return nil
 			}
 			v := judge(ctx, r, err, round)
 			unknown = (unknown || v.unknown) && !v.decided
-			last, deaf, pause = err, deaf && v.deaf, max(pause, v.after)
+			deaf, pause = deaf && v.deaf, max(pause, v.after)
+			if isTLS(err) {
+				untrusted = err
+			} else {
+				last = err
+			}
 			if v.final {
 				return ended(err, unknown)
 			}
 			s.current.CompareAndSwap(place, (place+1)%int64(len(s.servers)))
+		}
+		if last == nil { // waiting fixes no certificate
+			return ended(untrusted, unknown)
+		}
+		if deaf {
+			last = cmp.Or(untrusted, last)
 		}
 		if deaf && !unknown && !s.waitForReady && round+1 >= maxDeafRounds || time.Now().Add(pause).After(giveUp) {
 			return ended(last, unknown)
@@ -101,14 +112,10 @@ func judge(ctx context.Context, r *request, err error, round int) verdict {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return judgeAnswer(writes, e, round)
 	}
-	switch {
-	case isDial(err):
+	if isDial(err) || isTLS(err) {
 		return verdict{deaf: true}
-	case isTLS(err):
-		return verdict{final: true}
-	default:
-		return verdict{unknown: writes}
 	}
+	return verdict{unknown: writes}
 }
 
 func judgeAnswer(writes bool, e *Error, round int) verdict {
@@ -187,6 +194,12 @@ func (s *session) try(ctx context.Context, server string, r *request, out any) e
 		return explainLargeToken(req, err)
 	}
 	defer func() { _ = answer.Body.Close() }()
+	if s.checksStale(r) && answer.StatusCode == http.StatusOK && answer.Header.Get(wire.HeaderStale) != "" {
+		if r.rejectStale {
+			return errStale
+		}
+		s.onStale(server)
+	}
 	if t, ok := out.(taker); ok && answer.StatusCode == http.StatusOK {
 		s.saw(answer.Header)
 		opened()

@@ -32,6 +32,8 @@ type Backup struct {
 	// SHA256 is the checksum in hexadecimal, and Bytes is the size.
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
+	// Stale means that the node was cut off or behind, so the backup may lack recent changes.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // Backup writes a consistent snapshot of the entire state, at log index minIndex or later, to a
@@ -87,7 +89,7 @@ func (d *download) take(server string, answer *http.Response) error {
 	}
 	d.is = Backup{
 		Cluster: answer.Header.Get(wire.HeaderCluster), Epoch: answer.Header.Get(wire.HeaderEpoch),
-		SHA256: hex.EncodeToString(sum), Bytes: n,
+		SHA256: hex.EncodeToString(sum), Bytes: n, Stale: answer.Header.Get(wire.HeaderStale) != "",
 	}
 	d.is.Index, _ = strconv.ParseUint(answer.Header.Get(wire.HeaderIndex), 10, 64) // every answer has both
 	d.is.Term, _ = strconv.ParseUint(answer.Header.Get(wire.HeaderTerm), 10, 64)

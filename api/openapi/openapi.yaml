@@ -13,7 +13,8 @@ info:
 
     **Reads.** Every response has an `Ecp-Index` header: the Raft log index that it reflects. With `min_index`, the node waits
     until it has applied that index. With `consistency=strong`, it waits for every write acknowledged before the read. A lagging
-    node never returns a stale 404 or 409: it checks with the leader first, and returns 503 if there is no leader.
+    node never returns a stale 404 or 409: it checks with the leader first, and returns 503 if there is no leader. A node that
+    is cut off from the leader, or behind it, marks its responses to reads with `Ecp-Stale: true`; another node may have newer data.
 
     `Ecp-Epoch` identifies the epoch of the index. A restore or disaster recovery starts a new epoch and may undo earlier writes.
     A read that sends `Ecp-Epoch` is served from that epoch or fails with 410 `epoch_changed`.
@@ -1638,7 +1639,7 @@ paths:
       summary: Take a machine out of service
       description: |
         From the agent's next sync, the machine's health URL returns 503. Envoy keeps serving. The drain is complete when `health` is
-        `drained` and `last_contact` is after `drain.at`. An offline agent drains when it returns; one that is too old gets 409 `machines_not_ready`.
+        `drained` and `last_contact` is after `drain.at`, or `drained` with an agent that is offline and not `connected`. Any other offline agent drains when it returns; one that is too old gets 409 `machines_not_ready`.
         Returns 409 `last_machine` if no other proxy of the fleet is serving. Repeating the request keeps the first reason. This also
         works while the cluster is read-only.
       parameters:
@@ -2715,7 +2716,7 @@ components:
           description: For example `upsert[0].virtual_hosts[1].name`, `query.limit`, `path.fleet` or `header.Idempotency-Key`
         detail: {type: string}
         line: {type: integer, minimum: 1, description: Line number in a YAML body}
-        reason: {type: string, description: 'The reason of the Gateway API condition, if `keep_valid` has caused the error'}
+        reason: {type: string, description: 'The reason of the Gateway API condition, if `keep_valid` has caused the error, or of the Kubernetes Event for a warning'}
         code: {$ref: '#/components/schemas/Code'}
 
     Health:
@@ -3237,6 +3238,7 @@ components:
           description: The rules that a dry run would change, busiest first. `applyResources` includes them only with `content=true`.
           items: {$ref: '#/components/schemas/Impact'}
         impact_total: {type: integer, minimum: 0, description: 'The number of affected rules, including those that are not listed'}
+        translator_only: {type: boolean, description: Set in a dry run if all differences result from an upgraded translator}
         impact_truncated: {type: boolean, description: The change is too large to find all affected rules}
         restored: {type: integer, minimum: 1, description: The revision whose content an abort restores}
         reverted: *reverted
@@ -4556,6 +4558,7 @@ components:
           additionalProperties: false
           required: [at, by]
           properties: {at: {type: string, format: date-time}, by: {type: string}, message: {type: string}}
+        report_pending: {type: boolean, description: 'A node that may have had its latest report has just stopped or restarted, so `state` may be wrong. Wait for up to 45 seconds before you start or revert an upgrade.'}
         last_contact: {type: string, format: date-time}
         node: {type: string, description: The node that it contacted last}
         peer: {type: string}
@@ -5584,6 +5587,18 @@ components:
         epoch: {type: string, description: 'The new epoch, or the current one in a dry run'}
         dry_run: {type: boolean}
         warning: {type: string, description: Present if the node cannot decrypt some of the backup's secrets}
+        paused:
+          type: array
+          description: The fleets whose latest revision was not yet stable. Their proxies get `stable` until the rollout of `revision` is resumed.
+          items:
+            type: object
+            additionalProperties: false
+            required: [tenant, fleet, revision, stable]
+            properties:
+              tenant: {type: string}
+              fleet: {type: string}
+              revision: {type: integer, minimum: 1}
+              stable: {type: integer, minimum: 1}
         from:
           type: object
           additionalProperties: false

@@ -68,7 +68,7 @@ const (
 	AgentEnvoyDown = "envoy_down"
 	// AgentEnvoyUnresponsive means that Envoy is running, but does not respond to its agent.
 	AgentEnvoyUnresponsive = "envoy_unresponsive"
-	// AgentOffline means that no node has heard from the agent for two minutes.
+	// AgentOffline means that no node has heard from the agent for two minutes, or that it was stopped.
 	AgentOffline = "offline"
 	// AgentDeparted replaces AgentOffline for an ephemeral agent that has had no join, sync or xDS stream
 	// for two minutes. A machine with an ephemeral token for the same fleet can take its proxy ID.
@@ -118,6 +118,9 @@ type Agent struct {
 	LastCrash *Crash `json:"last_crash,omitempty"`
 	// Drain is set from "agents drain" until "agents undrain". Health shows its effect.
 	Drain *AgentDrain `json:"drain,omitempty"`
+	// ReportPending means that a node has just stopped or restarted, and may have had the agent's
+	// latest report. State may be wrong until the agent's next sync.
+	ReportPending bool `json:"report_pending,omitempty"`
 
 	// The remaining fields come from the nodes' memory, and are empty if no node has a report.
 
@@ -129,7 +132,8 @@ type Agent struct {
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 	// InstalledEnvoyVersion is the version that an upgrade or a restart would switch to.
 	InstalledEnvoyVersion string `json:"installed_envoy_version,omitempty"`
-	// Health is also empty if the agent is offline or too old, or if Envoy does not respond.
+	// Health is also empty if the agent is offline or too old, or if Envoy does not respond. A machine
+	// that was stopped cleanly is offline and drained.
 	Health string `json:"health,omitempty"`
 	// Facts are omitted from lists.
 	Facts *AgentFacts `json:"facts,omitempty"`

@@ -97,6 +97,8 @@ type Changed struct {
 	// Notices are advice. Unlike warnings, they do not fail `ecpctl apply --strict`.
 	Notices []FieldError `json:"notices,omitempty"`
 	DryRun  bool         `json:"dry_run,omitempty"`
+	// TranslatorOnly is set in a dry run if all differences result from an upgraded translator.
+	TranslatorOnly bool `json:"translator_only,omitempty"`
 	// Affected is set in a dry run.
 	Affected *Affected `json:"affected,omitempty"`
 	// Impact has the 100 busiest of the ImpactTotal rules that a dry run would change. ImpactTruncated

@@ -158,6 +158,17 @@ type Restored struct {
 	DryRun bool         `json:"dry_run"`
 	// Warning is set if the node cannot decrypt some of the backup's secrets.
 	Warning string `json:"warning,omitempty"`
+	// Paused lists the fleets whose latest revision was not yet stable in the backup.
+	Paused []PausedFleet `json:"paused,omitempty"`
+}
+
+// PausedFleet is a fleet whose proxies get the revision Stable after a restore, until the rollout of
+// Revision is resumed.
+type PausedFleet struct {
+	Tenant   string `json:"tenant"`
+	Fleet    string `json:"fleet"`
+	Revision uint64 `json:"revision"`
+	Stable   uint64 `json:"stable"`
 }
 
 // RestoredFrom is where a backup is from.

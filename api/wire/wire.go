@@ -8,6 +8,9 @@ const (
 	// indexes of two epochs cannot be compared. A read with this header is answered from that
 	// epoch, or refused.
 	HeaderEpoch = "Ecp-Epoch"
+	// HeaderStale is "true" if the node is cut off from the leader or behind it, so that a read may
+	// be out of date.
+	HeaderStale = "Ecp-Stale"
 	// HeaderIdempotencyKey makes a retried write apply once.
 	HeaderIdempotencyKey = "Idempotency-Key"
 	// HeaderReplayed is "true" if a write gets the answer to its first attempt.

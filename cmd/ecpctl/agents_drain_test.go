@@ -52,4 +52,8 @@ func TestDrainAgent(t *testing.T) {
 	ecpctl(t, s, "", undrain...).exits(cli.ExitWait).complains("next sync")
 	reports("serving", `{"health": {}}`)
 	ecpctl(t, s, "", undrain...).exits(cli.ExitDone).prints("edge-1 is serving")
+
+	reports(agentapi.HealthStopped, `{"health": {}}`)
+	ecpctl(t, s, "", drain("--force", "--wait=1ms")...).exits(cli.ExitDone).prints("edge-1 is drained")
+	ecpctl(t, s, "", undrain...).exits(cli.ExitWait).complains("offline")
 }

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -91,4 +92,17 @@ func withSnapshot(t *testing.T, server string, snapshot []byte) string {
 	s := httptest.NewServer(proxy)
 	t.Cleanup(s.Close)
 	return s.URL
+}
+
+func TestRestoreAdvisesResume(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("PUT /cluster/snapshot", 200, wire.Restored{Paused: []wire.PausedFleet{{Tenant: "acme", Fleet: "edge", Revision: 2, Stable: 1}}})
+	s.on("GET /tenants/acme/fleets/edge", 200, wire.Fleet{Tenant: "acme", Name: "edge", State: wire.RolloutPaused, NeedsRetranslation: true})
+	for _, line := range []string{"restore main.go --dry-run", "restore main.go --yes", "--tenant acme get fleets edge"} {
+		r := ecpctl(t, s.url, "", strings.Fields(line)...).exits(cli.ExitDone).prints("ecpctl --tenant acme rollout resume --fleet edge")
+		if strings.Contains(r.out, "retranslate") {
+			t.Errorf("%s prints %s", line, r.out)
+		}
+	}
 }

@@ -88,3 +88,21 @@ func TestUpgradeWaitOutlastsAnErrorAndTheLastRestart(t *testing.T) {
 		t.Errorf("the output is %q", r.out)
 	}
 }
+
+func TestUpgradesWaitForPendingReports(t *testing.T) {
+	t.Parallel()
+	for path, verb := range map[string]string{"": "start --to 1.40.2", "/revert": "revert"} {
+		s := newCanned(t)
+		var polls atomic.Int32
+		s.onFunc("GET /tenants/default/agents", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			reply(w, 200, cli.AsList([]wire.Agent{{ID: "edge-1", ReportPending: polls.Add(1) == 1}}))
+		})
+		s.onFunc("POST "+upgradePath+path, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			if polls.Load() != 2 {
+				t.Errorf("%s began after %d polls", verb, polls.Load())
+			}
+			reply(w, 200, upgradeIn(wire.UpgradeSucceeded, "", wire.MachineUpgraded))
+		})
+		ecpctl(t, s.url, "", strings.Fields("upgrades "+verb+" --fleet edge")...).exits(cli.ExitDone).complains("edge-1")
+	}
+}

@@ -14,6 +14,14 @@ export const locked = signal("");
 /** Whether the node has answered the last request. */
 export const reachable = signal(true);
 
+/** Whether the node has marked its last response as possibly out of date. */
+export const stale = signal(false);
+
+/** Updates `stale` on an idle page, which reads nothing while a cut-off node sends it no events. */
+export function checkStale() {
+  if (!document.hidden) fetch("/health", { cache: "no-store" }).then((r) => { stale.value = r.headers.has("Ecp-Stale"); }, () => {});
+}
+
 /** Who uses the page. */
 export const me = signal<Whoami | undefined>(undefined);
 
@@ -117,6 +125,7 @@ async function request<T>(url: string, init: RequestInit): Promise<T> {
     throw new Problem(0, "unreachable", "The node is not responding.");
   }
   reachable.value = true;
+  stale.value = answer.headers.has("Ecp-Stale");
   let body: any;
   try { body = JSON.parse(text); } catch { /* a proxy in between has answered */ }
   if (answer.ok) {

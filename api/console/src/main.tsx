@@ -2,7 +2,7 @@
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 import { Agents } from "./agents";
-import { hasRole, locked, me, path, reachable, token } from "./api";
+import { checkStale, hasRole, locked, me, path, reachable, stale, token } from "./api";
 import { AuditPage } from "./audit";
 import { ChangePage } from "./change";
 import { ClusterPage } from "./cluster";
@@ -71,6 +71,7 @@ function App() {
         </div>
       </header>
       {!reachable.value && <p class="banner" role="status">This node is not responding, so the data may be out of date. The page will update when the node is back.</p>}
+      {reachable.value && stale.value && <p class="banner" role="status">This node has no leader or is catching up, so the data may be out of date. Try the console of another node.</p>}
       <Page key={page + "/" + name} tenant={tenant} page={page} name={name} part={part} action={action} />
     </>
   );
@@ -110,4 +111,5 @@ function Tenants({ now }: { now: string }) {
   );
 }
 
+setInterval(checkStale, 5000);
 resume().then(() => render(<Root />, document.body));

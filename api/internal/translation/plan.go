@@ -28,6 +28,8 @@ type Plan struct {
 	From uint64
 	// Warnings and Notices are located in the request.
 	Warnings, Notices []wire.FieldError
+	// Retranslates is set if the generated resources change exactly as a retranslation would change them.
+	Retranslates bool
 
 	// rawIndex holds the position in the request of each raw resource in Upsert.
 	rawIndex []int
@@ -107,6 +109,7 @@ func (p *planner) run(ctx context.Context) error {
 	}
 	generated, removed := p.after.diff(p.base)
 	p.noteFirstPolicy(generated)
+	p.Retranslates = len(generated)+len(removed) > 0 && p.after.sameOutput(p.before)
 	p.Upsert, p.Delete = append(p.Upsert, generated...), append(p.Delete, removed...)
 	return nil
 }

@@ -73,8 +73,9 @@ func (p *planner) report(ctx context.Context) error {
 			lost = append(lost, p.finding(x))
 		}
 	}
-	p.Warnings = truncate(slices.Concat(lost, p.Warnings, p.missingEndpoints()))
-	p.Notices = append(p.driftNotice(), truncate(append(unresolved, p.Notices...))...)
+	drift := p.before.drift(p.base)
+	p.Warnings = truncate(slices.Concat(lost, p.connectWarning(drift), p.Warnings, p.missingEndpoints()))
+	p.Notices = append(p.driftNotice(drift), truncate(append(unresolved, p.Notices...))...)
 	if p.after.oversized() {
 		p.Notices = append(p.Notices, wire.FieldError{Detail: "since an upgrade, the fleet's documents generate configuration above " +
 			"the limit, and a later version may refuse changes to them; use fewer hostnames, listeners or matches, or split the fleet"})
@@ -213,8 +214,7 @@ func truncate(findings []wire.FieldError) []wire.FieldError {
 
 // driftNotice names the resources that change because the translator has been upgraded. It is never
 // a warning: pipelines that use --strict must keep working after an upgrade.
-func (p *planner) driftNotice() []wire.FieldError {
-	drift := p.before.drift(p.base)
+func (p *planner) driftNotice(drift []*fsmpb.ResourceKey) []wire.FieldError {
 	if len(drift) == 0 || p.req.Retranslate {
 		return nil
 	}

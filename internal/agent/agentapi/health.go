@@ -9,6 +9,8 @@ const (
 	HealthDraining = "draining"
 	// HealthDrained means that the grace period is over, and that Envoy has been idle for five seconds.
 	HealthDrained = "drained"
+	// HealthStopped is an agent's last report after it has stopped every Envoy.
+	HealthStopped = "stopped"
 )
 
 // Health describes a machine's state towards its load balancer.

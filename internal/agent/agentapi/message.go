@@ -35,6 +35,9 @@ const MaxRequestBytes = 16 << 10
 // SyncInterval is the average time between two syncs of an idle agent.
 const SyncInterval = 30 * time.Second
 
+// MaxSyncGap adds to SyncInterval its jitter and the time to find another node.
+const MaxSyncGap = 45 * time.Second
+
 // KeyHash returns the SHA-256 of a certificate's public key. It is the pin of a CA, and the
 // identity of a machine.
 func KeyHash(c *x509.Certificate) []byte {

@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // offlineAfter is the silence after which an agent is offline. It allows for three missed syncs.
@@ -61,7 +62,8 @@ func (r Reports) Of(agent *fsmpb.Agent) Report {
 // State returns one of the agent states of package wire.
 func (r Reports) State(st *fsm.State, agent *fsmpb.Agent, now time.Time) string {
 	report := r.Of(agent)
-	online := report.AgentReport != nil && now.Sub(time.Unix(0, report.At)) < offlineAfter
+	online := report.AgentReport != nil && now.Sub(time.Unix(0, report.At)) < offlineAfter &&
+		report.Health != agentapi.HealthStopped
 	switch {
 	case online && report.Instance == "":
 		return wire.AgentEnvoyDown
@@ -75,10 +77,19 @@ func (r Reports) State(st *fsm.State, agent *fsmpb.Agent, now time.Time) string 
 	return wire.AgentOffline
 }
 
+// Pending reports whether an agent's latest report may have been lost with a node's memory.
+func (r Reports) Pending(agent *fsmpb.Agent, now time.Time) bool {
+	due := now.Add(-agentapi.MaxSyncGap).UnixNano()
+	return r.Of(agent).GetAt() < due && (len(r.Missing) > 0 || r.since > due)
+}
+
 // Health returns one of the health states of package wire, or "" if the agent is offline or reports none,
-// or if its Envoy is unresponsive.
+// or if its Envoy is unresponsive. A stopped machine is drained, however long ago it said so.
 func (r Reports) Health(agent *fsmpb.Agent, now time.Time) string {
 	report := r.Of(agent)
+	if report.GetHealth() == agentapi.HealthStopped {
+		return wire.AgentDrained
+	}
 	known := []string{wire.AgentStarting, wire.AgentServing, wire.AgentDraining, wire.AgentDrained}
 	if !slices.Contains(known, report.GetHealth()) || report.Unresponsive || now.Sub(time.Unix(0, report.At)) >= offlineAfter {
 		return ""

@@ -31,6 +31,8 @@ const podNetwork = "10.244.0.1/16"
 var paths struct {
 	Binary, Envoy, Servers string
 	Definitions            []string
+	// BeforePolicies is the directory with the binaries of beforePoliciesCommit.
+	BeforePolicies string
 	// NextDefinitions has a directory for each channel of the next Gateway API version.
 	NextDefinitions string
 }
@@ -76,11 +78,12 @@ func findPrograms(ctx context.Context) error {
 		return err
 	}
 	paths.Binary, paths.Servers, paths.NextDefinitions = filepath.Join(bin, "envoy-control-plane"), tools[0], next[0]
-	var errs [3]error
+	var errs [4]error
 	paths.Envoy, errs[0] = local.FindEnvoy()
 	// This channel has fields that the nodes refuse.
 	paths.Definitions, errs[1] = local.GatewayAPIDefinitions(ctx, "experimental")
 	_, errs[2] = local.FindDebian(ctx, "etcd", "etcd-server")
+	paths.BeforePolicies, errs[3] = local.Released(ctx, beforePoliciesCommit)
 	return errors.Join(errs[:]...)
 }
 

@@ -111,10 +111,12 @@ type replica struct {
 }
 
 // start starts a controller, and returns before it is ready.
-func (s *scenario) start(flags ...string) {
+func (s *scenario) start(flags ...string) { s.startBinary(paths.Binary, flags...) }
+
+func (s *scenario) startBinary(binary string, flags ...string) {
 	dir, address := s.TempDir(), local.Loopback(must(local.FreePorts(1))[0])
 	process, err := local.StartProgram(s.Context(), local.ProgramOptions{
-		Path: paths.Binary, Dir: dir, Ready: local.Answers("http://" + address + "/healthz"),
+		Path: binary, Dir: dir, Ready: local.Answers("http://" + address + "/healthz"),
 		Args: append([]string{
 			"gateway-controller", "--server", strings.Join(s.nodes.URLs(), ","), "--tenant", s.name,
 			"--kubeconfig", writeFile(filepath.Join(dir, "kubeconfig"), s.kube.Config(s.token)), "--lease", s.name + "/controller",

@@ -10,14 +10,50 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// No released translator differs from this one, so a reverse proxy reports the upgrade.
+// beforePoliciesCommit is a release at feature level 13, whose controller ignores policies.
+const beforePoliciesCommit = "2b546ee073f8fca016d4e2b1be581bf67795b354"
+
+// testUpgradeToPolicies follows the documented order under requests: nodes, finalize, controller.
+func testUpgradeToPolicies(t *testing.T) {
+	options := nodeOptions(t.TempDir())
+	options.Nodes, options.Bin = 1, filepath.Join(paths.BeforePolicies, "envoy-control-plane")
+	s := newScenario(t, local.TestCluster(t, options))
+	s.define("SecurityPolicy", "securitypolicies")
+	s.policy("steady", "authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.0/8]}}]}")
+	s.route("private", to("b"))
+	s.policy("private", "authorization: {defaultAction: Deny}")
+	s.apply("GRPCRoute/cart", "spec: {parentRefs: [{name: edge}], rules: [{matches: [{method: {service: shop.Cart}}], "+to("b")+"}]}")
+	s.startBinary(options.Bin)
+	s.startProxy("proxy")
+	s.wantResponse("steady", "a")
+	s.wantResponse("private", "b")
+	s.wantCondition("GRPCRoute/cart", "Accepted=True")
+	defer s.traffic("steady", "a")()
+
+	s.nodes.Nodes[0].Kill()
+	s.nodes.Options[0].Bin = paths.Binary
+	s.ok(nil, s.nodes.Start(t.Context()))
+	testkit.Eventually(t, "the upgrade is finalized", func() error {
+		_, err := s.api.Finalize(t.Context())
+		return err
+	})
+	s.restart()
+	s.wantStatus("private", "", "403")
+	s.wantCondition("SecurityPolicy/steady", "Accepted=True")
+	s.wantEvent("edge", "GRPCRouteNarrowed")
+}
+
+// A reverse proxy reports the upgrade.
 func TestRetranslationIsSeparateChange(t *testing.T) {
 	s := running(t)
 	s.stop()

@@ -322,4 +322,8 @@ func TestHealthURL(t *testing.T) {
 	_ = restart.cmd.Process.Kill() // It would wait for the idle connection.
 	restart.wait(0)
 	m.begin("stop", "--drain-time", "24h").wait(0, "Stopped Envoy")
+
+	t.Log("A machine that was stopped cleanly needs no further report to be drained.")
+	m.ecpctl("", "agents", "undrain", "edge-1")
+	m.ecpctl("", "agents", "drain", "edge-1", "-m", "stopped", "--force", "--wait=1m")
 }

@@ -225,6 +225,10 @@ func TestConsole(t *testing.T) {
 	b.sees("try v2")
 	b.lacks("is not responding")
 	b.lacks("does not answer")
+
+	c.nodes[leader].Kill()
+	c.nodes[(leader+2)%3].Kill()
+	b.sees("This node has no leader")
 }
 
 // shopRoute is an HTTPRoute for the Gateway of the editor's example.

@@ -10,11 +10,15 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // hungAfter is how long an Envoy may ignore the request to close its listeners. Waiting for the whole
 // drain time would be harmful, because the kernel keeps giving it a share of the new connections.
 const hungAfter = 30 * time.Second
+
+// stopReportTimeout limits how long unreachable nodes delay a shutdown.
+const stopReportTimeout = 5 * time.Second
 
 // retire marks an instance for draining; it never extends an earlier deadline. Call it in update.
 func (i *Instance) retire(drainTime time.Duration) {
@@ -112,7 +116,24 @@ func (a *Agent) StopEnvoys(ctx context.Context, o StopOptions) (int, error) {
 		})
 	}
 	drains.Wait()
-	return len(instances), errors.Join(errs...)
+	err := errors.Join(errs...)
+	if err == nil {
+		a.reportStopped(ctx)
+	}
+	return len(instances), err
+}
+
+// reportStopped tells the cluster that the machine has no traffic. Silence would not, because Envoy
+// outlives its agent.
+func (a *Agent) reportStopped(ctx context.Context) {
+	if a.loadIdentity() != nil || a.client == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopReportTimeout)
+	defer cancel()
+	facts, _ := a.facts(ctx)
+	facts.Health.State = agentapi.HealthStopped
+	_, _ = a.client.Sync(ctx, agentapi.SyncRequest{Facts: facts}) // Stopping needs no control plane.
 }
 
 // withdrawAll fails the health URL, and waits for the grace period.

@@ -134,6 +134,10 @@ without a valid signature, because it may have been tampered with, unless you us
 			if done.Warning != "" {
 				t.Line("warning: %s", cli.Clean(done.Warning))
 			}
+			for _, f := range done.Paused {
+				t.Line("warning: revision %d of fleet %s was not stable yet, so after the restore its proxies get revision %d "+
+					"until you run: ecpctl --tenant %s rollout resume --fleet %[2]s", f.Revision, cli.Clean(f.Fleet), f.Stable, cli.Clean(f.Tenant))
+			}
 			if o.DryRun {
 				t.Line("it can be restored; nothing was changed")
 			} else {

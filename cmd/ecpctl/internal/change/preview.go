@@ -160,6 +160,8 @@ func ShowPreview(env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.
 	if tried.FleetCreated {
 		env.Say("fleet %s would be created", f.Fleet)
 	}
+	// The node's notice explains such a difference, for which the files are not responsible.
+	translatorOnly := !out.Differs && tried.Change != nil && tried.Change.TranslatorOnly
 	if tried.Change != nil {
 		out.Differs = out.Differs || len(tried.Change.Changed)+len(tried.Change.Documents) > 0
 		sayRevisionDiff(env, f.Fleet, tried.Change)
@@ -174,7 +176,7 @@ func ShowPreview(env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.
 	if err := enforce(env, f, warnings); err != nil {
 		return err
 	}
-	return f.exitIf(out.Differs)
+	return f.exitIf(out.Differs && !translatorOnly)
 }
 
 // sayLiveDryRun prints how the endpoints and secrets in a dry run differ, and reports whether any do.

@@ -214,8 +214,14 @@ func (env *Env) clientOptions() (client.Options, error) {
 	return client.Options{
 		Servers: strings.Split(env.Server, ","), Tenant: env.Tenant, Authorities: authorities,
 		Strong: env.strong, RetryFor: env.timeout, WaitForReady: env.waitForReady,
-		UserAgent: "ecpctl", BeforeWrite: env.AnnounceContext,
+		UserAgent: "ecpctl", BeforeWrite: env.AnnounceContext, OnStale: env.warnStale,
 	}, nil
+}
+
+func (env *Env) warnStale(server string) {
+	env.warnedStale.Do(func() {
+		env.Note("warning: the node at %s has no leader or is catching up, so its data may be out of date", Clean(server))
+	})
 }
 
 func (env *Env) newClient(o client.Options) (*client.Client, error) {

@@ -27,6 +27,8 @@ type Env struct {
 	connection
 	// announced ensures that the context is named only once.
 	announced sync.Once
+	// warnedStale does the same for the warning about a stale node.
+	warnedStale sync.Once
 
 	// Other global flags.
 	timeout time.Duration

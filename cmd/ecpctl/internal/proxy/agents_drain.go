@@ -128,8 +128,11 @@ func tooOldToDrain(x *wire.Agent) bool { return x.Facts != nil && x.Facts.Health
 
 // drainObstacle returns why a machine has not followed its drain flag yet, or "".
 func drainObstacle(x *wire.Agent) string {
+	offline := x.State == wire.AgentOffline || x.State == wire.AgentDeparted
 	switch drained := x.Drain != nil; {
-	case x.State == wire.AgentOffline || x.State == wire.AgentDeparted:
+	case offline && drained && x.Health == wire.AgentDrained && !x.Connected: // it was stopped cleanly
+		return ""
+	case offline:
 		return "its agent is offline, so nothing changes on the machine until the agent returns"
 	case tooOldToDrain(x):
 		return "its agent is too old to drain or to report its health; upgrade the ecp-agent package there"

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const (
@@ -16,6 +18,29 @@ const (
 	// upgradeOutage is how long --wait continues while the cluster does not respond.
 	upgradeOutage = 5 * time.Minute
 )
+
+// awaitReports gives the agents of a stopped node the time to report to another one, so that they do
+// not count as offline. Errors are left to the request that follows.
+func awaitReports(ctx context.Context, env *cli.Env, c *client.Client, fleet string) {
+	ctx, cancel := context.WithTimeout(ctx, agentapi.MaxSyncGap)
+	defer cancel()
+	for first := true; ; first = false {
+		agents, err := client.Collect(c.Agents(ctx, fleet))
+		i := slices.IndexFunc(agents, func(x wire.Agent) bool { return x.ReportPending })
+		if err != nil || i < 0 {
+			return
+		}
+		if first {
+			env.Note("a node has just stopped or restarted; waiting up to %s for agents such as %s to report again",
+				agentapi.MaxSyncGap, cli.Clean(agents[i].ID))
+		}
+		select {
+		case <-time.After(upgradePoll):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
 
 // follow prints each change of an upgrade until it has ended and its last restarts have finished.
 func (f *upgradeFlags) follow(ctx context.Context, env *cli.Env, c *client.Client, u *wire.Upgrade) error {

@@ -35,12 +35,15 @@ const adminTokenLife = 30 * 24 * time.Hour
 // access is the output of init: everything that ecpctl needs.
 type access struct {
 	Server string `json:"server"`
-	Token  string `json:"token"`
-	CA     string `json:"ca"`
+	// Servers has Server and the other nodes.
+	Servers []string `json:"servers"`
+	Token   string   `json:"token"`
+	CA      string   `json:"ca"`
 }
 
 func (a *access) export(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "export ECP_SERVER=%s ECP_CA=%s ECP_TOKEN=%s\n", wire.ShellWord(a.Server), wire.ShellWord(a.CA), a.Token)
+	_, err := fmt.Fprintf(w, "export ECP_SERVER=%s ECP_CA=%s ECP_TOKEN=%s\n",
+		wire.ShellWord(strings.Join(a.Servers, ",")), wire.ShellWord(a.CA), a.Token)
 	return err
 }
 
@@ -166,7 +169,28 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 // access signs a new admin token.
 func (m *machine) access(ctx context.Context, c *config.Config) (*access, error) {
 	token, err := adminToken(&c.Identity, adminTokenLife)
-	return &access{Server: c.RESTURL(c.HostFromHere(ctx)), Token: token, CA: m.path(nodeCAFile)}, err
+	urls := nodeURLs(ctx, c)
+	return &access{Server: urls[0], Servers: urls, Token: token, CA: m.path(nodeCAFile)}, err
+}
+
+// nodeURLs returns this node's URL and, if it is running, those of the other nodes.
+func nodeURLs(ctx context.Context, c *config.Config) []string {
+	urls := []string{c.RESTURL(c.HostFromHere(ctx))}
+	api, err := localClient(c)
+	if err != nil {
+		return urls
+	}
+	report, err := api.Cluster(ctx)
+	if err != nil {
+		return urls
+	}
+	scheme, _, _ := strings.Cut(urls[0], "://")
+	for _, n := range report.Nodes {
+		if n.ID != c.NodeID && n.APIAddress != "" {
+			urls = append(urls, scheme+"://"+n.APIAddress)
+		}
+	}
+	return urls
 }
 
 // generateKeys creates the missing keys of a new cluster.

@@ -65,6 +65,7 @@ history and sudo's log. After a failure, repeat the command with the same token.
 		}
 		m.sayf("\nA cluster needs three nodes for high availability. To check them, run this in the shell that has " +
 			"the export line from init:\n  ecpctl cluster")
+		m.sayf("\nFor an export line with all nodes, so that ecpctl can fail over, repeat init on the first node.")
 		return nil
 	}
 	return cmd

@@ -111,7 +111,7 @@ func (r *rotator) awaitConditions(ctx context.Context) (rotation.Plan, error) {
 
 // await polls the cluster until obstacles returns none, and prints them as they change.
 func (r *rotator) await(ctx context.Context, limit time.Duration, obstacles func(rotation.Plan) []string) (rotation.Plan, error) {
-	api, err := r.client()
+	api, err := localClient(r.config)
 	if err != nil {
 		return rotation.Plan{}, err
 	}
@@ -165,11 +165,10 @@ func readKeyStatus(ctx context.Context, api *client.Client) (*wire.Cluster, *wir
 	return members, status, err
 }
 
-// client returns a client for this node. The node accepts the first JWT secret in the files, and the
+// localClient returns a client for this node. The node accepts the first JWT secret in the files, and the
 // files trust its CA, because it is at most one step behind them.
-func (r *rotator) client() (*client.Client, error) {
-	c, i := r.config, &r.config.Identity
-	host := c.Bind
+func localClient(c *config.Config) (*client.Client, error) {
+	i, host := &c.Identity, c.Bind
 	if net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
 	}

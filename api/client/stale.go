@@ -1,0 +1,45 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+)
+
+// staleSearchPause is how long reads accept stale responses after a search has found no current node.
+// Without a quorum, each of them would otherwise wait for the unreachable nodes.
+const staleSearchPause = 10 * time.Second
+
+var errStale = errors.New("the node's state may be out of date")
+
+// checksStale reports whether a request reads the replicated state for a caller with [Options.OnStale].
+func (s *session) checksStale(r *request) bool {
+	return s.onStale != nil && r.key == "" && (!r.stateless || r.endless)
+}
+
+// tryCurrent makes an attempt at a server. If its response is stale, it prefers that of a current node.
+func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out any) error {
+	count := int64(len(s.servers))
+	// Repeating a long poll would multiply the caller's wait, and repeating a stream its events.
+	if !s.checksStale(r) || count == 1 || r.wait > 0 || r.endless ||
+		time.Since(time.Unix(0, s.allStaleAt.Load())) < staleSearchPause {
+		return s.try(ctx, s.servers[place], r, out)
+	}
+	strict := *r
+	strict.rejectStale = true
+	if err := s.try(ctx, s.servers[place], &strict, out); !errors.Is(err, errStale) {
+		return err
+	}
+	for other := (place + 1) % count; other != place; other = (other + 1) % count {
+		if r.long > 0 && s.try(ctx, s.servers[other], &request{method: http.MethodGet, path: "/health", stateless: true}, new([]byte)) != nil {
+			continue // a frozen node would hold up a backup for an hour
+		}
+		if err := s.try(ctx, s.servers[other], &strict, out); err == nil || judge(ctx, r, err, 0).decided {
+			s.current.Store(other)
+			return err
+		}
+	}
+	s.allStaleAt.Store(time.Now().UnixNano())
+	return s.try(ctx, s.servers[place], r, out)
+}

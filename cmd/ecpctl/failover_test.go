@@ -1,0 +1,55 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+)
+
+func TestStaleNodeIsAvoided(t *testing.T) {
+	t.Parallel()
+	current, _ := startAPI(t, "")
+	old, _ := startAPI(t, "")
+	ecpctl(t, old, "", "create", "fleet", "deleted").exits(cli.ExitDone)
+	ecpctl(t, current, "", "create", "fleet", "added").exits(cli.ExitDone)
+	target, err := url.Parse(old)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stale := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(wire.HeaderStale, "true")
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	t.Cleanup(stale.Close)
+
+	all := stale.URL + ",127.0.0.1:1," + current
+	if r := ecpctl(t, all, "", "get", "fleets").exits(cli.ExitDone).prints("added"); r.stderr != "" {
+		t.Errorf("a current response comes with %q", r.stderr)
+	}
+	ecpctl(t, all, "", "get", "fleets", "deleted").exits(cli.ExitFailed).complains("fleet_not_found")
+	for _, servers := range []string{stale.URL, stale.URL + ",127.0.0.1:1," + stale.URL} {
+		ecpctl(t, servers, "", "get", "fleets").exits(cli.ExitDone).prints("deleted").complains("out of date", stale.URL)
+		r := ecpctl(t, servers, "", "backup", filepath.Join(t.TempDir(), "b"), "--verify", "-o", "json").exits(cli.ExitDone)
+		if decode[map[string]any](r)["stale"] != true || strings.Count(r.stderr, "out of date") != 1 {
+			t.Errorf("the backup prints %s and %q", r.out, r.stderr)
+		}
+	}
+}
+
+func TestInvalidCertificateDoesNotEndFailover(t *testing.T) {
+	t.Parallel()
+	good, _ := startAPI(t, "")
+	bad := httptest.NewTLSServer(http.NotFoundHandler())
+	t.Cleanup(bad.Close)
+	ecpctl(t, bad.URL+","+good, "", "create", "fleet", "edge").exits(cli.ExitDone)
+	for _, servers := range []string{bad.URL, bad.URL + ",127.0.0.1:1", "127.0.0.1:1," + bad.URL} {
+		ecpctl(t, servers, "", "get", "fleets").complains("certificate")
+	}
+}
