@@ -213,6 +213,8 @@ func TestPolicies(t *testing.T) {
 	s.restart() // for an audit
 	testkit.Until(t, "the secrets are deleted", func() bool { return s.secrets() == "" })
 
+	t.Run("upgrade", testUpgradeToPolicies)
+
 	// The fleet still has a policy when its Gateway and the CRD are deleted.
 	s.stop()
 	s.envoy.Kill()

@@ -86,7 +86,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 		Log: log.With("part", "api"), Registry: s.registry, Cluster: s.cluster, Resources: messages, Ready: s.parts,
 		Signer: signer, Directories: c.ACMEDirectories, CloseAccount: s.renewals.CloseAccount,
 		RegisterAccount: s.renewals.RegisterAccount, Enrolment: s.enrolment(), Traffic: s.cluster.GatherTraffic,
-		TrafficRows: s.traffic.Rows, Keys: s.keyStatus,
+		TrafficRows: s.traffic.Rows, Keys: s.keyStatus, Stale: s.cluster.Unconfirmed,
 	}
 	if c.Keys != nil {
 		deps.Secrets = c.Keys
