@@ -48,7 +48,7 @@ EOF`)
 		g.wantResponse("302", "--cacert", filepath.Join(g.dir, "hello.pem"), "--connect-to", "::"+pod.IP+":", "https://"+helloHost+"/login")
 	}
 	g.await(`ecpctl rollout status --fleet default.public --watch`)
-	g.wantPodsRejected("container: {image: '"+image+"'}", "oauth2")
+	g.wantPodsRejected("container: {image: '"+image+"'}", "OIDC needs Envoy")
 	g.shell("kubectl delete httproute/login securitypolicy/login secret/login")
 }
 
