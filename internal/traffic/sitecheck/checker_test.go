@@ -68,6 +68,14 @@ func TestVerdicts(t *testing.T) {
 		w.run(15 * time.Second)
 		w.want(w.apply(shop("closed"), wiki("closed")), fsmpb.SiteCheck_UNKNOWN, 0, "no rule")
 	})
+	scenario(t, "few requests, after a restart of the backend", func(w *world) {
+		w.backends["old"] = journal.Unreachable
+		w.run(time.Second)
+		delete(w.backends, "old")
+		w.run(time.Minute)
+		w.visitors[0].rate = steady(1)
+		w.want(w.apply(shop("closed"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "")
+	})
 	scenario(t, "backend that fails later", func(w *world) {
 		revision := w.apply(shop("new"), wiki("old"))
 		w.run(10 * time.Second)

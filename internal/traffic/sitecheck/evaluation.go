@@ -134,7 +134,7 @@ func (e *evaluation) judgeRules(ctx context.Context, final bool) {
 	var broken []*rule
 	for i, evidence := range e.gather(ctx, groups) {
 		r := rules[i]
-		r.result, r.detail = judge(r, evidence, final)
+		r.result, r.detail = judge(r, evidence, e.rollout.SpreadAt > 0 && !e.partial, final)
 		switch {
 		case groups[i] == nil:
 			r.result, r.detail = fsmpb.SiteCheck_UNKNOWN, "a later revision has changed the rule again"

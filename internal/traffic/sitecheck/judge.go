@@ -38,12 +38,14 @@ type comparison struct {
 	aspects impact.Aspect
 	// measured is false for a rule that no longer has statistics.
 	measured bool
+	// whole is set if the evidence is that of all proxies.
+	whole bool
 }
 
 // judge returns a rule's result, and the figures for a bad one. It waits for more evidence unless
 // this is the final call.
-func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_Result, detail string) {
-	c := comparison{tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured}
+func judge(r *rule, e *trafficpb.Evidence, whole, final bool) (result fsmpb.SiteCheck_Result, detail string) {
+	c := comparison{tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured, whole: whole}
 	// The missing reports may be those of the only proxies with visitors.
 	reported := c.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
 	switch {
@@ -56,7 +58,7 @@ func judge(r *rule, e *trafficpb.Evidence, final bool) (result fsmpb.SiteCheck_R
 		result = fsmpb.SiteCheck_SUSPECT
 	case !final:
 		return fsmpb.SiteCheck_PENDING, ""
-	case c.errors() >= minRequests && c.errors() > c.successes(), c.hasNewHiddenErrors() && c.hidden() >= minRequests:
+	case c.errors() >= minRequests && c.errors() > 3*c.successes(), c.hasNewHiddenErrors() && c.hidden() >= minRequests:
 		result = fsmpb.SiteCheck_SUSPECT
 	case c.successes() >= minRequests:
 		return fsmpb.SiteCheck_PASSED, ""
@@ -106,14 +108,15 @@ func (c *comparison) hasNewHiddenErrors() bool {
 		c.counts[journal.Success] <= 1.25*c.expected(c.before.successes())
 }
 
-// unreachable reports whether the proxies cannot use the rule's new backend. If one could not use the
-// old backend either, that may be its own problem.
+// unreachable reports whether the proxies cannot use the rule's new backend. If some proxy could
+// not use the old backend either, only the whole fleet can show that.
 func (c *comparison) unreachable() bool {
 	n := c.part(journal.ServerError, journal.Unreachable, journal.Failed)
+	sick := c.before.logged[journal.Unreachable] && c.before.errorRate > 0
 	if !c.measured {
 		n = c.counts[journal.Invalid]
 	}
-	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && !c.before.logged[journal.Unreachable] &&
+	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && (c.whole || !sick) &&
 		n >= max(minUnreachable+c.noise(c.before.errorRate), steadyShare*c.requests())
 }
 
