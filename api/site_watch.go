@@ -46,7 +46,7 @@ func (s *Server) WatchSites(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		// A large installation is judged less often, instead of keeping the leader busy.
-		case <-time.After(min(max(siteWatchInterval, 20*time.Since(began)), traffic.MaxWindow/2)):
+		case <-time.After(min(max(siteWatchInterval, 10*time.Since(began)), time.Minute)):
 		}
 	}
 }

@@ -24,6 +24,8 @@ type Trend struct {
 	traffic.Timeline
 	// Refused counts the window's 4xx responses that the configuration asks for.
 	Refused float64
+	// Rejected counts the other 4xx responses in the newest two slots.
+	Rejected float64
 	// Recent is the most frequent error in the newest two slots.
 	Recent Outcome
 }
@@ -50,6 +52,8 @@ func (s *Summary) Trend(site string, names ...string) (out Trend) {
 		e, key := effect(c.Effect), [2]string{c.Cause, c.Reason}
 		if e.has(isIntended | isClientError) {
 			out.Refused += scale * c.Count
+		} else if e.has(isClientError) && len(c.Timeline) >= 2 {
+			out.Rejected += scale * float64(c.Timeline[0]+c.Timeline[1])
 		}
 		for i := 0; e.has(isError) && i < min(len(c.Timeline), len(out.Timeline)); i++ {
 			n := scale * float64(c.Timeline[i])

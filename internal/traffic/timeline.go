@@ -37,6 +37,8 @@ type Trend struct {
 	Latest Outcomes
 	// Succeeded is set if a proxy has counted a success, however long ago.
 	Succeeded bool
+	// Unanswered counts the requests in the latest reports that have had no response.
+	Unanswered float64
 }
 
 func (a *amounts) successes() float32 {
@@ -71,6 +73,7 @@ func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 		for r, x := range s.series {
 			if t := trends[r]; t != nil {
 				t.LatestSuccesses, t.LatestErrors = t.LatestSuccesses+x.successes(), t.LatestErrors+x.counters[Responses5xx]
+				t.LatestUnanswered += float32(max(0, x.started()-x.responses()))
 				t.Succeeded = t.Succeeded || x.totals[Responses2xx] > 0 || x.totals[Responses3xx] > 0
 			} else if x.report == s.reports && x.hosts.anyUnhealthy() {
 				view := &trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected(), ProxiesWithNone: 1 - min(x.hosts.healthy, 1)}
@@ -103,6 +106,7 @@ func (r *Routes) Trend(names []string) (out Trend) {
 				out.Timeline[i].Add(Outcomes{Successes: float64(t.Successes[i]), Errors: float64(t.Errors[i])})
 			}
 			out.Latest.Add(Outcomes{Successes: float64(t.GetLatestSuccesses()), Errors: float64(t.GetLatestErrors())})
+			out.Unanswered += float64(t.GetLatestUnanswered())
 			out.Succeeded = out.Succeeded || t.GetSucceeded()
 		}
 	}

@@ -19,6 +19,8 @@ import (
 type phase struct {
 	reports               int
 	ok, failed, unhealthy float64 // the cluster has two hosts
+	hung                  float64
+	notFound              uint32
 	unreachable, elected  bool
 	health                string
 	alarm                 bool
@@ -38,6 +40,9 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 		},
 		"repair":                   {working, {reports: 30, failed: 100, health: "failing", alarm: true}, {reports: 1, ok: 9, health: "degraded"}},
 		"rare requests":            {working, {reports: 9, failed: 1, health: "failing"}, {reports: 1, failed: 1, health: "failing", alarm: true}},
+		"hanging backend":          {working, {reports: 1, hung: 20, health: "slow"}, {reports: 1, ok: 20, health: "healthy"}},
+		"mistyped path":            {working, {reports: 6, notFound: 50, health: "degraded"}},
+		"scanner":                  {working, {reports: 6, ok: 5, notFound: 500, health: "healthy"}},
 		"one burst":                {working, {reports: 1, failed: 500, health: "failing"}, {reports: 9, health: "failing"}},
 		"flood":                    {working, {reports: 60, ok: 1, failed: 9000, health: "failing"}},
 		"never worked":             {{reports: 60, failed: 50, unreachable: true, health: "failing"}},
@@ -52,7 +57,7 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 		},
 	} {
 		store, now, alarms := traffic.NewStore(prometheus.NewRegistry()), time.Unix(1_800_000_007, 0), Alarms{}
-		stream, ok, failed := store.Open("", "f", "p"), 0., 0.
+		stream, ok, failed, hung := store.Open("", "f", "p"), 0., 0., 0.
 		site := &explain.Site{Host: "h", Rules: []*wire.SiteRule{{}}, Statistics: []string{"r"}, Clusters: []string{"c"}}
 		for i, p := range phases {
 			if p.elected {
@@ -61,14 +66,15 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 			var health string
 			var alarm bool
 			for range p.reports {
-				now, ok, failed = now.Add(10*time.Second), ok+p.ok, failed+p.failed
+				now, ok, failed, hung = now.Add(10*time.Second), ok+p.ok, failed+p.failed, hung+p.hung
 				stream.Add([]traffic.Sample{
 					{Kind: traffic.Route, Name: []byte("r"), Metric: traffic.Responses2xx, Value: ok},
 					{Kind: traffic.Route, Name: []byte("r"), Metric: traffic.Responses5xx, Value: failed},
+					{Kind: traffic.Route, Name: []byte("r"), Metric: traffic.Attempts, Value: ok + failed + hung},
 					{Name: []byte("c"), Metric: traffic.TotalHosts, Value: 2},
 					{Name: []byte("c"), Metric: traffic.HealthyHosts, Value: 2 - p.unhealthy},
 				}, 0, now)
-				l := liveAt(store, now, p.unreachable)
+				l := liveAt(store, now, p)
 				alarms.Update(l, []*explain.Site{site}) // the leader sees each report twice
 				health, alarm = l.Site(site).Health, len(alarms.Update(l, []*explain.Site{site})) > 0
 				if alarm && !p.alarm || len(l.Order([]*explain.Site{site})[rank(health)]) != 1 {
@@ -82,13 +88,16 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 	}
 }
 
-func liveAt(store *traffic.Store, now time.Time, unreachable bool) *Live {
+func liveAt(store *traffic.Store, now time.Time, p phase) *Live {
 	answers := []*trafficpb.Answer{{Fleets: store.Answer(&trafficpb.Query{
 		Fleets: []string{"f"}, TimelineSlot: traffic.TimelineSlot(now),
 		Rows: &trafficpb.Selection{Routes: true, WindowMs: traffic.MaxWindow.Milliseconds()},
 	}, now)}}
-	if unreachable {
+	if p.unreachable || p.notFound > 0 {
 		counts := []*trafficpb.RequestCount{{Site: "h", Cause: wire.CauseConnectFailed, Effect: 1, Count: 1, Timeline: []uint32{1}}}
+		if p.notFound > 0 {
+			counts[0] = &trafficpb.RequestCount{Site: "h", Effect: 2, Count: float64(p.notFound), Timeline: []uint32{p.notFound, 0}}
+		}
 		answers[0].Requests = &trafficpb.RequestAnswer{Fleets: []*trafficpb.FleetRequests{{Name: "f", Counts: counts}}}
 	}
 	return &Live{

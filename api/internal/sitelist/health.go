@@ -55,7 +55,7 @@ type Live struct {
 type counts struct {
 	requests, errors, clientErrors, slow float64
 	health                               string
-	// hanging is set if most requests have no response.
+	// hanging is set if most requests, or the latest ones, have no response.
 	hanging bool
 }
 
@@ -69,7 +69,7 @@ func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) coun
 		c.requests = max(c.requests+log.Requests, c.errors+c.clientErrors, c.slow)
 	}
 	// Envoy logs a request only when it ends, which takes minutes if the backend hangs.
-	if c.hanging = r.Unanswered >= r.All+half; c.hanging {
+	if c.hanging = t.hanging || r.Unanswered >= r.All+half; c.hanging {
 		c.requests, c.slow = max(c.requests, r.All+r.Unanswered), max(c.slow, r.Unanswered)
 	}
 	switch {
@@ -83,9 +83,9 @@ func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) coun
 		c.health = wire.TrafficIdle
 	case c.errors >= half*c.requests && !t.recovered:
 		c.health = wire.TrafficFailing
-	case c.errors >= degradedShare*c.requests, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
+	case c.errors >= degradedShare*c.requests, t.rejected, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
 		c.health = wire.TrafficDegraded
-	case c.slow >= half*c.requests:
+	case c.slow >= half*c.requests, t.hanging:
 		c.health = wire.SiteSlow
 	default:
 		c.health = wire.TrafficHealthy

@@ -20,6 +20,8 @@ type trend struct {
 	log requestlog.Trend
 	// failing is set if half of the most recent requests got errors, and recovered if none did.
 	failing, recovered bool
+	// hanging and rejected are set if the latest requests had no success, but no response or a 4xx.
+	hanging, rejected bool
 }
 
 // trend reads some statistics, and the log of the named routes or else of the whole site.
@@ -42,6 +44,10 @@ func (l *Live) trend(site *explain.Site, statistics []string, routes ...string) 
 	// If requests are forwarded without statistics, the log's errors may be a tiny share.
 	counted := len(site.Rules) == 0 || len(statistics) > 0 && l.Routes.Reporting > 0 && (!l.Routes.Truncated || t.Succeeded)
 	t.failing, t.recovered = counted && errors >= max(minRecent, successes), errors == 0 && successes >= minRecent
+	if t.Latest.Successes == 0 {
+		t.hanging = t.Unanswered >= minRecent
+		t.rejected = t.log.Rejected >= max(minRefused, t.Timeline[0].Successes+t.Timeline[1].Successes)
+	}
 	return t
 }
 

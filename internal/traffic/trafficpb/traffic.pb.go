@@ -710,8 +710,10 @@ type Trend struct {
 	LatestSuccesses float32                `protobuf:"fixed32,3,opt,name=latest_successes,json=latestSuccesses,proto3" json:"latest_successes,omitempty"`
 	LatestErrors    float32                `protobuf:"fixed32,4,opt,name=latest_errors,json=latestErrors,proto3" json:"latest_errors,omitempty"`
 	Succeeded       bool                   `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The requests in the latest reports that have had no response.
+	LatestUnanswered float32 `protobuf:"fixed32,6,opt,name=latest_unanswered,json=latestUnanswered,proto3" json:"latest_unanswered,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Trend) Reset() {
@@ -777,6 +779,13 @@ func (x *Trend) GetSucceeded() bool {
 		return x.Succeeded
 	}
 	return false
+}
+
+func (x *Trend) GetLatestUnanswered() float32 {
+	if x != nil {
+		return x.LatestUnanswered
+	}
+	return 0
 }
 
 type Hosts struct {
@@ -1711,13 +1720,14 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"last_error\x18\x06 \x01(\x03R\tlastError\x12'\n" +
 	"\x0ffailing_proxies\x18\a \x01(\rR\x0efailingProxies\x12#\n" +
 	"\rfailing_proxy\x18\b \x01(\tR\ffailingProxy\x12+\n" +
-	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\xab\x01\n" +
+	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\xd8\x01\n" +
 	"\x05Trend\x12\x1c\n" +
 	"\tsuccesses\x18\x01 \x03(\x02R\tsuccesses\x12\x16\n" +
 	"\x06errors\x18\x02 \x03(\x02R\x06errors\x12)\n" +
 	"\x10latest_successes\x18\x03 \x01(\x02R\x0flatestSuccesses\x12#\n" +
 	"\rlatest_errors\x18\x04 \x01(\x02R\flatestErrors\x12\x1c\n" +
-	"\tsucceeded\x18\x05 \x01(\bR\tsucceeded\"c\n" +
+	"\tsucceeded\x18\x05 \x01(\bR\tsucceeded\x12+\n" +
+	"\x11latest_unanswered\x18\x06 \x01(\x02R\x10latestUnanswered\"c\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\rR\ahealthy\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\rR\x05total\x12*\n" +
