@@ -135,6 +135,9 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 				Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later,
 				Revert: l.revert("rollback --fleet", l.Fleet, n-1),
 			}, rev.Info.GetRollbackOf() != 0, t.aspects == 0 || t.aspects&impact.Other != 0})
+			if r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1); r.GetState() == fsmpb.Rollout_DEGRADED {
+				out[len(out)-1].Revert = "" // it would restore a failed revision
+			}
 		}
 	}
 	return out
