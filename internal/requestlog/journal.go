@@ -2,6 +2,7 @@ package requestlog
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
@@ -10,7 +11,7 @@ import (
 
 // appendEvidence adds what an entry means to the site check.
 func appendEvidence(counts []journal.Count, e *trafficpb.Request, o outcome) []journal.Count {
-	c := journal.Count{Name: journal.LogName(e.Site, e.Route), N: 1, Reason: o.reason}
+	c := journal.Count{Name: journal.LogName(e.Site, e.Route), N: 1, Reason: o.reason, Duration: time.Duration(e.DurationMs) * time.Millisecond}
 	switch {
 	case e.Site == "", e.Route == "" && o.has(isError|addsFailure): // it could belong to any unnamed route
 		return counts

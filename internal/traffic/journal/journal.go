@@ -25,6 +25,8 @@ const (
 	Retention = 5 * time.Minute
 	// resolution is the time within which the reports of one period begin.
 	resolution = 5 * time.Second
+	// flushInterval is how long Envoy buffers a log entry.
+	flushInterval = time.Second
 
 	// maxEntries is the number of counts that a node keeps for the site check, at about 150 bytes each.
 	// A busy route needs up to 60. Above it, a large fleet's new counts replace its oldest ones.
@@ -55,6 +57,9 @@ const (
 	Denied
 	// Abandoned is a request whose client left.
 	Abandoned
+	// Inherited is the failure of a slow request that began with an earlier revision, and so may have
+	// gone to the old backend.
+	Inherited
 	// Outcomes is the number of outcomes.
 	Outcomes
 )
@@ -64,8 +69,9 @@ type Count struct {
 	Name    string
 	Outcome Outcome
 	N       float32
-	// Reason explains a logged failure.
-	Reason string
+	// Reason and Duration are those of a logged failure.
+	Reason   string
+	Duration time.Duration
 }
 
 // LogName returns the name under which a route's log entries are counted.
@@ -183,14 +189,26 @@ func (s *Source) Report(m Message, now time.Time) {
 	})
 }
 
-// Log records log entries, and keeps no reference to the slice.
+// Log records log entries. It may modify the slice, but keeps no reference to it.
 func (s *Source) Log(counts []Count, now time.Time) {
 	s.write(len(counts) > 0, now, func(f *fleet, revision uint64) {
 		if len(counts) > 0 && revision > 0 {
-			const flushInterval = time.Second
+			s.markInherited(counts, revision, now)
 			f.add(f.extend(periodKey{first: revision, last: revision, logged: true}, now.Add(-flushInterval), now), counts)
 		}
 	})
+}
+
+func (s *Source) markInherited(counts []Count, revision uint64, now time.Time) {
+	st, delivered := s.Journal.state(), int64(0)
+	if r, ok := st.Rollout(s.Tenant, s.Fleet, revision); ok {
+		delivered = max(r.StartedAt, r.Steps[r.Step].GetSince(), r.SpreadAt)
+	}
+	for i, c := range counts {
+		if c.Duration >= flushInterval && now.Add(-flushInterval-c.Duration).UnixNano() < delivered {
+			counts[i].Outcome = Inherited
+		}
+	}
 }
 
 // write calls do with the proxy's revision and its fleet, which is nil if it has no requests.

@@ -76,6 +76,13 @@ func TestVerdicts(t *testing.T) {
 		w.visitors[0].rate = steady(1)
 		w.want(w.apply(shop("closed"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "")
 	})
+	scenario(t, "old backend ends its long polls", func(w *world) {
+		revision := w.apply(shop("new"), wiki("old"))
+		w.visitors[0].outcome, w.visitors[0].duration = journal.Failed, 25*time.Second
+		w.run(25 * time.Second)
+		w.visitors[0].outcome = journal.Success
+		w.want(revision, fsmpb.SiteCheck_PASSED, 0, "")
+	})
 	scenario(t, "backend that fails later", func(w *world) {
 		revision := w.apply(shop("new"), wiki("old"))
 		w.run(10 * time.Second)

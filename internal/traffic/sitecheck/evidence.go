@@ -65,6 +65,12 @@ func (t *tally) strays() float64 {
 	return t.counts[journal.ClientError] - t.part(journal.ClientError, journal.Refused, journal.Misdirected)
 }
 
+// ownShare returns the share of the failures that began after the change.
+func (t *tally) ownShare() float64 {
+	own := t.counts[journal.Unreachable] + t.counts[journal.Failed] + t.counts[journal.Misdirected] + t.counts[journal.Hidden]
+	return 1 - t.counts[journal.Inherited]/max(1, own+t.counts[journal.Inherited])
+}
+
 // part estimates how many requests of a status class had one logged outcome rather than the other.
 func (t *tally) part(class, one, other journal.Outcome) float64 {
 	if t.counts[one] == 0 {

@@ -117,7 +117,7 @@ func (c *comparison) unreachable() bool {
 		n = c.counts[journal.Invalid]
 	}
 	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && (c.whole || !sick) &&
-		n >= max(minUnreachable+c.noise(c.before.errorRate), steadyShare*c.requests())
+		n*c.ownShare() >= minUnreachable+c.noise(c.before.errorRate) && n >= steadyShare*c.requests()
 }
 
 // replacedByFailures reports whether the visitors who used to succeed now fail. Strangers can add
@@ -129,6 +129,7 @@ func (c *comparison) replacedByFailures() bool {
 		failures += c.part(journal.ClientError, journal.Misdirected, journal.Refused)
 		earlier += b.strayRate
 	}
+	failures *= c.ownShare()
 	usual := c.expected(b.successes() + b.errors() + b.strays())
 	return c.aspects&(impact.Backend|impact.Protocol|impact.Rewrite) != 0 && c.noSuccesses() && c.overdue() &&
 		failures >= minRequests+c.noise(earlier) && failures >= usual/2 && failures <= 2*usual

@@ -49,7 +49,8 @@ type visitors struct {
 	// outcome is what a working backend responds.
 	outcome journal.Outcome
 	// proxies limits them to the first few.
-	proxies int
+	proxies  int
+	duration time.Duration
 }
 
 func steady(rate float64) func(time.Duration) float64 {
@@ -358,7 +359,7 @@ func (w *world) serve(p *proxy, v visitors) {
 	// A proxy's log and metrics can go to different nodes.
 	if n := w.nodes[(p.node+1)%len(w.nodes)]; outcome != journal.Success && !p.silent && n != nil {
 		source := journal.Source{Journal: n.Journal, Tenant: tenant, Fleet: fleet, Proxy: p.id}
-		source.Log([]journal.Count{{Name: journal.LogName(v.site, name), Outcome: outcome, N: 1, Reason: "the reason"}}, time.Now())
+		source.Log([]journal.Count{{Name: journal.LogName(v.site, name), Outcome: outcome, N: 1, Reason: "the reason", Duration: v.duration}}, time.Now())
 	}
 }
 
