@@ -77,7 +77,7 @@ func effectOf(change impact.Change) string {
 		return wire.ImpactRemoved
 	case change.Aspects&impact.Protection != 0:
 		return wire.ImpactProtection
-	case change.Aspects&(impact.Backend|impact.Protocol) != 0:
+	case change.Aspects&(impact.Backend|impact.Protocol|impact.Balancing) != 0:
 		return wire.ImpactBackend
 	}
 	return wire.ImpactChanged

@@ -24,7 +24,7 @@ const (
 	itemCost = 256
 	maxPeers = 8
 
-	revertible = Backend | Protocol | Rewrite | Timeout
+	revertible = Backend | Protocol | Rewrite | Timeout | Balancing
 )
 
 // comparison is the state of one call of Compare.

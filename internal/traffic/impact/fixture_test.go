@@ -124,7 +124,7 @@ func check(t *testing.T, d Diff, changes, unsafe string) {
 	var lines []string
 	for _, c := range d.Changes {
 		flags := ""
-		for i, letter := range "BPRTSO" { // S is Protection
+		for i, letter := range "BPRTSOL" { // S is Protection
 			if c.Aspects&(1<<i) != 0 {
 				flags += string(letter)
 			}

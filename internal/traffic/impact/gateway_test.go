@@ -40,7 +40,7 @@ func TestExposedSites(t *testing.T) {
 		{"to http", https, "", "a.test / [BP] backend https://10.0.0.5:80 -> 10.0.0.5:80; backend TLS removed", ""},
 		{"https host", https, `a.test targets: ["https://app:80"]`, "a.test / [BP] backend https://10.0.0.5:80 -> https://app:80; backend TLS changed", ""},
 		{"verification", https + ", backend_insecure: true", https, "a.test / [PS] backend verification changed; backend TLS changed", "verification"},
-		{"health check", "", `a.test health_check: /up`, "a.test / [B] health check changed; load balancing added", ""},
+		{"health check", "", `a.test health_check: /up`, "a.test / [L] health check changed; load balancing added", ""},
 		{"listener port", "", `a.test http_port: 81`, "a.test / [O] removed from port 80; added on port 81: backend 10.0.0.5:80", "removes"},
 		{"allow list", "", `a.test allow: [10.0.0.0/8]`, "a.test / [S] allow list added", "allow list of a.test"},
 		{"rate limit", `a.test rate_limit: 9/s`, `a.test rate_limit: 1/s`, "a.test / [S] rate limit changed", "rate limit"},

@@ -59,8 +59,7 @@ type Aspect uint8
 
 // The aspects of a rule.
 const (
-	// Backend covers addresses, services, weights and health checks, and a backend that has become
-	// invalid.
+	// Backend covers addresses, services and weights, and a backend that has become invalid.
 	Backend Aspect = 1 << iota
 	// Protocol covers TLS and the HTTP version towards the backend.
 	Protocol
@@ -70,4 +69,6 @@ const (
 	// Protection covers logins, allow lists, limits and client certificates.
 	Protection
 	Other
+	// Balancing covers load balancing and health checks, which cannot make a backend refuse connections.
+	Balancing
 )

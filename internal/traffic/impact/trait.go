@@ -27,9 +27,9 @@ func fieldTrait(name string) trait {
 	case "type", "eds_cluster_config", "load_assignment", "dns_lookup_family":
 		return trait{Backend, "backend"}
 	case "health_checks", "outlier_detection":
-		return trait{Backend, "health check"}
+		return trait{Balancing, "health check"}
 	case "lb_policy", "common_lb_config", "ignore_health_on_host_removal":
-		return trait{Backend, "load balancing"}
+		return trait{Balancing, "load balancing"}
 	case "http_protocol_options", "http2_protocol_options", "upstream_http_protocol_options":
 		return trait{Protocol, "backend protocol"}
 	case "prefix_rewrite", "regex_rewrite", "path_rewrite_policy", "path_rewrite":

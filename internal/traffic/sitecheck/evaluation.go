@@ -69,6 +69,9 @@ func (e *evaluation) verdict(ctx context.Context, final bool) *fsmpb.RolloutVerd
 	if v.Sites == nil {
 		return nil
 	}
+	if v.Sites.Result == fsmpb.SiteCheck_UNKNOWN && e.partial {
+		v.Sites.Detail += "; a node did not respond, so its proxies' requests are missing"
+	}
 	if v.Sites.Result == fsmpb.SiteCheck_BROKEN && r.Sites.Mode == fsmpb.SiteCheck_ROLLBACK {
 		if obstacle := e.lineage.obstacle(e.state, e.fleet, v.Sites.LastGood, e.rules); obstacle != "" {
 			v.Sites.Detail += "; the change was not rolled back, because " + cut(obstacle)

@@ -94,7 +94,7 @@ func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, s
 // summarize returns the result of a rollout's busy rules, or nil while it is pending.
 func summarize(rules []*rule) *fsmpb.SiteCheck {
 	if len(rules) == 0 {
-		return &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_UNKNOWN, Detail: "the change affects no rule with steady traffic to compare"}
+		return &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_UNKNOWN, Detail: "the nodes know of no rule with steady traffic that the change affects"}
 	}
 	slices.SortStableFunc(rules, func(a, b *rule) int {
 		return cmp.Or(cmp.Compare(b.result, a.result), cmp.Compare(b.baseline.successes(), a.baseline.successes()))
