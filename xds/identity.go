@@ -43,6 +43,7 @@ type nodeInfo struct {
 	// ttl: the proxy supports times to live. wrapped: it supports Resource wrappers in the state of
 	// the world; they carry the times to live.
 	ttl, wrapped bool
+	completeACK  bool
 }
 
 // Client features. The xDS documentation uses two names for the second one. Envoy supports both
@@ -52,6 +53,9 @@ const (
 	featureWrapped    = "xds.config.supports-resource-in-sotw"
 	featureWrappedToo = "xds.config.resource-in-sotw"
 )
+
+// featureCompleteACK is our own client feature; see [session.StreamInfo].
+const featureCompleteACK = "ecp.complete-first-ack"
 
 // Bounds of what is stored in the replicated state.
 const (
@@ -166,6 +170,8 @@ func nodeInfoOf(node *corev3.Node) *nodeInfo {
 	}
 	for _, feature := range node.GetClientFeatures() {
 		switch feature {
+		case featureCompleteACK:
+			h.completeACK = true
 		case featureTTL:
 			h.ttl = true
 		case featureWrapped, featureWrappedToo:

@@ -271,6 +271,7 @@ func (s *Server) newStream(rpc grpc.ServerStream, p content.Protocol, only strin
 	info := session.StreamInfo{
 		Number: s.lastNumber.Add(1), Since: time.Now(), Protocol: p,
 		TTL: h.ttl && (p == content.Delta || h.wrapped), Secrets: s.config.PlainSecrets || st.proven != nil,
+		CompleteFirstACK: h.completeACK,
 	}
 	if s.deps.Cluster != nil {
 		st.staleAt = max(s.seen.get(), 1)

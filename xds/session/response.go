@@ -81,6 +81,10 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 		return nil
 	}
 	s.checkClaim(t, v, to)
+	if t.isParked() && s.CompleteFirstACK && t.kind.SentWhole && t.last.ackedAt.IsZero() &&
+		to.Base.Digest() != t.parked.To.Base.Digest() {
+		t.unpark()
+	}
 	if to = t.withoutRejected(t.kind, to); to == nil {
 		t.release()
 		return nil

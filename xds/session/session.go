@@ -59,6 +59,9 @@ type StreamInfo struct {
 	Only *content.Kind
 	// TTL: the proxy supports times to live. Secrets: it gets secrets.
 	TTL, Secrets bool
+	// CompleteFirstACK: the proxy takes its first ACK of clusters or listeners as proof that it has them
+	// all. Until then, a change is sent together with the rejected resources.
+	CompleteFirstACK bool
 }
 
 // Aggregated reports whether all types come on this stream.

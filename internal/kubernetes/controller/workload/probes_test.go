@@ -47,6 +47,7 @@ func (h *harness) checkFirstRejection(status string, identity *corev1.Secret) {
 	wantUnready("after a rejection")
 	h.applyListener(81, "/")
 	h.responds(siteURL+":81", http.StatusOK, "hello")
+	wantUnready("after an unrelated change")
 	if got, body := h.request(http.MethodGet, status+"/live"); got != http.StatusOK {
 		h.Fatalf("the liveness probe gets %d: %s", got, body)
 	}
