@@ -83,7 +83,10 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 	out := wire.Restored{
 		SHA256: hex.EncodeToString(from.SHA256[:]), DryRun: dry, Epoch: here.Identity().GetEpoch(),
 		From:    wire.RestoredFrom{Cluster: foreign, Epoch: from.Identity().GetEpoch(), Index: from.Index(), Seq: from.Seq()},
-		Warning: s.decryptionWarning(from.State), Paused: pausedByRestore(from.State),
+		Warning: s.decryptionWarning(from.State),
+	}
+	if paused := pausedByRestore(from.State); paused != nil {
+		out.Paused = &paused
 	}
 	if dry {
 		return &answer{body: out}, nil

@@ -155,7 +155,7 @@ func TestRestoreOfAnotherCluster(t *testing.T) {
 func TestRestoreListsPausedFleets(t *testing.T) {
 	t.Parallel()
 	r := newRolling(t)
-	restore := func(query string) []wire.PausedFleet {
+	restore := func(query string) *[]wire.PausedFleet {
 		backup := string(r.get(snapshotPath).raw)
 		return decoded[wire.Restored](r.put(snapshotPath+query, backup, "Content-Type", wire.MediaSnapshot), 200).Paused
 	}
@@ -165,7 +165,7 @@ func TestRestoreListsPausedFleets(t *testing.T) {
 	r.change(cluster("new", ""))
 	want := wire.PausedFleet{Tenant: "default", Fleet: "edge", Revision: 2, Stable: 1}
 	for _, query := range []string{"?dry_run=true", ""} {
-		if got := restore(query); len(got) != 1 || got[0] != want || query == "" && r.due()[1] != 4 {
+		if got := restore(query); got == nil || len(*got) != 1 || (*got)[0] != want || query == "" && r.due()[1] != 4 {
 			t.Errorf("restore%s lists %+v, and the proxies are due %v", query, got, r.due())
 		}
 	}

@@ -158,8 +158,9 @@ type Restored struct {
 	DryRun bool         `json:"dry_run"`
 	// Warning is set if the node cannot decrypt some of the backup's secrets.
 	Warning string `json:"warning,omitempty"`
-	// Paused lists the fleets whose latest revision was not yet stable in the backup.
-	Paused []PausedFleet `json:"paused,omitempty"`
+	// Paused lists the fleets whose latest revision was not yet stable in the backup, and is nil if
+	// there are none. It is a pointer so that Restored stays comparable.
+	Paused *[]PausedFleet `json:"paused,omitempty"`
 }
 
 // PausedFleet is a fleet whose proxies get the revision Stable after a restore, until the rollout of

@@ -97,7 +97,7 @@ func withSnapshot(t *testing.T, server string, snapshot []byte) string {
 func TestRestoreAdvisesResume(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
-	s.on("PUT /cluster/snapshot", 200, wire.Restored{Paused: []wire.PausedFleet{{Tenant: "acme", Fleet: "edge", Revision: 2, Stable: 1}}})
+	s.on("PUT /cluster/snapshot", 200, wire.Restored{Paused: &[]wire.PausedFleet{{Tenant: "acme", Fleet: "edge", Revision: 2, Stable: 1}}})
 	s.on("GET /tenants/acme/fleets/edge", 200, wire.Fleet{Tenant: "acme", Name: "edge", State: wire.RolloutPaused, NeedsRetranslation: true})
 	for _, line := range []string{"restore main.go --dry-run", "restore main.go --yes", "--tenant acme get fleets edge"} {
 		r := ecpctl(t, s.url, "", strings.Fields(line)...).exits(cli.ExitDone).prints("ecpctl --tenant acme rollout resume --fleet edge")

@@ -80,7 +80,7 @@ func (r Reports) State(st *fsm.State, agent *fsmpb.Agent, now time.Time) string 
 // Pending reports whether an agent's latest report may have been lost with a node's memory.
 func (r Reports) Pending(agent *fsmpb.Agent, now time.Time) bool {
 	due := now.Add(-agentapi.MaxSyncGap).UnixNano()
-	return r.Of(agent).GetAt() < due && (len(r.Missing) > 0 || r.since > due)
+	return r.Of(agent).GetAt() < due && r.Of(agent).GetHealth() != agentapi.HealthStopped && (len(r.Missing) > 0 || r.since > due)
 }
 
 // Health returns one of the health states of package wire, or "" if the agent is offline or reports none,

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,7 +135,7 @@ without a valid signature, because it may have been tampered with, unless you us
 			if done.Warning != "" {
 				t.Line("warning: %s", cli.Clean(done.Warning))
 			}
-			for _, f := range done.Paused {
+			for _, f := range *cmp.Or(done.Paused, &[]wire.PausedFleet{}) {
 				t.Line("warning: revision %d of fleet %s was not stable yet, so after the restore its proxies get revision %d "+
 					"until you run: ecpctl --tenant %s rollout resume --fleet %[2]s", f.Revision, cli.Clean(f.Fleet), f.Stable, cli.Clean(f.Tenant))
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const (
@@ -19,10 +18,13 @@ const (
 	upgradeOutage = 5 * time.Minute
 )
 
+// maxSyncGap is the longest time between two reports of an agent that must find another node.
+const maxSyncGap = 45 * time.Second
+
 // awaitReports gives the agents of a stopped node the time to report to another one, so that they do
 // not count as offline. Errors are left to the request that follows.
 func awaitReports(ctx context.Context, env *cli.Env, c *client.Client, fleet string) {
-	ctx, cancel := context.WithTimeout(ctx, agentapi.MaxSyncGap)
+	ctx, cancel := context.WithTimeout(ctx, maxSyncGap)
 	defer cancel()
 	for first := true; ; first = false {
 		agents, err := client.Collect(c.Agents(ctx, fleet))
@@ -32,7 +34,7 @@ func awaitReports(ctx context.Context, env *cli.Env, c *client.Client, fleet str
 		}
 		if first {
 			env.Note("a node has just stopped or restarted; waiting up to %s for agents such as %s to report again",
-				agentapi.MaxSyncGap, cli.Clean(agents[i].ID))
+				maxSyncGap, cli.Clean(agents[i].ID))
 		}
 		select {
 		case <-time.After(upgradePoll):
