@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -177,7 +178,8 @@ func (c *cluster) ecpctl(want int, stdin string, args ...string) string {
 	if code != want {
 		c.t.Fatalf("ecpctl %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
 	}
-	return string(out)
+	// Any node can lag on a busy machine, and callers parse the output.
+	return regexp.MustCompile(`warning: the node at .* may be out of date\n`).ReplaceAllString(string(out), "")
 }
 
 // proven waits until a fleet has a revision to fall back on. Before, a change reaches all proxies at once and waits for nothing.

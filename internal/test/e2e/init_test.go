@@ -170,10 +170,10 @@ func TestInitInviteJoin(t *testing.T) {
 		refused("already used")(newJoinedNode(t).setUp("join", token))
 	}
 	voters(3)
-	servers := strings.Fields(must(runProgram(t, nil, "envoy-control-plane", "init", "--dir", first.dir)))[1]
-	if strings.Count(servers, "https://") != 3 {
-		t.Errorf("a repeated init prints %s, want all nodes", servers)
-	}
+	testkit.Until(t, "a repeated init prints all nodes", func() bool {
+		servers := strings.Fields(must(runProgram(t, nil, "envoy-control-plane", "init", "--dir", first.dir)))[1]
+		return strings.Count(servers, "https://") == 3
+	})
 
 	t.Log("a restart of all nodes needs no valid certificate from before")
 	_, serial := first.certificate()

@@ -175,8 +175,10 @@ func TestChartLowersVoters(t *testing.T) {
 	if len(open.InitContainers) != 0 || strings.Contains(strings.Join(open.Containers[0].Args, " "), "token") {
 		t.Errorf("there is no authentication, but the hook needs a secret for a token: %v", open.Containers[0].Args)
 	}
-	if render(t, "helm/cases/five.yaml")["Job/envoy-control-voters"] != nil {
-		t.Error("five voters are the maximum, but the hook demotes some")
+	for name := range render(t, "helm/cases/five.yaml") {
+		if strings.HasPrefix(name, "Job/envoy-control-voters") {
+			t.Error("five voters are the maximum, but the hook demotes some")
+		}
 	}
 
 	dir := t.TempDir()

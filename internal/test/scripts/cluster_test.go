@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +44,8 @@ func ecpctl(t *testing.T, c *local.Cluster, stdin string, args ...string) string
 	if err != nil {
 		t.Fatalf("ecpctl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
-	return string(out)
+	// Any node can lag on a busy machine, and callers parse the output.
+	return regexp.MustCompile(`warning: the node at .* may be out of date\n`).ReplaceAllString(string(out), "")
 }
 
 // commands returns a command line for the scripts. They add a path to it, which

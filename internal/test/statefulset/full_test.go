@@ -33,8 +33,7 @@ func TestStatefulSet(t *testing.T) {
 	)
 }
 
-// Crashes and lost machines, with 1000 proxies. The cluster has been larger before, so it has members
-// that no longer run.
+// Crashes and lost machines, with 1000 proxies. The cluster has been larger before.
 func TestStatefulSetFailures(t *testing.T) {
 	if !isolate(t) {
 		return
