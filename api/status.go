@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/orphan"
 )
 
 const (
@@ -170,7 +171,8 @@ func missing(failed map[string]error) []wire.MissingNode {
 }
 
 // sum counts the proxies. One that is connected in the state, but that no node reports,
-// is pending: its node does not answer, or its disconnection is not in the state yet.
+// is pending: its node does not answer, or its disconnection is not in the state yet. While a node is
+// missing, so is a proxy that has recently lost its node.
 func (w *watch) sum(st *fsm.State, live map[string]*fsmpb.ProxySync, missing []wire.MissingNode) wire.FleetStatus {
 	f, _ := st.Fleet(w.tenant, w.fleet)
 	out := wire.FleetStatus{
@@ -181,20 +183,25 @@ func (w *watch) sum(st *fsm.State, live map[string]*fsmpb.ProxySync, missing []w
 		if _, told := live[p.GetId()]; told {
 			continue
 		}
-		if len(p.GetStreams()) == 0 {
+		until := orphan.PendingUntil(p)
+		orphaned := len(missing) > 0 && !until.IsZero()
+		waitingFor := "a connection to another node"
+		if streams := p.GetStreams(); len(streams) > 0 {
+			waitingFor = "a report of node " + streams[len(streams)-1].GetNode()
+		} else if !orphaned || time.Now().After(until) {
 			out.Proxies.Disconnected++
+			if orphaned && len(out.Orphaned) < maxNamed {
+				out.Orphaned = append(out.Orphaned, p.GetId())
+			}
 			continue
 		}
-		live[p.GetId()] = &fsmpb.ProxySync{
-			Proxy: p.GetId(), State: fsmpb.ProxySync_PENDING,
-			WaitingFor: "a report of node " + p.GetStreams()[len(p.GetStreams())-1].GetNode(),
-		}
+		live[p.GetId()] = &fsmpb.ProxySync{Proxy: p.GetId(), State: fsmpb.ProxySync_PENDING, WaitingFor: waitingFor}
 	}
 	for _, id := range slices.Sorted(maps.Keys(live)) {
 		tally(&out, live[id])
 	}
 	out.Proxies.Connected = len(live)
-	out.Converged = out.Proxies.Synced == len(live) && len(missing) == 0
+	out.Converged = out.Proxies.Synced == len(live)
 	return out
 }
 

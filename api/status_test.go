@@ -248,3 +248,27 @@ func TestShutdownEndsWaits(t *testing.T) {
 		r.get(fleetPath + "/status?wait=30s").refused(wire.CodeUnavailable)
 	})
 }
+
+func TestStatusWhileANodeIsDown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withoutNetwork).withFleet()
+		r.change(cluster("web", ""))
+		connect(t, r.ledger, "default", "edge", "moved", "10.0.0.1:1", 1)
+		connect(t, r.ledger, "default", "edge", "pinned", "10.0.0.1:1", 2)
+		r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{Node: "n1", ThroughStart: 1 << 62}}})
+		r.node.set(func(n *node) {
+			n.gather = func(*fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+				return []*fsmpb.Answer{syncs("n2", is("moved", fsmpb.ProxySync_SYNCED, 1))}, map[string]error{"n1": errors.New("down")}
+			}
+		})
+		got := decoded[wire.FleetStatus](r.get(fleetPath+"/status?wait=40s"), 200)
+		if got.Converged || len(got.Pending) != 1 || got.Orphaned != nil {
+			t.Errorf("while the proxy may reconnect: %+v", got)
+		}
+		got = decoded[wire.FleetStatus](r.get(fleetPath+"/status?wait=10s"), 200)
+		if !got.Converged || len(got.Missing) != 1 || !slices.Equal(got.Orphaned, []string{"pinned"}) {
+			t.Errorf("a minute after the loss: %+v", got)
+		}
+	})
+}

@@ -55,7 +55,9 @@ func (n *Node) watchLag(ctx context.Context) error {
 		if found == lagNone {
 			confirmedAt = time.Now()
 		}
-		n.unconfirmed.Store(time.Since(confirmedAt) > unconfirmedAfter)
+		if found == lagNone || !starved {
+			n.unconfirmed.Store(time.Since(confirmedAt) > unconfirmedAfter)
+		}
 		if stalls == 0 {
 			stalledAt = began
 		}

@@ -52,7 +52,7 @@ func (s *Server) serveAccessLog(rpc grpc.ServerStream) error {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
 	defer to.Close()
-	defer s.trackMetricStream(rpc)()
+	defer s.trackMetricStream(rpc, id)()
 	wait := func(size int) error { return to.Wait(rpc.Context(), size) }
 	if err := wait(in.raw.Len()); err != nil { // the tenant was unknown before this message was read
 		return status.Error(codes.ResourceExhausted, err.Error())

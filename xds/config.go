@@ -137,6 +137,9 @@ type Deps struct {
 	RequestLog *requestlog.Store
 	// Loads returns the load of all nodes, including this one. Balance needs it.
 	Loads func() []Load
+	// Behind reports whether this node receives no changes while other nodes may. Its proxies are then
+	// sent to try those. It may be nil.
+	Behind func() bool
 	// Refused is told what was refused because of who asked for it. It must not block. It may be nil.
 	Refused func(Refusal)
 	// Agents takes over the connections of proxy agents, before their TLS handshake. It must not block.

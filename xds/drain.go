@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -217,7 +218,7 @@ func (b *balancer) run(ctx context.Context) {
 			}
 		}
 		b.server.metrics.fairShare.Set(float64(fairShare(loads)))
-		if !b.server.draining.Load() {
+		if !b.server.draining.Load() && !b.server.handover.active.Load() {
 			b.move(streamsToMove(loads, self), time.Now())
 		}
 	}
@@ -240,7 +241,7 @@ func (b *balancer) move(n int, now time.Time) {
 		if n <= 0 {
 			return
 		}
-		if _, sticky := b.movedAt[key]; sticky || !settled(streams, now) {
+		if _, sticky := b.movedAt[key]; sticky || !settled(streams, now) || b.rollingOut(streams[0].id) {
 			continue
 		}
 		b.movedAt[key] = now
@@ -251,6 +252,17 @@ func (b *balancer) move(n int, now time.Time) {
 		b.server.metrics.moved.Add(float64(len(streams)))
 		n -= len(streams)
 	}
+}
+
+// rollingOut reports whether a proxy's fleet is in a step of a rollout. A proxy that has just
+// reconnected is pending for a moment, which would pause a step whose timeout has passed.
+func (b *balancer) rollingOut(id Identity) bool {
+	st := b.server.reporter.state.Load()
+	if st == nil {
+		return false
+	}
+	r, _ := st.Rollout(id.Tenant, id.Fleet, 0)
+	return r.GetState() == fsmpb.Rollout_PROGRESSING && r.GetFrom() > 0 && r.GetSpreadAt() == 0
 }
 
 // errMoved ends a stream so that an Envoy with several nodes in its bootstrap connects to the next one.

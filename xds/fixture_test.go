@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,8 @@ func bothProtocolsIn(t *testing.T, in func(*testing.T, func(*testing.T)), test f
 
 // fixture is a server whose state changes as soon as a command is proposed.
 type fixture struct {
+	isBehind atomic.Bool
+
 	t        testing.TB
 	network  network
 	server   *Server
@@ -158,6 +161,7 @@ func newFixtureOn(t testing.TB, n network, change ...func(*Config)) *fixture {
 	})
 	f.server = New(config, Deps{
 		Log: log, Registry: f.registry, Cluster: f, Secrets: f, Metrics: &f.meters, RequestLog: requests, Refused: f.refuse,
+		Behind: f.isBehind.Load,
 	})
 	f.address, f.pending, f.limiter = f.run(f.server)
 	f.conn = f.dial(f.address)

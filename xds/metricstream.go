@@ -95,7 +95,7 @@ func (s *Server) serveMetrics(rpc grpc.ServerStream) error {
 	if stream, ok := to.(storingStream); ok && info.liveMetricsOnly {
 		stream.SkipStorage()
 	}
-	defer s.trackMetricStream(rpc)()
+	defer s.trackMetricStream(rpc, id)()
 	for message := first; ; message = in.bytes() {
 		now := time.Now()
 		served, err := to.Take(message, now)
@@ -135,6 +135,9 @@ func (s *Server) identifyMetrics(ctx context.Context, message []byte) (Identity,
 	id, info, err := s.identify(ctx, node)
 	if err != nil {
 		return Identity{}, nil, err
+	}
+	if s.handover.refusesTelemetry(id) {
+		return Identity{}, nil, s.handover.refuse(ctx)
 	}
 	st := s.reporter.state.Load()
 	if st == nil {
@@ -176,11 +179,18 @@ func bytesField(b []byte, number protowire.Number) (out []byte, err error) {
 	return out, nil
 }
 
+// telemetryStream is a proxy's stream of metrics or access logs.
+type telemetryStream struct {
+	grpc.ServerStream
+
+	id Identity
+}
+
 // trackMetricStream remembers a stream, so that a drain can end it.
-func (s *Server) trackMetricStream(rpc grpc.ServerStream) (untrack func()) {
+func (s *Server) trackMetricStream(rpc grpc.ServerStream, id Identity) (untrack func()) {
 	number := s.lastNumber.Add(1)
 	s.mu.Lock()
-	s.metricStreams[number] = rpc
+	s.metricStreams[number] = telemetryStream{rpc, id}
 	s.mu.Unlock()
 	if s.draining.Load() {
 		endRPC(rpc, errDraining()) // the drain may have missed this stream
@@ -200,7 +210,7 @@ func (s *Server) endMetricStreams() {
 	}
 }
 
-func (s *Server) trackedMetricStreams() []grpc.ServerStream {
+func (s *Server) trackedMetricStreams() []telemetryStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.metricStreams))

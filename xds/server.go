@@ -15,11 +15,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/orphan"
 	"github.com/org/envoy-control-plane/xds/content"
 	"github.com/org/envoy-control-plane/xds/session"
 )
@@ -43,6 +43,7 @@ type Server struct {
 	budget     *budget
 	admission  *admission
 	conns      *conns
+	handover   *handover
 
 	// statusSlots bounds how many client status requests are answered at the same time.
 	statusSlots chan struct{}
@@ -68,7 +69,7 @@ type Server struct {
 	// proven are the open TLS connections.
 	proven map[*provenConn]struct{}
 	// metricStreams are the open streams of Envoy's metrics and access log services.
-	metricStreams map[uint64]grpc.ServerStream
+	metricStreams map[uint64]telemetryStream
 }
 
 // New returns a server without a state: streams can connect, and wait. Run starts the background
@@ -81,7 +82,7 @@ func New(c Config, d Deps) *Server {
 	s := &Server{
 		config: c, deps: d, log: d.Log, metrics: newMetrics(d.Registry),
 		subs: content.NewSubscriptions(), dirty: newDirtySet(), seen: newWatermark(),
-		seed: maphash.MakeSeed(), drainRequests: make(chan time.Duration, 1), leaving: make(chan struct{}), open: map[uint64]*stream{}, metricStreams: map[uint64]grpc.ServerStream{}, proven: map[*provenConn]struct{}{}, statusSlots: make(chan struct{}, maxStatusAtOnce),
+		seed: maphash.MakeSeed(), drainRequests: make(chan time.Duration, 1), leaving: make(chan struct{}), open: map[uint64]*stream{}, metricStreams: map[uint64]telemetryStream{}, proven: map[*provenConn]struct{}{}, statusSlots: make(chan struct{}, maxStatusAtOnce),
 		unconfirmed: map[uint64]*stream{},
 	}
 	s.refusals, _ = lru.New[proxyKey, *fsmpb.ProxyRefusal](maxRefused) // it fails only without a size
@@ -98,6 +99,7 @@ func New(c Config, d Deps) *Server {
 	s.heartbeats = newHeartbeats()
 	s.budget = newBudget(c.DecodeBudget)
 	s.conns = &conns{server: s, after: closeAfter}
+	s.handover = &handover{server: s, searches: map[Identity]*search{}}
 	s.admission = newAdmission(c.Admissions, s.metrics.waiting)
 	s.registerGauges()
 	return s
@@ -116,6 +118,9 @@ func (s *Server) Run(ctx context.Context) error {
 	wg.Go(func() { s.shareRequestLog(ctx) })
 	if s.config.TLS != nil {
 		wg.Go(func() { s.checkCertificates(ctx) })
+	}
+	if s.deps.Behind != nil {
+		wg.Go(func() { s.handover.run(ctx) })
 	}
 	if s.config.Balance {
 		b := &balancer{server: s, movedAt: map[proxyKey]time.Time{}}
@@ -264,6 +269,10 @@ func (s *Server) newStream(rpc grpc.ServerStream, p content.Protocol, only strin
 	if err := s.checkStreams(rpc.Context(), id); err != nil {
 		return nil, err
 	}
+	configured := len(r.Initial) > 0 || r.Version != ""
+	if s.handover.refuses(id, configured, time.Now()) {
+		return nil, s.handover.refuse(rpc.Context())
+	}
 	st := &stream{
 		server: s, rpc: rpc, id: id, proven: connectionOf(rpc.Context()),
 		place: fsm.Place(id.Tenant, id.Fleet, id.Proxy), nodes: h.nodes, instance: h.instance,
@@ -282,11 +291,9 @@ func (s *Server) newStream(rpc grpc.ServerStream, p content.Protocol, only strin
 	// A proxy that claims to have nothing first gets the stable revision. This is so only on aggregated
 	// streams: those of single services have no common order, so they get what they should have at
 	// once.
-	st.fresh = only == "" && len(r.Initial) == 0 && r.Version == ""
+	st.fresh = only == "" && !configured
 	st.justStarted.Store(st.fresh)
-	if from, ok := peer.FromContext(rpc.Context()); ok && from.Addr != nil {
-		st.peer = from.Addr.String()
-	}
+	st.peer = peerAddress(rpc.Context())
 	st.about = &fsmpb.ProxyReport_Connected{
 		Fleet: id.Fleet, Peer: st.peer, Protocol: p.String(),
 		Certificate: st.proven.credential().GetFingerprint(), Credential: st.proven.credential(),
@@ -325,7 +332,7 @@ func handlerError(err error) error {
 	return err
 }
 
-func errDraining() error { return status.Error(codes.Unavailable, "draining") }
+func errDraining() error { return status.Error(codes.Unavailable, orphan.NodeDraining) }
 
 // reasonOf returns the reason for the end of a stream, as it is reported.
 func reasonOf(ctx context.Context, err error) string {

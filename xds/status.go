@@ -12,7 +12,11 @@ import (
 
 // Answer answers a query about the streams of this node.
 func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, error) {
-	if err := s.seen.wait(ctx, max(q.GetFleet().GetMinIndex(), q.GetProgress().GetMinIndex(), q.GetRollout().GetMinIndex())); err != nil {
+	index := max(q.GetFleet().GetMinIndex(), q.GetProgress().GetMinIndex(), q.GetRollout().GetMinIndex())
+	if s.handover.active.Load() && index > s.seen.get() {
+		return nil, fsm.Refusal(fsm.CodeUnavailable, "this node is behind the cluster")
+	}
+	if err := s.seen.wait(ctx, index); err != nil {
 		return nil, err
 	}
 	switch q := q.GetQuery().(type) {

@@ -99,8 +99,7 @@ type FleetStatus struct {
 	Revision uint64 `json:"revision"`
 	// Proxies sum up: connected = synced + pending + rejected.
 	Proxies ProxyCounts `json:"proxies"`
-	// Converged: every connected proxy is synced, and every node that serves
-	// streams has answered.
+	// Converged: every connected proxy is synced. Nodes may be missing.
 	Converged  bool        `json:"converged"`
 	Rejections []Rejection `json:"rejections"`
 	// Pending names the first 100 pending proxies.
@@ -108,6 +107,9 @@ type FleetStatus struct {
 	// Missing names nodes that did not answer; their proxies count as
 	// pending.
 	Missing []MissingNode `json:"missing,omitempty"`
+	// Orphaned names, while a node is missing, the first 100 proxies that lost their node over a minute
+	// ago and have not reconnected. They count as disconnected, but may still serve an older revision.
+	Orphaned []string `json:"orphaned,omitempty"`
 	// Unused names the first 100 resources that no proxy asks for. Proxies are synced without them.
 	Unused []UnusedResource `json:"unused,omitempty"`
 }

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/orphan"
 )
 
 const (
@@ -179,7 +181,11 @@ func (d *Driver) drive(ctx context.Context, key fleet) (next time.Time) {
 	}
 	held := st.HeldRollout(key.tenant, key.name)
 	if baking := f.GetProof().GetBaking(); baking > 0 && (held == nil || baking <= held.Sites.LastGood) {
-		if next = bakedAt(st, f); !next.IsZero() && !next.After(time.Now()) {
+		switch next = bakedAt(st, f); {
+		case next.IsZero() || next.After(time.Now()):
+		case d.awaitsOrphans(ctx, st, f):
+			next = time.Now().Add(askFor)
+		default:
 			if d.BeforeStable != nil {
 				d.BeforeStable.Conclude(ctx, key.tenant, key.name, baking)
 			}
@@ -256,6 +262,31 @@ func bakedAt(st *fsm.State, f *fsmpb.Fleet) (at time.Time) {
 		}
 	}
 	return at
+}
+
+// awaitsOrphans reports whether a node is down or behind, and stability must still wait for proxies
+// that it may have left with an older revision.
+func (d *Driver) awaitsOrphans(ctx context.Context, st *fsm.State, f *fsmpb.Fleet) bool {
+	if time.Since(time.Unix(0, f.Proof.BakingSince)) >= bakeTime(st, f)+orphan.Wait {
+		return false
+	}
+	baking := &fsmpb.Rollout{Tenant: f.Tenant, Fleet: f.Name, To: f.Proof.Baking, Steps: []*fsmpb.RolloutStep{{}}}
+	failed := d.ask(ctx, st, baking, 0, nil).failed
+	if len(failed) == 0 {
+		return false
+	}
+	for p := range st.ProxiesOf(f.Tenant, f.Name) {
+		if onlyOn(p, failed) || time.Now().Before(orphan.PendingUntil(p)) {
+			return true
+		}
+	}
+	return false
+}
+
+// onlyOn reports whether a proxy is connected, but only to the failed nodes.
+func onlyOn(p *fsmpb.Proxy, failed map[string]error) bool {
+	responds := func(s *fsmpb.Stream) bool { return failed[s.Node] == nil }
+	return len(p.Streams) > 0 && !slices.ContainsFunc(p.Streams, responds)
 }
 
 // bakeTime is how long the baking revision must cause no trouble.
@@ -345,11 +376,7 @@ func (d *Driver) ask(ctx context.Context, st *fsm.State, r *fsmpb.Rollout, wait 
 func unreachable(st *fsm.State, r *fsmpb.Rollout, failed map[string]error) string {
 	d := st.Delivery(r.Tenant, r.Fleet)
 	for p := range st.ProxiesOf(r.Tenant, r.Fleet) {
-		heard := len(p.Streams) == 0
-		for _, s := range p.Streams {
-			heard = heard || failed[s.Node] == nil
-		}
-		if !heard && d.RevisionFor(p.Id, fsm.Place(p.Tenant, p.Fleet, p.Id), p) == r.To {
+		if onlyOn(p, failed) && d.RevisionFor(p.Id, fsm.Place(p.Tenant, p.Fleet, p.Id), p) == r.To {
 			return p.Id
 		}
 	}

@@ -32,6 +32,8 @@ type fake struct {
 	step, rest *fsmpb.Served
 	// oldNode omits the canaries from answers, like a node that predates fsm.LevelCanaries.
 	oldNode bool
+	// failed are the nodes that do not respond.
+	failed map[string]error
 }
 
 func (f *fake) WhileLeading(ctx context.Context, do func(context.Context, uint64) error) error {
@@ -92,7 +94,7 @@ func (f *fake) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map
 		case <-time.After(time.Duration(q.GetRollout().WaitMs) * time.Millisecond):
 		}
 	}
-	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: a}}}, nil
+	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: a}}}, f.failed
 }
 
 func (f *fake) do(c *fsmpb.Command) {
@@ -224,6 +226,36 @@ func TestGoodChangeBecomesStable(t *testing.T) {
 			t.Error("fleets with nothing left to prove are still followed")
 		}
 	})
+}
+
+func TestStabilityWaitsForTheProxiesOfALostNode(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		drivenAt(t, fsm.SupportedLevel, func(t *testing.T, f *fake) {
+			far := &fsmpb.ProxyReport{Tenant: "default", Id: "far", Stream: 9, Report: &fsmpb.ProxyReport_Connected_{
+				Connected: &fsmpb.ProxyReport_Connected{Fleet: "edge"},
+			}}
+			after := func(d time.Duration, want fsmpb.Rollout_State) {
+				t.Helper()
+				time.Sleep(d)
+				if got := f.rollout().State; got != want {
+					t.Fatalf("the rollout is %v, want %v", got, want)
+				}
+			}
+			f.failed = map[string]error{"lost": context.DeadlineExceeded}
+			f.change("2")
+			f.do(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+				Node: "lost", NodeStart: 1, Batch: 1, Reports: []*fsmpb.ProxyReport{far},
+			}}})
+			after(65*time.Second, fsmpb.Rollout_PROGRESSING)
+			f.do(&fsmpb.Command{Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{Node: "lost", ThroughStart: 1}}})
+			if returns {
+				f.report(9, far)
+			} else {
+				after(44*time.Second, fsmpb.Rollout_PROGRESSING)
+			}
+			after(3*time.Second, fsmpb.Rollout_HEALTHY)
+		})
+	}
 }
 
 func TestDocumentsDoNotChangeTheBakeTime(t *testing.T) {

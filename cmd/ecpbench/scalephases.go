@@ -189,7 +189,7 @@ func (r *scaleRun) awaitFleets(ctx context.Context) error {
 				return fmt.Sprintf("fleet %s has %d of %d proxies, and its rollout is %s: %s", f.Name, f.Connected, size, f.State, f.Reason), nil
 			}
 			status, err := r.api.FleetStatus(ctx, f.Name, client.StatusQuery{})
-			if err != nil || status.Proxies.Synced == size { // Converged stays false while a node is down
+			if err != nil || status.Proxies.Synced == size {
 				return "", err
 			}
 			return fmt.Sprintf("the status of fleet %s is %+v", f.Name, status.Proxies), nil

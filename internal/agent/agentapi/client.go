@@ -24,6 +24,13 @@ const (
 	// SnapshotTimeout is the time that both sides allow for transferring a snapshot.
 	SnapshotTimeout = 2 * time.Minute
 
+	// HeaderCurrent asks a node that may be behind the cluster to refuse the request with CodeBehind.
+	HeaderCurrent = "Ecp-Require-Current"
+	// After maxBehind such refusals in one call, the quorum is probably lost, and the client accepts
+	// any node for acceptBehindFor.
+	maxBehind       = 5
+	acceptBehindFor = 2 * time.Minute
+
 	maxResponseBytes = 1 << 20
 	maxSnapshotBytes = 1 << 30
 )
@@ -40,8 +47,8 @@ type Config struct {
 	Pin []byte
 }
 
-// Client calls the nodes. It sends nothing to a server that it has not verified. A call tries each
-// node at most once, and moves on if a node is unreachable or cannot serve it. The client adopts the
+// Client calls the nodes. It sends nothing to a server that it has not verified. A call moves on
+// if a node is unreachable or cannot serve it, and prefers nodes that are not behind. The client adopts the
 // addresses and CA bundle in responses; the caller persists them. It is safe for
 // concurrent use and holds no connections between calls.
 type Client struct {
@@ -52,6 +59,8 @@ type Client struct {
 	trust trust
 	nodes []string
 	last  target // the node that answered last
+	// allBehindAt is when a call last found no current node.
+	allBehindAt time.Time
 }
 
 // NewClient returns a client.
@@ -179,12 +188,22 @@ func post[T any](ctx context.Context, c *Client, path string, request any) (*T, 
 // requests are idempotent, so one whose response is lost can go to the next node.
 func (c *Client) call(ctx context.Context, path string, body []byte) ([]byte, []*x509.Certificate, error) {
 	var failures []error
+	refusalsLeft := c.refusalsAllowed(ctx)
 	for tried := map[string]bool{}; ; {
 		a, failed := c.connect(ctx, tried)
 		if failures = append(failures, failed...); a.conn == nil {
 			return nil, nil, unreachable(failures)
 		}
-		data, err := c.exchange(ctx, a, path, body)
+		data, err := c.exchange(ctx, a, path, body, refusalsLeft > 0)
+		if CodeOf(err) == CodeBehind && refusalsLeft > 0 {
+			tried[a.resolved] = false // it may be a load balancer, or the only node left
+			if refusalsLeft--; refusalsLeft == 0 {
+				c.mu.Lock()
+				c.allBehindAt = time.Now()
+				c.mu.Unlock()
+			}
+			continue
+		}
 		switch CodeOf(err) {
 		case "", CodeUnavailable, CodeRateLimited, CodeNotFound:
 			if err != nil {
@@ -199,6 +218,18 @@ func (c *Client) call(ctx context.Context, path string, body []byte) ([]byte, []
 	}
 }
 
+// refusalsAllowed returns how often a call may be refused with CodeBehind. A call with little time
+// accepts any node.
+func (c *Client) refusalsAllowed(ctx context.Context) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	deadline, limited := ctx.Deadline()
+	if time.Since(c.allBehindAt) < acceptBehindFor || limited && time.Until(deadline) < 2*dialTimeout {
+		return 0
+	}
+	return maxBehind
+}
+
 func unreachable(failures []error) error {
 	if len(failures) == 0 {
 		return errors.New("no node address is configured")
@@ -207,7 +238,7 @@ func unreachable(failures []error) error {
 }
 
 // exchange sends one request and closes the connection.
-func (c *Client) exchange(ctx context.Context, a attempt, path string, body []byte) ([]byte, error) {
+func (c *Client) exchange(ctx context.Context, a attempt, path string, body []byte, current bool) ([]byte, error) {
 	method, timeout, limit := http.MethodPost, requestTimeout, int64(maxResponseBytes)
 	if path == PathSnapshot {
 		method, timeout, limit = http.MethodGet, SnapshotTimeout, maxSnapshotBytes
@@ -222,6 +253,9 @@ func (c *Client) exchange(ctx context.Context, a attempt, path string, body []by
 	}
 	request.Close = true
 	request.Header.Set("Content-Type", "application/json")
+	if current {
+		request.Header.Set(HeaderCurrent, "true")
+	}
 	data, status, err := roundTrip(a.conn, request, limit)
 	switch {
 	case err != nil && ctx.Err() != nil:

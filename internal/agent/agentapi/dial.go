@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -37,7 +39,8 @@ type attempt struct {
 
 // connect returns a connection to the first node that completes a verified handshake, skipping and
 // adding to the IP addresses in tried. Attempts overlap, so an unresponsive node costs dialStagger
-// rather than a timeout. If none succeeds, it returns their errors.
+// rather than a timeout. Addresses that are false in tried are dialled late, so that others win.
+// If none succeeds, it returns their errors.
 func (c *Client) connect(ctx context.Context, tried map[string]bool) (attempt, []error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -60,7 +63,8 @@ func (c *Client) connect(ctx context.Context, tried map[string]bool) (attempt, [
 			default:
 				started[t.resolved], next, stagger = true, nil, time.After(dialStagger)
 				running++
-				go c.dial(ctx, t, results)
+				_, late := tried[t.resolved]
+				go c.dial(ctx, t, late, results)
 			}
 		case <-stagger:
 			next = targets
@@ -126,7 +130,10 @@ func resolve(ctx context.Context, address string) []target {
 	return targets
 }
 
-func (c *Client) dial(ctx context.Context, t target, results chan<- attempt) {
+func (c *Client) dial(ctx context.Context, t target, late bool, results chan<- attempt) {
+	if late && !wait.Sleep(ctx, 2*dialStagger) {
+		return
+	}
 	a := attempt{target: t}
 	if a.err == nil {
 		a.conn, a.err = c.handshake(ctx, t)

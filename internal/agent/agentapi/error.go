@@ -31,6 +31,8 @@ const (
 	CodeRateLimited Code = "rate_limited"
 	// CodeUnavailable means that this node cannot serve the request now, but another one may.
 	CodeUnavailable Code = "unavailable"
+	// CodeBehind means that the node would serve the request without HeaderCurrent.
+	CodeBehind Code = "behind"
 )
 
 // Error is the body of every unsuccessful response. Its message is written for the user.
@@ -55,7 +57,7 @@ func (e *Error) Status() int {
 		return http.StatusNotFound
 	case CodeRateLimited:
 		return http.StatusTooManyRequests
-	case CodeUnavailable:
+	case CodeUnavailable, CodeBehind:
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusConflict

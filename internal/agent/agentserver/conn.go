@@ -66,6 +66,7 @@ type request struct {
 	body         []byte
 	keyHash      []byte
 	host         string // the client's IP address
+	wantsCurrent bool   // see agentapi.HeaderCurrent
 	// tenant, fleet and by describe the caller in the audit log, once they are known.
 	tenant, fleet, by string
 }
@@ -178,6 +179,7 @@ func readRequest(secure *tls.Conn) (*request, error) {
 	host, _, _ := net.SplitHostPort(secure.RemoteAddr().String())
 	return &request{
 		method: in.Method, path: in.URL.Path, body: body, host: host,
-		keyHash: agentapi.KeyHash(secure.ConnectionState().PeerCertificates[0]),
+		keyHash:      agentapi.KeyHash(secure.ConnectionState().PeerCertificates[0]),
+		wantsCurrent: in.Header.Get(agentapi.HeaderCurrent) != "",
 	}, nil
 }

@@ -46,6 +46,8 @@ func (s *Server) route(ctx context.Context, r *request) (out *response, release 
 		out, err = s.join(ctx, r)
 	case r.path == agentapi.PathJoinNode && r.method == http.MethodPost && s.deps.JoinNode != nil:
 		out, err = s.joinNode(ctx, r)
+	case known && r.wantsCurrent && s.deps.Behind != nil && s.deps.Behind():
+		err = refusal(agentapi.CodeBehind, "this node may be behind the cluster; try another node")
 	case known && r.method == route.method:
 		var c caller
 		if c, err = s.authenticate(ctx, r); err != nil {

@@ -57,6 +57,8 @@ type Deps struct {
 	Chain func() (*tls.Certificate, *x509.Certificate, error)
 	// Addresses returns the xDS addresses for agents whose token specified none.
 	Addresses func() []string
+	// Behind reports whether other nodes may have a newer state. It may be nil.
+	Behind func() bool
 	// Secrets is nil if the node has no key for secrets.
 	Secrets Opener
 	// Refused adds a rejected request to the audit log. It must not block.

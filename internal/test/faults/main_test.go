@@ -45,7 +45,11 @@ func outside() (code int, err error) {
 	if _, err := local.FindDebian(ctx, "strace", "strace"); err != nil {
 		return 1, fmt.Errorf("slow and failing disks: %w", err)
 	}
-	return namespace.Run(binEnv + "=" + bin)
+	envoy, err := local.FindEnvoy()
+	if err != nil {
+		return 1, err
+	}
+	return namespace.Run(binEnv+"="+bin, "ENVOY_BIN="+envoy)
 }
 
 func nodeBinary() string { return filepath.Join(os.Getenv(binEnv), "envoy-control-plane") }

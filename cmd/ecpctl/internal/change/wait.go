@@ -18,6 +18,8 @@ import (
 const (
 	// lastWait is how long proxies may take to be synced after the rollout has reached them all.
 	lastWait = 30 * time.Second
+	// lostNodeWait replaces lastWait while a node is down, whose proxies stay pending for about a minute.
+	lostNodeWait = 90 * time.Second
 	// holdGrace is how long the leader may take to notice that a revision has fixed a held one.
 	holdGrace = 5 * time.Second
 	// MaxLongPoll is how long a single request lets a node wait. A longer --wait makes
@@ -55,11 +57,19 @@ func Await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, re
 	if err != nil {
 		return nil, err
 	}
-	if w.Limit == 0 {
+	unlimited := w.Limit == 0
+	if unlimited {
 		until, w.Limit = time.Now().Add(lastWait), lastWait
 	}
-	status, err := converge(ctx, env, c, fleet, r.To, until, w.Limit)
+	status, err := converge(ctx, c, fleet, r.To, until)
+	if err == nil && unlimited && !status.Converged && len(status.Missing) > 0 && status.Proxies.Rejected == 0 {
+		until, w.Limit = until.Add(lostNodeWait-lastWait), lostNodeWait
+		status, err = converge(ctx, c, fleet, r.To, until)
+	}
 	if err != nil {
+		return nil, err
+	}
+	if err := sayStatus(env, status, w.Limit); err != nil {
 		return status, err
 	}
 	NoteSiteCheck(ctx, env, c, fleet, r)
@@ -158,11 +168,8 @@ func rolloutLine(r *wire.Rollout) string {
 	return fmt.Sprintf("revision %d: step %d of %d, %d of %s synced", r.To, r.Step, len(r.Steps), step.Synced, cli.Plural(int(step.Proxies), "proxy"))
 }
 
-// converge waits until a fleet's connected proxies have a revision, and prints those that do not. until is
-// the end of the time wait.
-func converge(
-	ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, until time.Time, wait time.Duration,
-) (*wire.FleetStatus, error) {
+// converge waits until a fleet's connected proxies have a revision, one rejects it, or the time is up.
+func converge(ctx context.Context, c *client.Client, fleet string, revision uint64, until time.Time) (*wire.FleetStatus, error) {
 	for {
 		hold := min(max(time.Until(until), 0), MaxLongPoll)
 		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision, Wait: hold.Round(time.Millisecond)})
@@ -170,7 +177,7 @@ func converge(
 			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
 		}
 		if status.Proxies.Rejected > 0 || status.Converged || time.Until(until) <= 0 {
-			return status, sayStatus(env, status, wait)
+			return status, nil
 		}
 		if hold < time.Second { // a node may answer at once
 			select {
@@ -195,7 +202,11 @@ func sayStatus(env *cli.Env, s *wire.FleetStatus, wait time.Duration) error {
 		env.Say("revision %d: %d of %s synced, %d rejected, %d pending",
 			s.Revision, n.Synced, cli.Plural(n.Connected, "connected proxy"), n.Rejected, n.Pending)
 	}
-	sayUnsynced(env, s)
+	if s.Converged {
+		warnOfMissingNodes(env, s)
+	} else {
+		sayUnsynced(env, s)
+	}
 	switch {
 	case n.Rejected > 0:
 		return &cli.ExitError{Code: cli.ExitRejected, Err: fmt.Errorf("%s rejected revision %d", cli.Plural(n.Rejected, "proxy"), s.Revision)}
@@ -203,6 +214,17 @@ func sayStatus(env *cli.Env, s *wire.FleetStatus, wait time.Duration) error {
 		return &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("timed out: not all proxies had revision %d after %s", s.Revision, wait)}
 	default:
 		return nil
+	}
+}
+
+// warnOfMissingNodes says what a successful wait could not verify.
+func warnOfMissingNodes(env *cli.Env, s *wire.FleetStatus) {
+	for _, m := range s.Missing {
+		env.Note("warning: node %s does not report its proxies: %s", cli.Clean(m.Node), cli.Clean(m.Reason))
+	}
+	if len(s.Orphaned) > 0 {
+		env.Note("warning: these proxies lost their node, have not reconnected, and may still serve an older revision: %s",
+			cli.Clean(strings.Join(s.Orphaned, ", ")))
 	}
 }
 

@@ -15,6 +15,8 @@ func (s *server) newAgentServer(secrets xds.Opener) *agentserver.Server {
 	deps := agentserver.Deps{
 		Log: s.log.With("part", "agents"), Registry: s.registry, Cluster: lateCluster{s}, Secrets: secrets,
 		CAs: s.cfg.Identity.CAs.Current, Chain: s.cfg.Identity.NodeChain, Addresses: s.publicAddresses,
+		// Agents sync rarely, and a refusal costs them little, so a missing leader is reason enough.
+		Behind: func() bool { return s.cluster.Behind() || s.cluster.LeaderID() == "" },
 		Refused: func(e wire.AuditEntry) {
 			if s.archive != nil {
 				s.archive.Refused(e)

@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/metrics"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/orphan"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
@@ -107,7 +108,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	}
 	s.reaper = &reaper{
 		log: log.With("part", "reaper"), cluster: s.cluster,
-		every: 5 * time.Second, grace: 15 * time.Second, retention: c.ProxyRetention,
+		every: 5 * time.Second, grace: orphan.NodeGrace, retention: c.ProxyRetention,
 	}
 	s.grpc = grpc.NewServer(append(s.xds.ServerOptions(), grpc.Creds(s.xds.Credentials()))...)
 	s.xds.Register(s.grpc)
@@ -120,6 +121,7 @@ func (s *server) assembleXDS() {
 	deps := xds.Deps{
 		Log: s.log.With("part", "xds"), Registry: s.registry, Cluster: lateCluster{s}, Gather: lateCluster{s}.Gather,
 		Loads: lateCluster{s}.Loads, Refused: s.refusedProxy, Metrics: metricsSink{s.metrics}, RequestLog: s.requests,
+		Behind: func() bool { return s.cluster.Behind() },
 	}
 	if c.Keys != nil {
 		deps.Secrets = c.Keys

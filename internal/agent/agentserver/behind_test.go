@@ -1,0 +1,26 @@
+package agentserver
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+)
+
+// One address stands for a load balancer, whose next few connections reach a node that is behind.
+func TestAgentsPreferACurrentNode(t *testing.T) {
+	n := startNode(t)
+	var behind atomic.Int64
+	n.server.deps.Behind = func() bool { return behind.Add(-1) >= 0 }
+	c := n.enrol("web", "a")
+	for _, step := range []struct {
+		name          string
+		behind, asked int64
+	}{{"one node is behind", 1, 2}, {"all are behind", 100, 5}, {"the search is not repeated", 100, 0}} {
+		behind.Store(step.behind)
+		_, err := c.Sync(t.Context(), agentapi.SyncRequest{})
+		if asked := step.behind - behind.Load(); err != nil || asked != step.asked {
+			t.Errorf("%s: %d requests required a current node, want %d; error %v", step.name, asked, step.asked, err)
+		}
+	}
+}

@@ -1,0 +1,35 @@
+// Package orphan identifies proxies that have lost their control plane node and have not reached
+// another one. They may still serve an old configuration, so fleet status and stability wait for them
+// while a node is down.
+package orphan
+
+import (
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Reasons for the end of a stream, as stored in a proxy's record.
+const (
+	NodeBehind   = "this control plane node is behind the cluster; reconnect to another node"
+	NodeDraining = "draining"
+	nodeLost     = "node lost" // written by package fsm
+)
+
+const (
+	// Wait is how long an orphan counts as pending.
+	Wait = time.Minute
+	// NodeGrace is how long a node must be unreachable before the leader marks its streams as closed.
+	NodeGrace = 15 * time.Second
+)
+
+// PendingUntil returns when the wait for an orphan ends, or the zero time for any other proxy.
+func PendingUntil(p *fsmpb.Proxy) time.Time {
+	switch left := time.Unix(0, p.GetChangedAt()); p.GetLeft() {
+	case nodeLost:
+		return left.Add(Wait - NodeGrace)
+	case NodeBehind, NodeDraining:
+		return left.Add(Wait)
+	}
+	return time.Time{}
+}
