@@ -124,9 +124,14 @@ func (g *guide) upgradeOnTaintedNode() {
 // applyRenderedChart installs and upgrades a second release without Helm's hooks, as GitOps tools do.
 func (g *guide) applyRenderedChart() {
 	g.shell(`kubectl create namespace rendered
-for tag in 0.1.0 v9; do
+apply() {
   helm template ` + release + ` deploy/helm/envoy-control -n rendered -f deploy/helm/envoy-control/values-small.yaml \
-    --set generateKeys=true,image.tag=$tag | kubectl -n rendered apply -f -
+    --kube-version 1.34.3 --set generateKeys=true "$@" | kubectl -n rendered apply -f -
+}
+apply --set image.tag=0.1.0 --show-only templates/create-keys.yaml
+kubectl -n rendered wait --for=condition=Complete job --all --timeout=5m
+for tag in 0.1.0 v9; do
+  apply --set image.tag=$tag
   kubectl -n rendered rollout status statefulset ` + release + ` --timeout=5m
 done`)
 	if got := images(g.t, "rendered"); got != "envoy-control-plane:v9" {
