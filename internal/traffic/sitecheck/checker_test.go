@@ -68,14 +68,16 @@ func TestVerdicts(t *testing.T) {
 		w.run(15 * time.Second)
 		w.want(w.apply(shop("closed"), wiki("closed")), fsmpb.SiteCheck_UNKNOWN, 0, "no rule")
 	})
-	scenario(t, "few requests, after a restart of the backend", func(w *world) {
-		w.backends["old"] = journal.Unreachable
-		w.run(time.Second)
-		delete(w.backends, "old")
-		w.run(time.Minute)
-		w.visitors[0].rate = steady(1)
-		w.want(w.apply(shop("closed"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "")
-	})
+	for _, rate := range []float64{1, 25} {
+		scenario(t, fmt.Sprint(rate, " requests a second, after a restart of the backend"), func(w *world) {
+			w.backends["old"] = journal.Unreachable
+			w.run(time.Second)
+			delete(w.backends, "old")
+			w.run(time.Minute)
+			w.visitors[0].rate = steady(rate)
+			w.want(w.apply(shop("closed"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "")
+		})
+	}
 	scenario(t, "old backend ends its long polls", func(w *world) {
 		revision := w.apply(shop("new"), wiki("old"))
 		w.visitors[0].outcome, w.visitors[0].duration = journal.Failed, 25*time.Second

@@ -121,18 +121,22 @@ func baselineOf(periods []*trafficpb.Period) *baseline {
 // between two bursts is longer than it looks, by up to the reports on both sides.
 func patience(periods []*trafficpb.Period) (longest float64) {
 	var seconds [journal.Retention / 1e9]struct{ reported, succeeded bool }
+	const rounding, report = 2, 10
 	for _, p := range periods {
-		for age := max(0, p.EndAgeMs/1000); p.ProxySeconds > 0 && age < min(p.StartAgeMs/1000, int64(len(seconds))); age++ {
+		// A period of several staggered reports vouches only for the time of one.
+		first := p.StartAgeMs / 1000
+		staggered := float64(p.ProxySeconds) > float64(first-p.EndAgeMs/1000+rounding)
+		succeeded := len(p.Counts) > 0 && p.Counts[journal.Success] > 0
+		for age := max(0, p.EndAgeMs/1000); p.ProxySeconds > 0 && age < min(first, int64(len(seconds))); age++ {
 			s := &seconds[age]
-			s.reported, s.succeeded = true, s.succeeded || len(p.Counts) > 0 && p.Counts[journal.Success] > 0
+			s.reported, s.succeeded = true, s.succeeded || succeeded && (!staggered || age >= first-report)
 		}
 	}
-	const rounding, twoReports = 2, 20
 	gap, between := 0., false
 	for _, s := range seconds {
 		switch {
 		case s.succeeded && between && gap > rounding:
-			longest, gap = max(longest, 1.5*(gap+twoReports)), 0
+			longest, gap = max(longest, 2*(gap+2*report)), 0
 		case s.succeeded:
 			longest, gap, between = max(longest, 1.5*gap), 0, true
 		case s.reported:

@@ -50,7 +50,7 @@ func judge(r *rule, e *trafficpb.Evidence, whole, final bool) (result fsmpb.Site
 	reported := c.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
 	switch {
 	case reported && (c.unreachable() || c.replacedByFailures()) && !c.flooded(e),
-		reported && c.unreachable() && c.overdue() && c.before.errorRate == 0: // clients may be retrying
+		reported && c.unreachable() && c.retrying():
 		result = fsmpb.SiteCheck_BROKEN
 	case reported && c.works() && !c.hasNewHiddenErrors():
 		return fsmpb.SiteCheck_PASSED, ""
@@ -135,9 +135,19 @@ func (c *comparison) replacedByFailures() bool {
 		failures >= minRequests+c.noise(earlier) && failures >= usual/2 && failures <= 2*usual
 }
 
-// flooded reports whether the log shows a burst of failures, whose average may resemble the usual rate.
+// retrying reports whether a flood is probably the usual clients repeating their requests, rather than
+// a stranger who has found one sick proxy: the log must show that most of it was unreachable.
+func (c *comparison) retrying() bool {
+	return c.overdue() && (c.whole || c.before.errorRate == 0) &&
+		c.counts[journal.Unreachable] >= steadyShare*(c.requests()+c.counts[journal.Denied])
+}
+
+// flooded reports whether there are far more requests than usual, if only in a burst that the log shows.
 func (c *comparison) flooded(e *trafficpb.Evidence) bool {
 	usual := c.before.requests() / c.before.proxySeconds * float64(e.Proxies)
+	if c.requests() > minRequests+noiseFactor*c.expected(c.before.requests()) {
+		return true
+	}
 	return slices.ContainsFunc(e.Periods, func(p *trafficpb.Period) bool {
 		seconds := float64(p.StartAgeMs-p.EndAgeMs) / 1000
 		return p.ProxySeconds == 0 && len(p.Counts) > 0 && float64(slices.Max(p.Counts)) > minUnreachable+noiseFactor*usual*seconds

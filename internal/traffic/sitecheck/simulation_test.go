@@ -20,8 +20,8 @@ func TestSimulation(t *testing.T) {
 	t.Parallel()
 	results := map[fsmpb.SiteCheck_Result]int{}
 	for seed := range testkit.Seeds(t, 1000) {
-		synctest.Test(t, func(t *testing.T) {
-			r, hazards := goodChange(t, seed)
+		synctest.Test(t, func(bubble *testing.T) { // its own failure would skip the other seeds
+			r, hazards := goodChange(bubble, seed)
 			results[r.Sites.Result]++
 			if r.Sites.Result == fsmpb.SiteCheck_BROKEN || r.State == fsmpb.Rollout_DEGRADED {
 				t.Errorf("seed %d with %q: %v", seed, hazards, r)
