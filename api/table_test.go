@@ -129,7 +129,7 @@ func shapes() map[string]any {
 		"RouteMap": wire.RouteMap{}, "MappedListener": wire.MappedListener{}, "MappedHost": wire.MappedHost{},
 		"MappedRoute": wire.MappedRoute{}, "MappedBackend": wire.MappedBackend{}, "MappedCluster": wire.MappedCluster{},
 		"Site": wire.Site{}, "Sites": wire.Sites{}, "SiteBackend": wire.SiteBackend{}, "SiteCertificate": wire.SiteCertificate{},
-		"SiteTraffic": wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "RouteMetrics": wire.RouteMetrics{},
+		"SiteTraffic": wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "SiteInterval": wire.SiteInterval{}, "SiteHistoryEntry": wire.SiteHistoryEntry{}, "RouteMetrics": wire.RouteMetrics{},
 
 		"JoinToken": wire.JoinToken{}, "JoinTokenList": wire.List[wire.JoinToken]{}, "JoinTokenPut": wire.JoinTokenPut{},
 		"JoinTokenCreated": wire.JoinTokenCreated{}, "Agent": wire.Agent{}, "AgentList": wire.List[wire.Agent]{}, "Crash": wire.Crash{},
