@@ -102,6 +102,16 @@ func TestAtomicAwaitsTheSiteCheck(t *testing.T) {
 		exits(cli.ExitRejected).complains(revertSecret)
 }
 
+func TestAtomicAwaitsEarlierSiteChecks(t *testing.T) {
+	t.Parallel()
+	p, _, bad := stableSite(t)
+	p.at("/rollout", p.spread).run(siteFiles(t, 80, "5s"), applyToEdge+"--wait").exits(cli.ExitDone)
+	p.at("/rollout", p.spread).run(bad, applyToEdge+"--wait").exits(cli.ExitDone)
+	own := &fsmpb.RolloutVerdict{Tenant: "default", Fleet: "edge", To: 3, Sites: &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_PASSED}}
+	p.node.apply(t, &fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{own}}}})
+	p.afterDelivery(func() { p.judge(fsmpb.SiteCheck_BROKEN, fsmpb.RolloutVerdict_FAIL) }).run(bad, applyToEdge+"--atomic").exits(cli.ExitRejected)
+}
+
 func TestFindingsNameTheirUndo(t *testing.T) {
 	t.Parallel()
 	for mode, code := range map[string]int{"rollback": cli.ExitWait, "report": cli.ExitDone} {

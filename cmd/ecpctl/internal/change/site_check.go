@@ -16,6 +16,19 @@ func mayRollBack(r *wire.Rollout) bool {
 	return c != nil && r.From > 0 && c.Mode == wire.SiteCheckRollback && c.Result == wire.SiteCheckPending
 }
 
+// mayBeReverted reports whether the check of an earlier rollout can still revert r too, or just has.
+func mayBeReverted(ctx context.Context, c *client.Client, fleet string, r *wire.Rollout) bool {
+	if r.SiteCheck == nil || r.Spread.IsZero() || !r.Ended.IsZero() {
+		return false
+	}
+	for other, err := range c.Rollouts(ctx, fleet) {
+		if err != nil || other.To < r.To && mayRollBack(&other) || other.To == r.To && other.State == wire.RolloutDegraded {
+			return true
+		}
+	}
+	return false
+}
+
 // UndoAdvice names the command that reverts a rollout with findings. It has the revision, because the
 // last good one need not be the previous stable one.
 func UndoAdvice(env *cli.Env, fleet string, r *wire.Rollout) string {

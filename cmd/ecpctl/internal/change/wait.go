@@ -73,7 +73,8 @@ func Await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, re
 		return status, err
 	}
 	NoteSiteCheck(ctx, env, c, fleet, r)
-	if w.Goal == waitChecked && mayRollBack(r) && status.Proxies.Connected > 0 && !time.Now().Before(until) {
+	if w.Goal == waitChecked && status.Proxies.Connected > 0 && !time.Now().Before(until) &&
+		(mayRollBack(r) || mayBeReverted(ctx, c, fleet, r)) {
 		err = &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("timed out: the site check of revision %d had no verdict after %s", r.To, w.Limit)}
 	}
 	return status, err
@@ -99,7 +100,7 @@ func FollowRollout(
 		}
 		tell(rolloutLine(r))
 		all, step := r.Steps[len(r.Steps)-1], r.Steps[r.Step-1]
-		lingers := goal == WaitHealthy || goal == waitChecked && mayRollBack(r)
+		lingers := goal == WaitHealthy || goal == waitChecked && (mayRollBack(r) || mayBeReverted(ctx, c, fleet, r))
 		switch {
 		case r.State == wire.RolloutDegraded:
 			by := ""
