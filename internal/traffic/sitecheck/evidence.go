@@ -135,8 +135,8 @@ func patience(periods []*trafficpb.Period) (longest float64) {
 	gap, between := 0., false
 	for _, s := range seconds {
 		switch {
-		case s.succeeded && between && gap > rounding:
-			longest, gap = max(longest, 2*(gap+2*report)), 0
+		case s.succeeded && (between && gap > rounding || gap > report+rounding):
+			longest, gap, between = max(longest, 1.5*(gap+2*report)), 0, true
 		case s.succeeded:
 			longest, gap, between = max(longest, 1.5*gap), 0, true
 		case s.reported:
