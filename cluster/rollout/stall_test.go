@@ -59,9 +59,9 @@ func TestStalls(t *testing.T) {
 	t.Parallel()
 	const untilKill = 68 * time.Second
 	const baking, healthy, degraded = fsmpb.Rollout_PROGRESSING, fsmpb.Rollout_HEALTHY, fsmpb.Rollout_DEGRADED
-	wantAfter := func(w *world, seconds time.Duration, state fsmpb.Rollout_State, stable uint64) *fsmpb.Rollout {
+	wantAfter := func(w *world, seconds int, state fsmpb.Rollout_State, stable uint64) *fsmpb.Rollout {
 		w.t.Helper()
-		w.sleep(seconds * time.Second)
+		w.sleep(time.Duration(seconds) * time.Second)
 		if f, _ := w.state.Fleet("default", "edge"); f.Proof.Stable != stable {
 			w.t.Fatalf("want the stable revision %d: %v", stable, f.Proof)
 		}

@@ -25,8 +25,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 proxies have accepted the configuration.
 
 Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out, the rollout
-paused or a site stays broken, 4 configuration rejected by a proxy or rolled back,
-5 diff --exit-code found a difference.`,
+paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --exit-code found a difference.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge --wait
   ecpctl proxies --fleet edge
   ecpctl --server http://cp-0:8080,http://cp-1:8080,http://cp-2:8080 cluster`,

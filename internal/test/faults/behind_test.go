@@ -200,7 +200,8 @@ func (f *fleet) awaitStreams(nodes ...int) {
 // sum adds up the nodes' metrics whose lines have a prefix.
 func (f *fleet) sum(prefix string, nodes ...int) (sum int) {
 	for _, i := range nodes {
-		for line := range strings.Lines(fetch(fmt.Sprintf("http://%s:%d/metrics", f.net.ip(i), f.nodes[i].Ports.Metrics))) {
+		address := net.JoinHostPort(f.net.ip(i), strconv.Itoa(f.nodes[i].Ports.Metrics))
+		for line := range strings.Lines(fetch("http://" + address + "/metrics")) {
 			if strings.HasPrefix(line, prefix) {
 				n, err := strconv.Atoi(strings.Fields(line)[1])
 				f.must(err)

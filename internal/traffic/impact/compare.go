@@ -147,7 +147,8 @@ type siteRule struct {
 
 // merge adds the versions of a rule on one port.
 func (c *comparison) merge(r *siteRule, port uint32, a, b *rule, d differences) {
-	aspects, detail := Other, ""
+	var detail string
+	aspects := Other
 	switch {
 	case a == nil:
 		detail = fmt.Sprintf("added on port %d: %s", port, b.outcome())

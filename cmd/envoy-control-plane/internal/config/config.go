@@ -226,8 +226,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 		"before it serves proxies from the last state on its disk; 0: wait forever")
 	flags.DurationVar(&c.finalizeAfter, "finalize-after", 0, "finalize an upgrade (raise the feature level) "+
 		"automatically once all nodes have supported the new level for this long; 0: finalize manually")
-	flags.DurationVar(&c.replaceAfter, "replace-after", 5*time.Minute, "how long a voter may be unreachable "+
-		"before another node is promoted to replace it; 0: forever")
+	flags.DurationVar(&c.replaceAfter, "replace-after", 5*time.Minute, "how long a voter may be unreachable before another node is promoted to replace it; 0: forever")
 	flags.DurationVar(&c.forgetAfter, "forget-after", 24*time.Hour, "how long a non-voter may be unreachable before it is removed from the cluster; 0: forever")
 	flags.BoolVar(&c.autoscaled, "autoscaled", false, "with --initial-members, all other non-voters leave the cluster when they stop "+
 		"or have been unreachable for a minute, and rejoin with their data; set it on every node")
