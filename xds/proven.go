@@ -109,11 +109,10 @@ func endOf(cert *x509.Certificate, now time.Time) time.Time {
 		return at(renewalFrom + rand.Float64()*(renewalUntil-renewalFrom))
 	}
 	early := min(maxEarly, lifetime/10)
-	ends := cert.NotAfter.Add(-time.Duration(rand.Float64() * float64(early)))
-	if ends.Before(now) {
-		return cert.NotAfter
+	if cert.NotAfter.Sub(now) <= early {
+		return cert.NotAfter // it would only return with the same certificate again
 	}
-	return ends
+	return cert.NotAfter.Add(-time.Duration(rand.Float64() * float64(early)))
 }
 
 // connectionOf returns the TLS connection of an RPC, nil if it came over a plain one.

@@ -410,9 +410,9 @@ func TestRenewedCertificates(t *testing.T) {
 			late[i] = connect(fmt.Sprint("late-", i), old)
 		}
 		renewed := connect("renewed", a.issue(fleetName, 2*time.Hour))
-		time.Sleep(time.Second)
-		if n := f.server.Streams(); n < len(late)/2 { // a few end by chance
-			t.Errorf("%d streams are left of those that came with the old certificate", n)
+		time.Sleep(time.Until(old.Leaf.NotAfter.Add(-time.Second)))
+		if n := f.server.Streams(); n != len(late)+1 {
+			t.Errorf("%d of %d streams are left before the old certificate expires", n, len(late)+1)
 		}
 		time.Sleep(time.Until(old.Leaf.NotAfter.Add(certificateCheck)))
 		for _, c := range late {
