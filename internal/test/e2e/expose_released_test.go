@@ -35,8 +35,10 @@ func TestExposeMatchesRelease(t *testing.T) {
 			return string(out), cmd.ProcessState.ExitCode()
 		})
 	}
-	// Newer nodes generate more resources, and newer Gateways have another label.
-	ignored := regexp.MustCompile(`(?m)^.*(generated resources|ecp.internal/pass-through|lastTransitionTime).*\n`)
+	// Newer nodes generate more resources and preview the affected sites, and newer Gateways have
+	// another label.
+	ignored := regexp.MustCompile(`(?m)^.*(generated resources|ecp.internal/pass-through|lastTransitionTime).*\n` +
+		`|^\nSITE +RULE .*\n(a\.test .*\n)+`)
 	for _, args := range []string{
 		"a.test 10.0.0.5:80 --print --secret infra/all --https-port 8443 --bind ::",
 		"a.test 10.0.0.5:80",
