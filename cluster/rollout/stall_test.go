@@ -101,6 +101,18 @@ func TestStalls(t *testing.T) {
 			w.stall(e, untilKill, true)
 			wantAfter(w, 300, healthy, 2)
 		},
+		"a fleet that the site check holds is left to its operator": func(w *world, e *envoy) {
+			hold := fsm.Preset("prove")
+			hold.Hold = true
+			w.setStrategy(hold)
+			w.change()
+			w.stall(e, untilKill, true)
+			w.apply(command(&fsmpb.RolloutVerdict{
+				Tenant: "default", Fleet: "edge", To: 2, Newest: 2, Action: fsmpb.RolloutVerdict_FAIL,
+				Sites: &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_BROKEN, LastGood: 1},
+			}))
+			wantAfter(w, 120, fsmpb.Rollout_PAUSED, 1)
+		},
 		"a hold expires": func(w *world, e *envoy) {
 			w.change()
 			w.stall(e, 30*time.Second, false)
