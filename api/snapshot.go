@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/restore"
 )
 
 // snapshotLimit is the timeout for transferring a backup.
@@ -85,7 +86,7 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 		From:    wire.RestoredFrom{Cluster: foreign, Epoch: from.Identity().GetEpoch(), Index: from.Index(), Seq: from.Seq()},
 		Warning: s.decryptionWarning(from.State),
 	}
-	if paused := pausedByRestore(from.State); paused != nil {
+	if paused := restore.PausedFleets(from.State); paused != nil {
 		out.Paused = &paused
 	}
 	if dry {
@@ -112,18 +113,6 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 	}
 	out.Index, out.Epoch = r.GetIndex(), s.deps.Cluster.State().Identity().GetEpoch()
 	return &answer{body: out}, nil
-}
-
-// pausedByRestore lists the fleets of a backup that a restore returns to their stable revision.
-func pausedByRestore(st *fsm.State) (out []wire.PausedFleet) {
-	for t := range st.Tenants("") {
-		for f := range st.Fleets(t.GetName(), "") {
-			if stable := f.GetProof().GetStable(); stable != 0 && stable != f.Revision {
-				out = append(out, wire.PausedFleet{Tenant: f.Tenant, Fleet: f.Name, Revision: f.Revision, Stable: stable})
-			}
-		}
-	}
-	return out
 }
 
 // decryptionWarning describes the values in a backup that this node cannot decrypt. A valid signature does not

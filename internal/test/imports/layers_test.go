@@ -12,7 +12,7 @@ import (
 // after it.
 var layers = []string{
 	"test", "kubernetes", "agent", "requestlog", "traffic", "site", "gateway", "envoy", "keys",
-	"pki", "orphan", "atomicfile", "ssrf", "wait",
+	"pki", "orphan", "restore", "atomicfile", "ssrf", "wait",
 }
 
 func TestLayers(t *testing.T) {

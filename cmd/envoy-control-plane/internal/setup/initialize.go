@@ -135,12 +135,13 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 	if err != nil {
 		return nil, err
 	}
+	var backup *fsm.Backup
 	if restore != "" {
-		sum, err := checkBackup(restore, c)
+		backup, err = checkBackup(restore, c)
 		if err != nil {
 			return nil, fmt.Errorf("--restore: %w", err)
 		}
-		if stored.GetClusterId() != "" && stored.GetSeed() != sum {
+		if stored.GetClusterId() != "" && stored.GetSeed() != hex.EncodeToString(backup.SHA256[:]) {
 			return nil, fmt.Errorf("--restore: %s already has the data of cluster %s; use `ecpctl restore` on that cluster, "+
 				"or stop the node and move the directory away", c.DataDir, stored.GetClusterId())
 		}
@@ -155,6 +156,9 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 	}
 	if err := m.commit(); err != nil {
 		return nil, err
+	}
+	if m.restoring && stored.GetClusterId() == "" {
+		m.warnOfPausedFleets(backup)
 	}
 	if m.restoring && !m.file.existing {
 		m.sayf("Warning: %s had no saved %s, so the node has the default settings, without scheduled backups or Postgres. "+
@@ -225,26 +229,6 @@ func (m *machine) generateKeys(restoring bool) error {
 		}
 	}
 	return err
-}
-
-// checkBackup verifies a backup with the node's keys, and returns its SHA-256.
-func checkBackup(path string, c *config.Config) (string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	b, err := fsm.ReadBackup(f)
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
-	}
-	if c.Keys != nil {
-		if reason := b.Untrusted(c.Keys); reason != "" {
-			return "", fmt.Errorf("%s: %s; check that %s is the old cluster's, and append retired/secrets-key to it "+
-				"if the backup is older than a key rotation", path, reason, c.SecretsKeyFile)
-		}
-	}
-	return hex.EncodeToString(b.SHA256[:]), nil
 }
 
 // createCluster bootstraps the cluster in this process. The configuration therefore never allows a
