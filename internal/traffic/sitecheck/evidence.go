@@ -88,6 +88,9 @@ type baseline struct {
 	// errorRate and strayRate are the errors and the 4xx responses other than refusals, per second. Each
 	// is the highest average between any earlier report and the change, since the stretch may be a lucky one.
 	errorRate, strayRate float64
+	// latestRate is the successes per proxy and second in the shortest stretch that would do as a
+	// baseline. After an idle time, it is far above the average.
+	latestRate float64
 	// logged has the outcomes that occurred at any time.
 	logged [journal.Outcomes]bool
 }
@@ -107,7 +110,7 @@ func baselineOf(periods []*trafficpb.Period) *baseline {
 		t := sum(periods, p.StartAgeMs)
 		b.errorRate, b.strayRate = max(b.errorRate, t.errors()/t.seconds), max(b.strayRate, t.strays()/t.seconds)
 		if !settled && t.successes() >= minRequests && t.successes() >= steadyShare*(t.successes()+t.errors()) {
-			b.tally = t
+			b.tally, b.latestRate = t, cmp.Or(b.latestRate, t.successes()/t.proxySeconds)
 		}
 		settled = settled || b.seconds > 0 && t.seconds >= baselineSeconds || t.errors() >= minRequests && t.errors() > t.successes()
 	}

@@ -144,8 +144,9 @@ func (c *comparison) retrying() bool {
 
 // flooded reports whether there are far more requests than usual, if only in a burst that the log shows.
 func (c *comparison) flooded(e *trafficpb.Evidence) bool {
-	usual := c.before.requests() / c.before.proxySeconds * float64(e.Proxies)
-	if c.requests() > minRequests+noiseFactor*c.expected(c.before.requests()) {
+	perProxy := max(c.before.requests()/c.before.proxySeconds, c.before.latestRate)
+	usual := perProxy * float64(e.Proxies)
+	if c.requests() > minRequests+noiseFactor*perProxy*c.proxySeconds {
 		return true
 	}
 	return slices.ContainsFunc(e.Periods, func(p *trafficpb.Period) bool {

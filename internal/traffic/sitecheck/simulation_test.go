@@ -165,3 +165,25 @@ func TestDetection(t *testing.T) {
 		t.Log(line)
 	}
 }
+
+// The README's reader tries a site, reads on, and sends visitors only shortly before the change.
+func TestVisitorsAfterAnIdleTimeAreNoFlood(t *testing.T) {
+	t.Parallel()
+	for seed := range testkit.Seeds(t, 20) {
+		synctest.Test(t, func(bubble *testing.T) {
+			w := newWorld(bubble, seed, 1, route{"shop", "/", "old"})
+			const firstVisit = 30 * time.Second
+			idle := w.upTo(4 * time.Minute)
+			w.visitors = []visitors{{site: "shop", path: "/", rate: func(now time.Duration) float64 {
+				if now < firstVisit-time.Second || now > firstVisit && now < firstVisit+idle {
+					return 0
+				}
+				return 5
+			}}}
+			w.run(firstVisit + idle + 20*time.Second)
+			if r := w.await(w.apply(route{"shop", "/", "closed"})); r.State != fsmpb.Rollout_DEGRADED {
+				t.Errorf("seed %d, idle for %s: %v", seed, idle, r.Sites)
+			}
+		})
+	}
+}
