@@ -391,7 +391,6 @@ func (f *fleet) write(ctx context.Context, p progress, changes []string) error {
 		return fmt.Errorf("change the documents: %w", err)
 	}
 	f.Log.Debug("changed a fleet", "fleet", f.name, "revision", changed.Revision, "documents", set.Message)
-	f.reportWarnings(changed)
 	index := changed.Index
 	if changed.Revision == f.revision { // the documents differed only in their defaults
 		index = f.index
@@ -450,15 +449,6 @@ func summarize(ids []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(ids[:named], ", "), len(ids)-named)
 }
 
-// reportWarnings records an Event for each warning that has a reason.
-func (f *fleet) reportWarnings(changed *wire.Changed) {
-	for _, w := range changed.Warnings {
-		if w.Reason != "" && f.plan.gateway != nil {
-			f.recorder.Event(f.plan.gateway.reference(), corev1.EventTypeWarning, w.Reason, w.Detail)
-		}
-	}
-}
-
 // retranslate rolls out the effect of an upgrade on its own, so that no route is blamed for it.
 func (f *fleet) retranslate(ctx context.Context) error {
 	set := wire.ChangeSet{ExpectRevision: new(f.revision), Retranslate: true, Message: "retranslate after an upgrade"}
@@ -468,7 +458,6 @@ func (f *fleet) retranslate(ctx context.Context) error {
 	}
 	f.recorder.Eventf(f.plan.gateway.reference(), corev1.EventTypeNormal, "Retranslated",
 		"The upgraded control plane generates different Envoy configuration, which revision %d rolls out", changed.Revision)
-	f.reportWarnings(changed)
 	f.fleetQueue.Add(f.name)
 	return nil
 }

@@ -32,12 +32,10 @@ func testUpgradeToPolicies(t *testing.T) {
 	s.policy("steady", "authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.0/8]}}]}")
 	s.route("private", to("b"))
 	s.policy("private", "authorization: {defaultAction: Deny}")
-	s.apply("GRPCRoute/cart", "spec: {parentRefs: [{name: edge}], rules: [{matches: [{method: {service: shop.Cart}}], "+to("b")+"}]}")
 	s.startBinary(options.Bin)
 	s.startProxy("proxy")
 	s.wantResponse("steady", "a")
 	s.wantResponse("private", "b")
-	s.wantCondition("GRPCRoute/cart", "Accepted=True")
 	defer s.traffic("steady", "a")()
 
 	s.nodes.Nodes[0].Kill()
@@ -50,7 +48,6 @@ func testUpgradeToPolicies(t *testing.T) {
 	s.restart()
 	s.wantStatus("private", "", "403")
 	s.wantCondition("SecurityPolicy/steady", "Accepted=True")
-	s.wantEvent("edge", "GRPCRouteNarrowed")
 }
 
 // A reverse proxy reports the upgrade.
