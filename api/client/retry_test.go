@@ -180,7 +180,7 @@ func TestWhatAnEndlessFailureMeans(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			url, _ := serve(t, func(w http.ResponseWriter, _ *http.Request, n int) { tt.answer(w, n) })
-			c := newClient(t, Options{Servers: []string{url}, RetryFor: 300 * time.Millisecond})
+			c := newClient(t, Options{Servers: []string{url}, RetryFor: 2 * time.Second})
 			var err error
 			if tt.write {
 				_, err = c.Change(t.Context(), "edge", wire.ChangeSet{}, ChangeOptions{})
