@@ -185,8 +185,11 @@ func (s *Server) stamp(c *call) {
 	if c.epoch != "" {
 		header.Set(wire.HeaderEpoch, c.epoch)
 	}
-	if s.deps.Stale != nil && c.query.Get("consistency") != "strong" && s.deps.Stale() {
-		header.Set(wire.HeaderStale, "true")
+	if s.deps.Stale != nil && s.deps.Stale() {
+		header.Set("Connection", "close") // a load balancer chooses another node only for a new connection
+		if c.query.Get("consistency") != "strong" {
+			header.Set(wire.HeaderStale, "true")
+		}
 	}
 }
 

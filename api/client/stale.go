@@ -11,6 +11,9 @@ import (
 // Without a quorum, each of them would otherwise wait for the unreachable nodes.
 const staleSearchPause = 10 * time.Second
 
+// balancerAttempts is how often the only address is tried again, since it may be a load balancer.
+const balancerAttempts = 4
+
 var errStale = errors.New("the node's state may be out of date")
 
 // checksStale reports whether a request reads the replicated state for a caller with [Options.OnStale].
@@ -22,7 +25,7 @@ func (s *session) checksStale(r *request) bool {
 func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out any) error {
 	count := int64(len(s.servers))
 	// Repeating a long poll would multiply the caller's wait, and repeating a stream its events.
-	if !s.checksStale(r) || count == 1 || r.wait > 0 || r.endless ||
+	if !s.checksStale(r) || r.wait > 0 || r.endless ||
 		time.Since(time.Unix(0, s.allStaleAt.Load())) < staleSearchPause {
 		return s.try(ctx, s.servers[place], r, out)
 	}
@@ -31,7 +34,12 @@ func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out a
 	if err := s.try(ctx, s.servers[place], &strict, out); !errors.Is(err, errStale) {
 		return err
 	}
-	for other := (place + 1) % count; other != place; other = (other + 1) % count {
+	others := count - 1
+	if others == 0 {
+		others = balancerAttempts
+	}
+	for i := range others {
+		other := (place + 1 + i) % count
 		if r.long > 0 && s.try(ctx, s.servers[other], &request{method: http.MethodGet, path: "/health", stateless: true}, new([]byte)) != nil {
 			continue // a frozen node would hold up a backup for an hour
 		}
