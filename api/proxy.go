@@ -168,10 +168,10 @@ func statusJSON(row *fsmpb.Proxy) string {
 func (s *Server) proxyJSON(
 	c *call, st *fsm.State, row *fsmpb.Proxy, told proxyReport, agents agentstatus.Reports, meantFleet func(string) string,
 ) wire.Proxy {
-	certificate := agents.Certificate(row)
+	certificate, live := agents.Certificate(row), liveStreams(row.GetStreams(), told.streams)
 	out := wire.Proxy{
 		ID: row.GetId(), Tenant: row.GetTenant(), Fleet: row.GetFleet(),
-		Streams: []wire.Stream{}, DuplicateID: severalEnvoys(row.GetStreams()), Status: statusJSON(row),
+		Streams: []wire.Stream{}, DuplicateID: severalEnvoys(live), Status: statusJSON(row),
 		Build: row.GetBuild(), Labels: labelsJSON(row.GetLabels()), Types: map[string]wire.TypeStatus{},
 		FirstSeen: instantJSON(row.GetFirstSeen()), ChangedAt: instantJSON(row.GetChangedAt()),
 		CertificateExpiry: instantJSON(certificate.GetNotAfter()), Agent: c.agentJSON(st, agentFor(st, row), agents),
@@ -197,7 +197,7 @@ func (s *Server) proxyJSON(
 	for _, r := range told.streams {
 		sync.add(r)
 	}
-	sync.fill(&out, known == len(row.GetStreams()) && known > 0)
+	sync.fill(&out, known == len(live) && known > 0)
 	s.blameRejections(c.ctx, st, row, &out)
 	out.Problem = troubleOf(st, row, &out, told, certificate, meantFleet)
 	return out
@@ -208,6 +208,20 @@ func (s *Server) proxyJSON(
 func dueOf(st *fsm.State, row *fsmpb.Proxy) uint64 {
 	place := fsm.Place(row.GetTenant(), row.GetFleet(), row.GetId())
 	return st.Delivery(row.GetTenant(), row.GetFleet()).RevisionFor(row.GetId(), place, row)
+}
+
+// liveStreams omits the unreported streams of a proxy that has since opened an aggregated one: a
+// node that is cut off cannot record that its streams have ended.
+func liveStreams(all []*fsmpb.Stream, reports []*fsmpb.StreamReport) []*fsmpb.Stream {
+	var reconnected int64
+	for _, s := range all {
+		if s.GetAggregated() && reportOf(reports, s) != nil {
+			reconnected = max(reconnected, s.GetSince())
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(s *fsmpb.Stream) bool {
+		return s.GetSince() < reconnected && reportOf(reports, s) == nil
+	})
 }
 
 // reportOf finds a stream's report.

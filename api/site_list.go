@@ -261,6 +261,8 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		f.live.NoMetrics, f.live.Connected = summary.Reason, summary.ConnectedProxies
 		f.live.Restart = nodeRestart(st, f.Fleet, answers, time.Now().Add(-window))
 		f.live.RollingOut = cmp.Or(f.GetProof().GetSpread(), f.GetRevision()) < f.GetRevision()
+		rollout, _ := st.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
+		f.live.Paused = rollout.GetState() == fsmpb.Rollout_PAUSED
 		for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
 			if len(p.GetStreams()) > 0 && len(p.GetRejections()) > 0 {
 				f.live.Rejecting++

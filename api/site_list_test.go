@@ -236,3 +236,18 @@ func TestSiteWithExpiredCertificate(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestSiteOfAPausedRollout(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
+		d.Traffic = siteTraffic(map[string][2]float64{"shop.route.rest": {1, 0}}, nil)
+	}).withFleet()
+	connect(t, r.ledger, "default", "edge", "edge-1", "10.0.0.1:1", 1)
+	r.change(web, rawSites("blog"))
+	r.verdict(fsmpb.RolloutVerdict_ADVANCE)
+	r.change(rawSites("blog", "shop"))
+	r.put(snapshotPath, string(r.get(snapshotPath).raw), "Content-Type", wire.MediaSnapshot).is(200)
+	if x := decoded[wire.Site](r.get(fleetPath+"/sites/shop.test"), 200).Traffic; !strings.Contains(x.Partial, "rollout is paused") {
+		t.Errorf("no proxy has the site after the restore, but its traffic is %+v", x)
+	}
+}

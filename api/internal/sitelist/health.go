@@ -42,6 +42,8 @@ type Live struct {
 	Rejecting int
 	// RollingOut is set while some proxies have an earlier revision than the one that the sites are from.
 	RollingOut bool
+	// Paused is set while the rollout of that revision is paused, as after a restore.
+	Paused bool
 	// Restart names a node that started during the window, and so lacks its earlier requests.
 	Restart string
 	// StatName returns the statistics name of an encoded cluster.
@@ -221,7 +223,8 @@ func (l *Live) partial(site *explain.Site, hasGap bool, gap string) string {
 	add(l.Restart != "", "%s", l.Restart)
 	add(l.Rejecting > 0, `%d of %d proxies rejected their configuration, and may refuse connections; see "ecpctl proxies --fleet %s"`,
 		l.Rejecting, l.Connected, l.Fleet)
-	add(l.RollingOut, "a rollout is in progress, and only the routes of the newest revision are counted")
+	add(l.RollingOut && l.Paused, `the rollout is paused, so proxies may not serve the routes shown; see "ecpctl rollout status --fleet %s"`, l.Fleet)
+	add(l.RollingOut && !l.Paused, "a rollout is in progress, and only the routes of the newest revision are counted")
 	add(l.Routes.Truncated, truncated)
 	add(hasGap, "%s", gap)
 	add(site.Shared, "another hostname shares these statistics")
