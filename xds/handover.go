@@ -27,8 +27,10 @@ const (
 	maxAttemptGap = 3 * time.Second
 	// searchEvery is how often a proxy is sent away: the other nodes may have regained their quorum.
 	searchEvery = 2 * time.Minute
-	// startGrace is how long a proxy that has no configuration is served before it is sent away.
-	startGrace = 5 * time.Second
+	// A proxy without a configuration may have restarted with a newer one than this node's, so it is
+	// refused too. It serves nobody meanwhile, so after startAttempts it may stay for startGrace.
+	startAttempts = 3
+	startGrace    = 5 * time.Second
 	// No new search begins while more than maxReturning proxies, and over a third of those sent away,
 	// have kept returning for returningAfter. Otherwise a lost quorum would cause a reconnect storm.
 	maxReturning   = 100
@@ -41,6 +43,8 @@ const (
 type search struct {
 	began, last time.Time
 	refused     time.Duration
+	// starts counts the attempts of a proxy that has had no configuration since the search began.
+	starts int
 }
 
 // handover sends proxies to other nodes while this one is behind.
@@ -102,7 +106,10 @@ func (h *handover) due(open []*stream, n int, now time.Time) (due []*stream) {
 	}
 	h.futile = returning > max(maxReturning, len(h.searches)/3)
 	for _, st := range open {
-		if n > 0 && now.Sub(st.session.Since) >= startGrace && h.begin(st.id, now) {
+		if now.Sub(st.session.Since) < startGrace {
+			continue
+		}
+		if n > 0 && h.begin(st.id, now) {
 			n--
 		}
 		if x := h.searches[st.id]; x != nil && x.refused < refuseFor {
@@ -128,16 +135,17 @@ func (h *handover) refuses(id Identity, configured bool, now time.Time) bool {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if configured {
-		h.begin(id, now)
-	}
+	began := h.begin(id, now)
 	x := h.searches[id]
 	if x == nil {
 		return false
 	}
 	x.refused += min(now.Sub(x.last), maxAttemptGap)
 	x.last = now
-	return x.refused < refuseFor
+	if !configured && (began || x.starts > 0) {
+		x.starts++
+	}
+	return x.refused < refuseFor && (configured || x.starts <= startAttempts)
 }
 
 // refusesTelemetry reports whether a proxy must send its metrics and logs elsewhere. The node that

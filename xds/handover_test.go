@@ -41,8 +41,10 @@ func TestBehindNodeServesAProxyThatKeepsReturning(t *testing.T) {
 			t.Fatal("the proxy is still refused")
 		}
 		check(t, f.measure(f.conn).Send(gauges(node("p1", "web", ""), "y")))
-		if !served("new") {
-			t.Error("a proxy without a configuration was refused")
+		for i := range startAttempts + 1 {
+			if got := served("new"); got != (i == startAttempts) {
+				t.Fatalf("attempt %d of a proxy without a configuration: served is %t", i, got)
+			}
 		}
 		time.Sleep(searchEvery - 2*refuseFor)
 		if open := f.server.tracked(); len(open) != 1 || open[0].id.Proxy != "p1" || f.meters.len() != 1 {
