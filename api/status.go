@@ -190,7 +190,8 @@ func (w *watch) sum(st *fsm.State, live map[string]*fsmpb.ProxySync, missing []w
 			waitingFor = "a report of node " + streams[len(streams)-1].GetNode()
 		} else if !orphaned || time.Now().After(until) {
 			out.Proxies.Disconnected++
-			if orphaned && len(out.Orphaned) < maxNamed {
+			// A lost node that has been removed is no longer missing, but its proxies may still serve.
+			if (orphaned || p.GetLeft() == orphan.NodeLost) && len(out.Orphaned) < maxNamed {
 				out.Orphaned = append(out.Orphaned, p.GetId())
 			}
 			continue

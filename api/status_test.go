@@ -270,5 +270,10 @@ func TestStatusWhileANodeIsDown(t *testing.T) {
 		if !got.Converged || len(got.Missing) != 1 || !slices.Equal(got.Orphaned, []string{"pinned"}) {
 			t.Errorf("a minute after the loss: %+v", got)
 		}
+		r.node.answers(syncs("n2", is("moved", fsmpb.ProxySync_SYNCED, 1)))
+		got = decoded[wire.FleetStatus](r.get(fleetPath+"/status"), 200)
+		if !got.Converged || got.Missing != nil || !slices.Equal(got.Orphaned, []string{"pinned"}) {
+			t.Errorf("after the node's removal: %+v", got)
+		}
 	})
 }

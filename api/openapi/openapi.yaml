@@ -4814,7 +4814,7 @@ components:
         revision: {$ref: '#/components/schemas/Index'}
         proxies: {$ref: '#/components/schemas/ProxyCounts'}
         converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing; their proxies are pending until they reconnect or a minute has passed}
-        orphaned: {type: array, maxItems: 100, items: {type: string}, description: 'While a node is missing, the proxies that lost their node over a minute ago and have not reconnected. They may still serve an older revision'}
+        orphaned: {type: array, maxItems: 100, items: {type: string}, description: 'The proxies that lost their node, have not reconnected and are no longer pending. They may still serve an older revision'}
         rejections: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/Rejection'}}
         pending: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/PendingProxy'}}
         missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}}

@@ -107,8 +107,8 @@ type FleetStatus struct {
 	// Missing names nodes that did not answer; their proxies count as
 	// pending.
 	Missing []MissingNode `json:"missing,omitempty"`
-	// Orphaned names, while a node is missing, the first 100 proxies that lost their node over a minute
-	// ago and have not reconnected. They count as disconnected, but may still serve an older revision.
+	// Orphaned names the first 100 proxies that lost their node, have not reconnected and are no longer
+	// pending. They count as disconnected, but may still serve an older revision.
 	Orphaned []string `json:"orphaned,omitempty"`
 	// Unused names the first 100 resources that no proxy asks for. Proxies are synced without them.
 	Unused []UnusedResource `json:"unused,omitempty"`

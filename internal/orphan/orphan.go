@@ -13,7 +13,7 @@ import (
 const (
 	NodeBehind   = "this control plane node is behind the cluster; reconnect to another node"
 	NodeDraining = "draining"
-	nodeLost     = "node lost" // written by package fsm
+	NodeLost     = "node lost" // written by package fsm
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 // PendingUntil returns when the wait for an orphan ends, or the zero time for any other proxy.
 func PendingUntil(p *fsmpb.Proxy) time.Time {
 	switch left := time.Unix(0, p.GetChangedAt()); p.GetLeft() {
-	case nodeLost:
+	case NodeLost:
 		return left.Add(Wait - NodeGrace)
 	case NodeBehind, NodeDraining:
 		return left.Add(Wait)
