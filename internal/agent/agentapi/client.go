@@ -30,6 +30,8 @@ const (
 	// any node for acceptBehindFor.
 	maxBehind       = 5
 	acceptBehindFor = 2 * time.Minute
+	// A call with less than searchReserve left also accepts any node.
+	searchReserve = 3 * time.Second
 
 	maxResponseBytes = 1 << 20
 	maxSnapshotBytes = 1 << 30
@@ -188,11 +190,14 @@ func post[T any](ctx context.Context, c *Client, path string, request any) (*T, 
 // requests are idempotent, so one whose response is lost can go to the next node.
 func (c *Client) call(ctx context.Context, path string, body []byte) ([]byte, []*x509.Certificate, error) {
 	var failures []error
-	refusalsLeft := c.refusalsAllowed(ctx)
+	refusalsLeft := c.refusalsAllowed()
 	for tried := map[string]bool{}; ; {
 		a, failed := c.connect(ctx, tried)
 		if failures = append(failures, failed...); a.conn == nil {
 			return nil, nil, unreachable(failures)
+		}
+		if deadline, limited := ctx.Deadline(); limited && time.Until(deadline) < searchReserve {
+			refusalsLeft = 0
 		}
 		data, err := c.exchange(ctx, a, path, body, refusalsLeft > 0)
 		if CodeOf(err) == CodeBehind && refusalsLeft > 0 {
@@ -218,13 +223,11 @@ func (c *Client) call(ctx context.Context, path string, body []byte) ([]byte, []
 	}
 }
 
-// refusalsAllowed returns how often a call may be refused with CodeBehind. A call with little time
-// accepts any node.
-func (c *Client) refusalsAllowed(ctx context.Context) int {
+// refusalsAllowed returns how often a call may be refused with CodeBehind.
+func (c *Client) refusalsAllowed() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	deadline, limited := ctx.Deadline()
-	if time.Since(c.allBehindAt) < acceptBehindFor || limited && time.Until(deadline) < 2*dialTimeout {
+	if time.Since(c.allBehindAt) < acceptBehindFor {
 		return 0
 	}
 	return maxBehind

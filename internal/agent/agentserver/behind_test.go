@@ -1,8 +1,10 @@
 package agentserver
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
@@ -22,5 +24,21 @@ func TestAgentsPreferACurrentNode(t *testing.T) {
 		if asked := step.behind - behind.Load(); err != nil || asked != step.asked {
 			t.Errorf("%s: %d requests required a current node, want %d; error %v", step.name, asked, step.asked, err)
 		}
+	}
+}
+
+// soonDue always has five seconds left, like a stopping agent's last report, however slow the machine.
+type soonDue struct{ context.Context }
+
+func (soonDue) Deadline() (time.Time, bool) { return time.Now().Add(5 * time.Second), true }
+
+func TestShortCallPrefersACurrentNode(t *testing.T) {
+	n := startNode(t)
+	var behind atomic.Bool
+	n.server.deps.Behind = func() bool { return behind.Swap(false) }
+	c := n.enrol("web", "a")
+	behind.Store(true)
+	if _, err := c.Sync(soonDue{t.Context()}, agentapi.SyncRequest{}); err != nil || behind.Load() {
+		t.Errorf("the call accepted a node that is behind: %t; error %v", behind.Load(), err)
 	}
 }
