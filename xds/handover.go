@@ -28,9 +28,10 @@ const (
 	// searchEvery is how often a proxy is sent away: the other nodes may have regained their quorum.
 	searchEvery = 2 * time.Minute
 	// A proxy without a configuration may have restarted with a newer one than this node's, so it is
-	// refused too. It serves nobody meanwhile, so after startAttempts it may stay for startGrace.
-	startAttempts = 3
-	startGrace    = 5 * time.Second
+	// refused too. It serves nobody meanwhile, so after refuseStartFor it may stay for startGrace.
+	// That happens once in a search, because a second restart looks like a slow retry.
+	refuseStartFor = 2 * time.Second
+	startGrace     = 5 * time.Second
 	// No new search begins while more than maxReturning proxies, and over a third of those sent away,
 	// have kept returning for returningAfter. Otherwise a lost quorum would cause a reconnect storm.
 	maxReturning   = 100
@@ -43,8 +44,7 @@ const (
 type search struct {
 	began, last time.Time
 	refused     time.Duration
-	// starts counts the attempts of a proxy that has had no configuration since the search began.
-	starts int
+	started     time.Time // the first attempt without a configuration
 }
 
 // handover sends proxies to other nodes while this one is behind.
@@ -135,17 +135,17 @@ func (h *handover) refuses(id Identity, configured bool, now time.Time) bool {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	began := h.begin(id, now)
+	h.begin(id, now)
 	x := h.searches[id]
 	if x == nil {
 		return false
 	}
 	x.refused += min(now.Sub(x.last), maxAttemptGap)
 	x.last = now
-	if !configured && (began || x.starts > 0) {
-		x.starts++
+	if !configured && x.started.IsZero() {
+		x.started = now
 	}
-	return x.refused < refuseFor && (configured || x.starts <= startAttempts)
+	return x.refused < refuseFor && (configured || now.Sub(x.started) < refuseStartFor)
 }
 
 // refusesTelemetry reports whether a proxy must send its metrics and logs elsewhere. The node that

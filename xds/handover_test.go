@@ -19,7 +19,15 @@ func TestBehindNodeServesAProxyThatKeepsReturning(t *testing.T) {
 		f.replace(cluster(t, "a", 1))
 		served := func(id string) bool {
 			before := f.server.Streams()
-			f.connectAs(method, node(id, "web", "")).subscribe(fsm.TypeCluster)
+			switch c := f.connectAs(method, node(id, "web", "")); {
+			case id == "new":
+				c.subscribe(fsm.TypeCluster)
+			case c.delta:
+				c.resume(fsm.TypeCluster, map[string]string{"a": "1"})
+			default:
+				c.version[fsm.TypeCluster] = "1"
+				c.subscribe(fsm.TypeCluster)
+			}
 			time.Sleep(time.Second)
 			return f.server.Streams() > before
 		}
@@ -41,8 +49,8 @@ func TestBehindNodeServesAProxyThatKeepsReturning(t *testing.T) {
 			t.Fatal("the proxy is still refused")
 		}
 		check(t, f.measure(f.conn).Send(gauges(node("p1", "web", ""), "y")))
-		for i := range startAttempts + 1 {
-			if got := served("new"); got != (i == startAttempts) {
+		for i, want := range []bool{false, false, true} {
+			if got := served("new"); got != want {
 				t.Fatalf("attempt %d of a proxy without a configuration: served is %t", i, got)
 			}
 		}
@@ -61,6 +69,18 @@ func TestBehindNodeServesAProxyThatKeepsReturning(t *testing.T) {
 			t.Error("a node that has caught up refuses the proxy")
 		}
 	})
+}
+
+func TestRestartedProxyIsServedAtItsNextSlowRetry(t *testing.T) {
+	t.Parallel()
+	h, id, now := &handover{searches: map[Identity]*search{}}, Identity{Proxy: "p"}, time.Now()
+	h.active.Store(true)
+	if !h.refuses(id, true, now) || !h.refuses(id, false, now.Add(10*time.Second)) {
+		t.Error("the proxy was not sent to the other nodes before and after its restart")
+	}
+	if h.refuses(id, false, now.Add(time.Minute)) {
+		t.Error("the proxy has found no other node, and still gets no configuration")
+	}
 }
 
 // All proxies leave if there is another node. Otherwise most of them are never disturbed.
