@@ -2716,7 +2716,7 @@ components:
           description: For example `upsert[0].virtual_hosts[1].name`, `query.limit`, `path.fleet` or `header.Idempotency-Key`
         detail: {type: string}
         line: {type: integer, minimum: 1, description: Line number in a YAML body}
-        reason: {type: string, description: 'The reason of the Gateway API condition, if `keep_valid` has caused the error, or of the Kubernetes Event for a warning'}
+        reason: {type: string, description: 'The reason of the Gateway API condition, if `keep_valid` has caused the error'}
         code: {$ref: '#/components/schemas/Code'}
 
     Health:

@@ -31,7 +31,6 @@ type FieldError struct {
 	// Code is set where it differs from, or refines, the problem's.
 	Code Code `json:"code,omitempty"`
 	// Reason is that of the Gateway API condition, if [ChangeSet.KeepValid] has caused the error.
-	// A warning has one if the Kubernetes controller reports it as an Event.
 	Reason string `json:"reason,omitempty"`
 }
 

@@ -43,7 +43,7 @@ func (p *planner) connectWarning(drift []*fsmpb.ResourceKey) []wire.FieldError {
 	if len(narrowed) == 0 {
 		return nil
 	}
-	return []wire.FieldError{{Reason: "GRPCRouteNarrowed", Detail: "after this change, " + list(slices.Sorted(maps.Keys(narrowed))) +
+	return []wire.FieldError{{Detail: "after this change, " + list(slices.Sorted(maps.Keys(narrowed))) +
 		" will no longer match Connect or plain HTTP requests, only gRPC and gRPC-Web; such clients need an HTTPRoute " +
 		"for the same paths; if there are none, accept the difference with `ecpctl retranslate`"}}
 }
