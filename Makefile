@@ -173,7 +173,7 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	ECP_SCHEDULES=30 $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./internal/test/gateway
 	ECP_SCHEDULES=30 $(TEST) -timeout 1h -run 'BrokenObjectAdmitsNobody|NamespacesDoNotAffectEachOther' ./internal/kubernetes/controller
 	@$(MAKE) --no-print-directory simulate SCHEDULES=$(SCHEDULES)
-	RAPID_CHECKS=100000 $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
+	RAPID_CHECKS=$$((5 * $(SCHEDULES))) $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
 	ECP_SCHEDULES=280 $(TEST) -timeout 1h -run '^TestModel$$' ./xds
 	ECP_SCHEDULES=70 $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
 	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./api/resource ./archive ./internal/test/statefulset
