@@ -102,3 +102,7 @@ spec:
 EOF
 done | kubectl create -f "$here/addons.yaml" -f -
 kubectl -n kube-system rollout status deployment coredns --timeout=5m
+
+# Some reset connections stay in conntrack for this long, five minutes by default. A client that
+# reuses the port meanwhile is sent to the same pod, which may be gone: "no route to host".
+echo 20 >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_unacknowledged

@@ -65,9 +65,6 @@ route add 10.96.0.0/14 via $node
 EOF
 echo 1 >/proc/sys/net/ipv4/ip_forward
 echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables
-# Some reset connections stay in conntrack for this long, five minutes by default. A client that
-# reuses the port meanwhile is sent to the same pod, which may be gone: "no route to host".
-echo 20 >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_unacknowledged
 
 export KUBECONFIG=/run/node/kubeconfig KUBECACHEDIR=/run/node/cache CONTAINERD_ADDRESS=/run/containerd/containerd.sock
 # shellcheck source-path=SCRIPTDIR source=cluster.sh
