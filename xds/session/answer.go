@@ -123,7 +123,9 @@ func (s *Session) distrust(t *typeState, r *fsmpb.Rejection) {
 // reports whether the session changed. A node that lags may learn of several, each with other names.
 func (s *Session) Distrust(r *fsmpb.Rejection) bool {
 	t := s.find(r.TypeUrl)
-	if t == nil || t.rejected != nil {
+	// After a NACK on this stream, only names that the stream does not know are news.
+	unknown := func(name string) bool { return t.sub.Wildcard && t.sent.Find(name) == nil }
+	if t == nil || t.rejected != nil && !slices.ContainsFunc(r.Resources, unknown) {
 		return false
 	}
 	if x := t.earlierRejection; x != nil && x.Version == r.Version && slices.Equal(x.Resources, r.Resources) {
