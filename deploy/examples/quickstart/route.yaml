@@ -9,4 +9,4 @@ virtual_hosts:
         match: {prefix: /}
         stat_prefix: web # for "ecpctl sites"
         # Retry on another endpoint, so that requests survive an endpoint's removal.
-        route: {cluster: web, timeout: 15s, retry_policy: {retry_on: connect-failure}}
+        route: {cluster: web, timeout: 15s, retry_policy: {retry_on: connect-failure, num_retries: 3}}

@@ -232,7 +232,7 @@ func TestRejectedChangeStopsAtTheFirstProxy(t *testing.T) {
 func TestFailingRouteStopsInTheFirstStep(t *testing.T) {
 	t.Parallel()
 	o := startOutage(t, 4, 0)
-	broken := strings.Replace(o.good, "route: {cluster: web, timeout: 15s, retry_policy: {retry_on: connect-failure}}", "direct_response: {status: 503}", 1)
+	broken := strings.Replace(o.good, "route: {cluster: web, timeout: 15s, retry_policy: {retry_on: connect-failure, num_retries: 3}}", "direct_response: {status: 503}", 1)
 	if out := o.ecpctl(4, broken, "apply", "-f", "-", "--fleet", "edge", "--strategy", "canary", "--wait=5m"); !strings.Contains(out, "requests failed") {
 		t.Errorf("apply does not say why:\n%s", out)
 	}
