@@ -302,6 +302,7 @@ func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) err
 		return nil
 	}
 	if f.awaitsFirstACK(p) {
+		f.groups = nil // tried before the repaired Gateway, a route could be held for its rejection
 		return nil
 	}
 	removals := !f.plan.documents.equal(f.base) || f.rolledBack && !f.base.equal(f.stored)
