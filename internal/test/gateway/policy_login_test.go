@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 
@@ -286,15 +287,18 @@ func (b browser) choose(user, want string) {
 }
 
 // run runs a script, and waits until the page shows a text. It repeats the script if the request meets
-// a connection that a proxy is closing.
+// a connection that a proxy is closing, or if the browser stays on the previous page.
 func (b browser) run(script, want string) {
 	b.t.Helper()
-	if _, err := chromedp.Run(b.ctx, chromedp.Evaluate[string]("setTimeout(() => {"+script+`}), ""`)); err != nil {
+	previous, err := chromedp.Run(b.ctx, chromedp.Evaluate[string]("setTimeout(() => {"+script+`}), document.body?.innerText ?? ""`))
+	if err != nil {
 		b.t.Fatal(err)
 	}
+	began := time.Now()
 	testkit.Eventually(b.t, fmt.Sprintf("the page shows %q", want), func() error {
 		text, err := chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.innerText"))
-		if strings.Contains(text, "ERR_") {
+		stayed := err == nil && text == previous && !strings.Contains(text, want) && time.Since(began) > 20*time.Second
+		if strings.Contains(text, "ERR_") || stayed {
 			_, _ = chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.replaceChildren(); "+script+`; ""`)) // the page is being left
 		}
 		if err == nil && !strings.Contains(text, want) {
