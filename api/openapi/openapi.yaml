@@ -2935,6 +2935,7 @@ components:
         token_endpoint: {type: string}
         end_session_endpoint: {type: string}
         jwks_uri: {type: string}
+        no_groups_scope: {type: boolean, description: '`scopes_supported` lacks `groups`, so the `oidc_allow` of a site does not request that scope'}
     LiveNames:
       type: object
       description: |
