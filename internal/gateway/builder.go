@@ -55,6 +55,7 @@ type builder struct {
 	sharedPolicyFilters bool
 
 	problems  []Problem
+	newer     []NewerUse
 	endpoints map[string]Location
 	status    map[string]func() any
 }

@@ -105,6 +105,8 @@ type Result struct {
 	Endpoints map[string]Location
 	// Certificates are those that the written documents use.
 	Certificates []CertificateUse
+	// Newer has the settings of the written documents that older Envoys lack.
+	Newer []NewerUse
 	// Oversized means that the translation would fail without [Input.Grace].
 	Oversized bool
 
@@ -174,7 +176,7 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	b.warnPinnedCertificates()
 	slices.SortStableFunc(b.problems, func(x, y Problem) int { return cmp.Compare(x.Document, y.Document) })
 	return &Result{
-		Resources: g.resources, Inputs: b.env.inputs(in), Problems: b.problems,
+		Resources: g.resources, Inputs: b.env.inputs(in), Problems: b.problems, Newer: b.newer,
 		Endpoints: b.endpoints, Certificates: b.certificateUses(), status: b.status, sources: g.sources,
 		coverage: b.measureCoverage(), Oversized: max(g.size, g.policyBytes) > maxGeneratedBytes || g.references > maxReferences, lackedSecrets: b.env.lackedSecrets,
 	}, nil

@@ -73,6 +73,7 @@ func (p *planner) report(ctx context.Context) error {
 			lost = append(lost, p.finding(x))
 		}
 	}
+	p.Notices = append(p.olderEnvoyNotices(), p.Notices...)
 	drift := p.before.drift(p.base)
 	p.Warnings = truncate(slices.Concat(lost, p.connectWarning(drift), p.Warnings, p.missingEndpoints()))
 	p.Notices = append(p.driftNotice(drift), truncate(append(unresolved, p.Notices...))...)
@@ -81,6 +82,21 @@ func (p *planner) report(ctx context.Context) error {
 			"the limit, and a later version may refuse changes to them; use fewer hostnames, listeners or matches, or split the fleet"})
 	}
 	return nil
+}
+
+// olderEnvoyNotices returns one notice for each setting of the changed documents that a connected proxy lacks.
+func (p *planner) olderEnvoyNotices() (out []wire.FieldError) {
+	seen := map[lint.Newer]bool{}
+	for _, use := range p.after.result.Newer {
+		if !p.changed[use.Document] || seen[use.Setting] {
+			continue
+		}
+		seen[use.Setting] = true
+		if detail := use.Setting.Notice(p.st, p.req.Tenant, p.req.Fleet); detail != "" {
+			out = append(out, p.at(use.Location, detail))
+		}
+	}
+	return out
 }
 
 // keepValid refuses a change that breaks an accepted document which the request wants to keep valid.

@@ -1,0 +1,25 @@
+package lint
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/envoyfile"
+)
+
+func TestNewerSettingsAreDocumented(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/proxies.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, a := range newerSettings() {
+		if !envoyfile.OlderThan(envoyfile.OldestSupported, a.since) {
+			t.Errorf("every supported Envoy has %s; remove its row and its fallback", name)
+		}
+		if row := fmt.Sprintf("| `%s` | %s | %s |", name, a.since, a.otherwise); !strings.Contains(string(guide), row) {
+			t.Errorf("docs/proxies.md lacks the row %s", row)
+		}
+	}
+}
