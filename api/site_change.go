@@ -274,7 +274,7 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 	if x.plan != nil && rev == x.planned {
 		return nil
 	}
-	x.planned, x.KnownKeys, x.NoSettings = rev, knownKeys(rev), st.FeatureLevel() < fsm.LevelAccess
+	x.planned, x.KnownKeys, x.Level = rev, knownKeys(rev), st.FeatureLevel()
 	stored, lookup := map[string][]byte{}, documentLookup(rev)
 	for res := range rev.Resources(fsm.TypeDocument) {
 		stored[res.GetName()] = lookup(res.GetName())

@@ -66,15 +66,8 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 		}
 		return nil
 	}
-	if st.FeatureLevel() < fsm.LevelAccess && slices.ContainsFunc(ch.plan.Upsert, hasSettings) {
-		return notFinalized(fsm.LevelAccess, st)
-	}
-	if st.FeatureLevel() < fsm.LevelSites && slices.ContainsFunc(ch.plan.Upsert, hasSiteCheck) {
-		return notFinalized(fsm.LevelSites, st)
-	}
-	// Older nodes cannot load Envoy Gateway's kinds, and would serve the routes without their policies.
-	if st.FeatureLevel() < gateway.FeaturesLevel && slices.ContainsFunc(ch.plan.Upsert, isExtension) {
-		return notFinalized(gateway.FeaturesLevel, st)
+	if err := checkDocumentLevel(st, ch.plan.Upsert); err != nil {
+		return err
 	}
 	to.Upsert, to.Delete, to.TranslatedFrom = ch.plan.Upsert, ch.plan.Delete, &ch.plan.From
 	if size := proto.Size(to); size > maxTranslatedBytes {
@@ -92,9 +85,24 @@ func isExtension(res *fsmpb.Resource) bool {
 	return res.GetTypeUrl() == fsm.TypeDocument && document.IsExtension(kind)
 }
 
-// hasSettings reports whether a resource is a policy with the annotation or the marker for settings.
-func hasSettings(res *fsmpb.Resource) bool {
-	return isExtension(res) && bytes.Contains(res.GetBody(), []byte(`"`+policyapi.AnnotationSettings+`"`))
+// checkDocumentLevel refuses documents that a node of the cluster's feature level would not understand.
+func checkDocumentLevel(st *fsm.State, upsert []*fsmpb.Resource) error {
+	if st.FeatureLevel() == fsm.SupportedLevel {
+		return nil
+	}
+	var need uint32
+	for _, res := range upsert {
+		if isExtension(res) {
+			need = max(need, policyapi.RequiredLevel(res.GetBody()))
+		}
+		if hasSiteCheck(res) {
+			need = max(need, fsm.LevelSites)
+		}
+	}
+	if st.FeatureLevel() < need {
+		return notFinalized(need, st)
+	}
+	return nil
 }
 
 func hasSiteCheck(res *fsmpb.Resource) bool {

@@ -52,8 +52,10 @@ const (
 	LevelAccess = 16
 	// LevelSites rolls back changes that break a site or stall Envoy.
 	LevelSites = 17
+	// LevelApplications allows apr1 password hashes, and more settings in policies. Apply is unchanged.
+	LevelApplications = 18
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 17
+	SupportedLevel = 18
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -3006,6 +3006,11 @@ components:
         rate_limit: {type: string, description: '`N/s`, `N/m` or `N/h`, for each client address and proxy'}
         health_check: {type: string, description: 'The path that proxies request from each target'}
         sticky: {type: boolean, description: 'A cookie keeps each client on one target'}
+        sticky_target: {type: boolean, description: 'Like `sticky`, but clients stay when targets are added. The cookie reveals the address of the target. Needs feature level 18'}
+        hide_credentials: {type: boolean, description: 'The backend does not get the password of basic authentication. Needs feature level 18'}
+        path: {type: array, description: 'Items `PREFIX=TARGET`, which send the requests under a path to another backend', items: {type: string}}
+        public: {type: array, description: 'The path prefixes that need no login. `allow` still applies', items: {type: string}}
+        redirect: {type: string, description: 'The URL to which requests are redirected, with their path and query. It excludes `targets` and `service`'}
         compress: {type: boolean, description: 'Compress responses with zstd, Brotli or gzip'}
         max_body: {type: string, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}
@@ -3043,6 +3048,11 @@ components:
         rate_limit: {type: string, nullable: true, description: '`N/s`, `N/m` or `N/h`, for each client address and proxy'}
         health_check: {type: string, nullable: true, description: 'The path that proxies request from each target'}
         sticky: {type: boolean, nullable: true, description: 'A cookie keeps each client on one target'}
+        sticky_target: {type: boolean, nullable: true, description: 'Like `sticky`, but clients stay when targets are added. The cookie reveals the address of the target. Needs feature level 18'}
+        hide_credentials: {type: boolean, nullable: true, description: 'The backend does not get the password of basic authentication. Needs feature level 18'}
+        path: {type: array, nullable: true, description: 'Items `PREFIX=TARGET`, which send the requests under a path to another backend', items: {type: string}}
+        public: {type: array, nullable: true, description: 'The path prefixes that need no login. `allow` still applies', items: {type: string}}
+        redirect: {type: string, nullable: true, description: 'The URL to which requests are redirected, with their path and query. It excludes `targets` and `service`'}
         compress: {type: boolean, nullable: true, description: 'Compress responses with zstd, Brotli or gzip'}
         max_body: {type: string, nullable: true, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, nullable: true, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}

@@ -54,6 +54,17 @@ type SiteSpec struct {
 	// check is a GET for this URL. If it gets 401, the client is redirected to AuthSignin.
 	AuthURL    string `json:"auth_url,omitempty"`
 	AuthSignin string `json:"auth_signin,omitempty"`
+	// HideCredentials keeps the password of basic authentication from the backend.
+	HideCredentials bool `json:"hide_credentials,omitempty"`
+	// StickyTarget is an alternative to Sticky whose cookie has the target's address.
+	StickyTarget bool `json:"sticky_target,omitempty"`
+	// Path has items PREFIX=TARGET, which send the requests under a path to another backend.
+	Path []string `json:"path,omitempty"`
+	// Public lists the path prefixes that need no login.
+	Public []string `json:"public,omitempty"`
+	// Redirect is the URL to which requests are redirected, with their path and query. It replaces
+	// Targets and Service.
+	Redirect string `json:"redirect,omitempty"`
 }
 
 // SiteTLS says how a site gets its certificate.

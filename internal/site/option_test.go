@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 )
 
 const (
@@ -113,7 +114,7 @@ func TestEditsToPoliciesSurvive(t *testing.T) {
 
 func TestRateLimitCountsLoginsAndNetworks(t *testing.T) {
 	f := newFleet(t)
-	change := Change{Host: "a.test", NoSettings: true, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{RateLimit: "5/m"}}}
+	change := Change{Host: "a.test", Level: fsm.LevelOperations, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{RateLimit: "5/m"}}}
 	p, err := change.Plan(f.stored)
 	if err != nil || len(p.notices) != 1 || p.edits[trafficID] == nil || strings.Contains(string(p.edits[trafficID]), "settings") {
 		t.Fatalf("below the feature level, the plan is %+v, %v", p, err)

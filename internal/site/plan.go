@@ -23,11 +23,14 @@ type Change struct {
 	Managed bool
 	// KnownKeys holds the jwks_uri that the fleet has recorded for each OIDC issuer.
 	KnownKeys map[string]string
-	// NoSettings means that the cluster's feature level does not allow extended settings in policies.
-	NoSettings bool
+	// Level is the cluster's feature level. Zero stands for the latest.
+	Level uint32
 	// Result records what has been done so far.
 	Result wire.SiteChanged
 }
+
+// Lacks reports whether the cluster is below a feature level.
+func (c *Change) Lacks(level uint32) bool { return c.Level != 0 && c.Level < level }
 
 // Summary returns the default message for the change's revision.
 func (c *Change) Summary() string {

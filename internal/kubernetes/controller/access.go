@@ -139,7 +139,7 @@ func (f *fleet) refuseStubs(sent []string, message string) (found bool) {
 
 // readLevel updates l.level, unless the cluster is known to support all that the controller uses.
 func (l *leader) readLevel(ctx context.Context) error {
-	if l.level.Load() >= fsm.LevelSites {
+	if l.level.Load() >= fsm.LevelApplications {
 		return nil
 	}
 	cluster, err := l.API.Cluster(ctx)
@@ -166,9 +166,9 @@ func (f *fleet) omitUnstorable(v *view, previous documents) {
 		return v.policies[id] == nil || hash(v.policies[id].source) != r.source || time.Since(r.since) > retryRefusedAfter
 	})
 	for id, o := range v.policies {
-		if policyOf(o).settings != nil && f.level.Load() < fsm.LevelAccess {
+		if need := policyOf(o).level; need > max(f.level.Load(), fsm.LevelCanaries) {
 			v.omitted[id] = heldObject{o, hold{reasonNotFinalized, fmt.Sprintf(
-				"%s needs feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", policyapi.AnnotationSettings, fsm.LevelAccess)}}
+				"a setting of the policy needs feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", need)}}
 		} else if v.unfinalized {
 			v.omitted[id] = heldObject{o, hold{reasonNotFinalized, fmt.Sprintf(
 				"policies need feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", fsm.LevelCanaries)}}

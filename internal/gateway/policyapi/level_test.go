@@ -1,0 +1,29 @@
+package policyapi
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+func TestRequiredLevel(t *testing.T) {
+	settings := func(text string) string {
+		return fmt.Sprintf(`{"metadata":{"annotations":{%q:%q}}}`, AnnotationSettings, text)
+	}
+	for _, c := range []struct {
+		document string
+		want     uint32
+	}{
+		{`{"spec":{"cors":{}}}`, fsm.LevelCanaries},
+		{`{"spec":{"extAuth":{"http":{"backendRefs":[{"name":"` + SettingsMarker + `"}]}}}}`, fsm.LevelAccess},
+		{settings(`{"extAuth":{"url":"http://a/","signIn":"/"},"rateLimit":{"ipv6Prefix":64,"beforeLogin":true}}`), fsm.LevelAccess},
+		{settings(`{`), fsm.LevelAccess},
+		{settings(`{"basicAuth":{"realm":"a"}}`), fsm.LevelApplications},
+		{settings(`{"rateLimit":{"other":true}}`), fsm.LevelApplications},
+	} {
+		if got := RequiredLevel([]byte(c.document)); got != c.want {
+			t.Errorf("%s needs level %d, want %d", c.document, got, c.want)
+		}
+	}
+}
