@@ -298,6 +298,7 @@ func TestConversations(t *testing.T) {
 			accepts endpoints
 			gets nothing
 			revision cluster a=3 b=1
+			is pending cluster: a new version (the proxy rejected the current one)
 			gets cluster a | cluster a b
 			accepts cluster
 			learns recovered cluster

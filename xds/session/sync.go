@@ -81,9 +81,10 @@ func (m Moment) Has() uint64 {
 
 // Rejects reports whether the proxy rejects its revision, and nothing on its way can change that.
 func (m Moment) Rejects() bool {
-	return m.unchecked() != "" || m.rejecting(m.view.Revision) != nil && !slices.ContainsFunc(m.types, func(t *typeState) bool {
+	inFlight := func(t *typeState) bool {
 		return t.awaitsAnswer() && !m.resending(t) && m.now.Sub(t.inFlight.since) < m.config.GateTimeout
-	})
+	}
+	return m.unchecked() != "" || m.rejecting(m.view.Revision) != nil && !m.awaitsTurn() && !slices.ContainsFunc(m.types, inFlight)
 }
 
 // AcceptedAfter returns when the proxy last accepted something after a time, now if it has not.
@@ -146,14 +147,18 @@ func (m Moment) Started() bool {
 	return clusters != nil && clusters.answeredOnce && m.now.Sub(quiet) >= m.config.StartTime
 }
 
-// awaitsTurn reports whether live data has changed, and the fan-out has yet to come to this stream.
+// awaitsTurn reports whether live data or a rejected type has changed, and the fan-out has yet to come
+// to this stream. Until then, the rejection may be about the previous content only.
 func (m Moment) awaitsTurn() bool {
 	return (m.stale() == 0 || !m.catchUpDeadline().IsZero()) && slices.ContainsFunc(m.types, func(t *typeState) bool {
-		looked := t.sent
-		if t.isParked() {
+		var looked *content.Content
+		switch {
+		case t.isParked():
 			looked = t.parkedAgainst
+		case t.kind.Live:
+			looked = t.sent
 		}
-		return t.kind.Live && !t.awaitsAnswer() && looked != nil && looked != t.current(m.view)
+		return !t.awaitsAnswer() && looked != nil && looked != t.current(m.view)
 	})
 }
 
