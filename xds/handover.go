@@ -27,9 +27,10 @@ const (
 	maxAttemptGap = 3 * time.Second
 	// searchEvery is how often a proxy is sent away: the other nodes may have regained their quorum.
 	searchEvery = 2 * time.Minute
-	// A proxy without a configuration may have restarted with a newer one than this node's, so it is
-	// refused too. It serves nobody meanwhile, so after refuseStartFor it may stay for startGrace.
-	// That happens once in a search, because a second restart looks like a slow retry.
+	// A proxy that has just restarted may have had a newer configuration than this node has, so it is
+	// refused too. It serves no traffic while it waits, so it is admitted after refuseStartFor, and is
+	// not disconnected during startGrace. Only the first restart in a search is refused, because the
+	// node cannot tell a second one from a slow retry.
 	refuseStartFor = 2 * time.Second
 	startGrace     = 5 * time.Second
 	// No new search begins while more than maxReturning proxies, and over a third of those sent away,

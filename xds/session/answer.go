@@ -120,10 +120,11 @@ func (s *Session) distrust(t *typeState, r *fsmpb.Rejection) {
 }
 
 // Distrust processes a rejection on an earlier stream that became known after this stream began. It
-// reports whether the session changed. A node that lags may learn of several, each with other names.
+// reports whether the session changed. A lagging node may learn of several rejections in turn, each
+// of which names different resources.
 func (s *Session) Distrust(r *fsmpb.Rejection) bool {
 	t := s.find(r.TypeUrl)
-	// After a NACK on this stream, only names that the stream does not know are news.
+	// After a NACK on this stream, an earlier one matters only if it names resources that the stream has not sent.
 	unknown := func(name string) bool { return t.sub.Wildcard && t.sent.Find(name) == nil }
 	if t == nil || t.rejected != nil && !slices.ContainsFunc(r.Resources, unknown) {
 		return false

@@ -302,7 +302,9 @@ func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) err
 		return nil
 	}
 	if f.awaitsFirstACK(p) {
-		f.groups = nil // tried before the repaired Gateway, a route could be held for its rejection
+		// Abandon the bisection. A route that was tried before the repaired Gateway would be blamed for
+		// the rejection of the old Gateway.
+		f.groups = nil
 		return nil
 	}
 	removals := !f.plan.documents.equal(f.base) || f.rolledBack && !f.base.equal(f.stored)
