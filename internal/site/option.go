@@ -37,7 +37,7 @@ type option struct {
 // options returns the options in the order in which they are written.
 func options() []option {
 	return []option{
-		basicAuthOption(), oidcOption(), oidcAllowOption(), allowOption(), forwardAuthOption(),
+		basicAuthOption(), hideCredentialsOption(), oidcOption(), oidcAllowOption(), allowOption(), forwardAuthOption(),
 		rateLimitOption(), healthCheckOption(), stickyOption(), compressOption(), maxBodyOption(), backendTLSOption(),
 	}
 }

@@ -33,6 +33,7 @@ func basicAuthOption() option {
 		write: func(p *Plan, to object) error {
 			if p.patch.BasicAuth == "" && p.patch.BasicAuthUser == nil {
 				delete(to, "basicAuth")
+				delete(get[object](to, settingsField), "basicAuth")
 				return nil
 			}
 			field := "basic_auth"
@@ -45,6 +46,30 @@ func basicAuthOption() option {
 			return p.useSecret(at(to, "basicAuth"), "users", Credential{
 				Field: field, Secret: p.after.secretName(usersSecret, p.change.Fleet), Key: credentials.PasswordsKey, Value: p.patch.BasicAuth,
 			})
+		},
+	}
+}
+
+// hideCredentialsOption keeps the password from a backend that would check it against its own accounts.
+func hideCredentialsOption() option {
+	return option{
+		fields: []string{"hide_credentials"}, kind: security, path: "basicAuth",
+		read: func(_ site, from object, to *wire.SiteSpec) {
+			to.HideCredentials = get[bool](from, settingsField, "basicAuth", "hideCredentials")
+		},
+		write: func(p *Plan, to object) error {
+			switch settings := get[object](to, settingsField, "basicAuth"); {
+			case !p.patch.HideCredentials:
+				delete(settings, "hideCredentials")
+				if len(settings) == 0 {
+					delete(get[object](to, settingsField), "basicAuth")
+				}
+			case to["basicAuth"] == nil:
+				return invalid("hide_credentials", "only a site with passwords (--basic-auth or --basic-auth-user) can hide them")
+			default:
+				at(at(to, settingsField), "basicAuth")["hideCredentials"] = true
+			}
+			return nil
 		},
 	}
 }

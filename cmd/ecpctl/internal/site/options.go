@@ -18,15 +18,16 @@ import (
 )
 
 // removable lists the values of --without.
-const removable = "basic-auth allow auth-url auth-signin forward-auth forward-auth-header oidc oidc-allow rate-limit " +
+const removable = "basic-auth hide-credentials allow auth-url auth-signin forward-auth forward-auth-header oidc oidc-allow rate-limit " +
 	"health-check sticky compress max-body backend-ca backend-insecure"
 
 // addOptionFlags adds the flags that become policies.
 func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
 	flags, s := cmd.Flags(), &f.spec
-	flags.StringVar(&f.basicAuth, "basic-auth", "", "require a password from the htpasswd `FILE`, which must have SHA hashes (htpasswd -s)")
+	flags.StringVar(&f.basicAuth, "basic-auth", "", "require a password from the htpasswd `FILE`, which must have apr1 or SHA hashes")
 	flags.StringSliceVar(&s.BasicAuthUser, "basic-auth-user", nil,
 		"require a password; repeat for each user's `NAME`. New users get a random password, and unlisted users are removed")
+	flags.BoolVar(&s.HideCredentials, "hide-credentials", false, "do not forward the password to the targets, which may have logins of their own")
 	flags.StringSliceVar(&s.Allow, "allow", nil, "admit only clients from the address or range `CIDR`; repeatable")
 	flags.StringVar(&s.AuthURL, "auth-url", "", "admit a request only if `URL` responds to its headers with 2xx, as in nginx, Caddy and Traefik")
 	flags.StringVar(&s.AuthSignin, "auth-signin", "", "redirect to this `URL` when --auth-url responds with 401")
