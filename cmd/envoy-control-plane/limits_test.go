@@ -36,7 +36,7 @@ var limitSections = []struct {
 	}},
 	{"Names, labels and messages", []string{
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
-		"api.maxCertificateNames", "internal/site.maxTargets",
+		"api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
 	}},
 	{"Gateway API documents", []string{
 		"internal/gateway/document.maxDocumentBytes", "internal/gateway/document.maxDocumentValues",

@@ -2,6 +2,7 @@ package site
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"net"
@@ -27,7 +28,7 @@ func (r rule) matchesAll() bool {
 // some requests only. A site that has not been edited has one.
 func (s site) backends() []objectRef {
 	route := s.own(s.id("HTTPRoute"))
-	if route == nil {
+	if route == nil || s.redirect("") != nil {
 		return nil
 	}
 	var main, all []objectRef
@@ -36,7 +37,7 @@ func (s site) backends() []objectRef {
 			if ref.Namespace == route.Metadata.Namespace {
 				ref.Namespace = ""
 			}
-			if !slices.Contains(all, ref) {
+			if !slices.Contains(all, ref) && !isPrefixRule(r.Name) {
 				all = append(all, ref)
 			}
 			if r.matchesAll() && !slices.Contains(main, ref) {
@@ -50,32 +51,56 @@ func (s site) backends() []objectRef {
 	return main
 }
 
-// ownService returns the site's Service if a reference names it, or else nil.
-func (s site) ownService(ref objectRef) *document {
-	if wire.DocumentID(ref.Kind, ref.Namespace, ref.Name) != s.id("Service") {
+// ownService returns the site's Service of a name if a reference names it, or else nil.
+func (s site) ownService(ref objectRef, name string) *document {
+	id := wire.DocumentID("Service", "", name)
+	if wire.DocumentID(ref.Kind, ref.Namespace, ref.Name) != id {
 		return nil
 	}
-	return s.own(s.id("Service"))
+	return s.own(id)
 }
 
 func (s site) readBackend(spec *wire.SiteSpec) {
-	refs := s.backends()
-	if len(refs) == 1 && refs[0] == s.tlsBackendRef() {
-		spec.Targets = backendAddresses(s.decode(s.id(backendKind)))
+	if refs := s.backends(); len(refs) == 1 {
+		spec.Targets, spec.Service = s.targetsOf(refs[0], s.name(""))
 	}
-	if len(refs) != 1 || refs[0].Kind != "Service" {
-		return
+}
+
+// targetsOf is the inverse of [Plan.writeService].
+func (s site) targetsOf(ref objectRef, document string) (targets []string, service string) {
+	if ref == (objectRef{Kind: backendKind, Name: document}) {
+		return backendAddresses(s.decode(wire.DocumentID(backendKind, "", document))), ""
 	}
-	service := s.ownService(refs[0])
-	if service == nil {
-		spec.Service = wire.ScopedName(refs[0].Namespace, refs[0].Name)
-		return
+	if ref.Kind != "Service" {
+		return nil, ""
 	}
-	settings, _ := kinds.ParseService(service.Metadata.Annotations) // the nodes report invalid ones
-	spec.Service = settings.Endpoints[int32(refs[0].Port)]
+	own := s.ownService(ref, document)
+	if own == nil {
+		return nil, wire.ScopedName(ref.Namespace, ref.Name)
+	}
+	settings, _ := kinds.ParseService(own.Metadata.Annotations) // the nodes report invalid ones
 	for _, a := range settings.Addresses {
-		spec.Targets = append(spec.Targets, net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))))
+		targets = append(targets, net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))))
 	}
+	return targets, settings.Endpoints[int32(ref.Port)]
+}
+
+// checkServices refuses the name of a service that is probably an address without its port.
+func (p *Plan) checkServices(ctx context.Context, t Tenant) error {
+	check := func(field, name string) error {
+		if IsServiceName(name) && looksLikeHost(name) && p.after.find(wire.DocumentID("Service", "", name)) == nil {
+			if exists, err := t.HasEndpoints(ctx, name); err == nil && !exists {
+				return invalid(field, "the target %s has no port, and no service has that name; add the port, as in %[1]s:8080", name)
+			}
+		}
+		return nil
+	}
+	err := check("service", p.patch.Service)
+	for _, item := range p.patch.Path {
+		_, target, _ := strings.Cut(item, "=")
+		err = cmp.Or(err, check("path", target))
+	}
+	return err
 }
 
 func (p *Plan) namesBackend() bool { return len(p.patch.Targets) > 0 || p.patch.Service != "" }
@@ -90,8 +115,11 @@ func (p *Plan) backendField() string {
 
 // writeBackend sets the site's targets or service, and creates its route if that is missing.
 func (p *Plan) writeBackend() error {
+	if p.after.redirect("") != nil {
+		return nil
+	}
 	var old wire.SiteSpec
-	p.before.readBackend(&old)
+	p.after.readBackend(&old)
 	if !p.namesBackend() {
 		if p.isNew || p.resets("targets") && old.Service == "" || p.resets("service") && old.Targets == nil {
 			return invalid("targets", "a site needs targets or a service")
@@ -101,23 +129,22 @@ func (p *Plan) writeBackend() error {
 	if old.Service == p.patch.Service && slices.Equal(old.Targets, p.patch.Targets) {
 		return nil
 	}
-	id, refs := p.after.id("HTTPRoute"), p.before.backends()
+	id, refs := p.after.id("HTTPRoute"), p.after.backends()
 	exists := p.before.own(id) != nil
 	if exists && len(refs) != 1 {
 		if err := p.edited(p.backendField(), "%s has %d backends instead of one", id, len(refs)); err != nil {
 			return err
 		}
 	}
-	ref, err := p.writeService(refs)
+	ref, err := p.writeService(p.after.name(""), p.patch.Targets, p.patch.Service, refs)
 	if err != nil {
 		return err
 	}
-	if exists {
-		p.moveRules(refs, ref)
-	} else if err := p.createRoute(id, p.mainListener(), p.newRule(ref)); err != nil {
-		return err
+	p.replacedBackend = true
+	if !exists {
+		return p.createRoute(id, p.mainListener(), p.newRule(ref))
 	}
-	p.removeUnusedBackends()
+	p.moveRules(refs, ref)
 	return nil
 }
 
@@ -144,14 +171,24 @@ func (p *Plan) moveRules(old []objectRef, to objectRef) {
 	}
 }
 
-// removeUnusedBackends removes the site's Service and Backend, unless a rule still needs them. The
+// removeUnusedBackends removes the site's replaced Services and Backends, unless a rule still needs them. The
 // Service would also hide a service that is named after the host.
-func (p *Plan) removeUnusedBackends() {
+func (p *Plan) removeUnusedBackends() error {
 	isUsed := func(id string) bool {
 		return slices.ContainsFunc([]string{p.after.id("HTTPRoute"), p.after.redirectID()}, func(route string) bool {
 			d := p.after.own(route)
 			return d != nil && len(d.referencesTo(id)) > 0
 		})
+	}
+	for _, prefix := range prefixes(p.before.rules(), isPathRule) {
+		for _, kind := range []string{"Service", backendKind} {
+			if id := wire.DocumentID(kind, "", p.after.pathBackend(prefix)); p.pathField() == "path" && !isUsed(id) {
+				p.remove(id)
+			}
+		}
+	}
+	if !p.replacedBackend {
+		return nil
 	}
 	if id := p.after.id("Service"); p.patch.Service == p.after.name("") || !isUsed(id) {
 		p.remove(id)
@@ -160,24 +197,25 @@ func (p *Plan) removeUnusedBackends() {
 		p.remove(id)
 		p.remove(p.after.id("ConfigMap"))
 	}
+	return nil
 }
 
-// writeService returns the reference to the site's backend. The site has a Service for addresses,
-// and for a service whose name a reference cannot have. old holds its backends so far.
-func (p *Plan) writeService(old []objectRef) (objectRef, error) {
-	id, name := p.after.id("Service"), p.patch.Service
-	if slices.ContainsFunc(p.patch.Targets, usesTLS) {
-		return p.after.tlsBackendRef(), p.writeEndpoints(wire.LabelExpose, p.after.id(backendKind), p.patch.Targets)
+// writeService returns the reference to targets or to a named service. The site has a document for
+// addresses, and for a service whose name a reference cannot have. old holds the references so far.
+func (p *Plan) writeService(document string, targets []string, name string, old []objectRef) (objectRef, error) {
+	id := wire.DocumentID("Service", "", document)
+	if slices.ContainsFunc(targets, usesTLS) {
+		return objectRef{Kind: backendKind, Name: document}, p.writeEndpoints(wire.LabelExpose, wire.DocumentID(backendKind, "", document), targets)
 	}
 	if name != "" && !strings.Contains(name, "/") {
 		return objectRef{Name: name, Port: p.servicePort(name)}, nil
 	}
-	ref := objectRef{Name: p.after.name(""), Port: defaultHTTPPort}
+	ref := objectRef{Name: document, Port: defaultHTTPPort}
 	if service := p.before.own(id); service == nil {
 		if err := p.create(id, object{"ports": []object{{"name": "http", "port": ref.Port}}}); err != nil {
 			return ref, err
 		}
-	} else if i := slices.IndexFunc(old, func(ref objectRef) bool { return p.before.ownService(ref) != nil }); i >= 0 {
+	} else if i := slices.IndexFunc(old, func(ref objectRef) bool { return p.before.ownService(ref, document) != nil }); i >= 0 {
 		ref.Port = old[i].Port
 	} else if len(service.Spec.Ports) > 0 {
 		ref.Port = service.Spec.Ports[0].Port
@@ -186,7 +224,7 @@ func (p *Plan) writeService(old []objectRef) (objectRef, error) {
 		name = fmt.Sprintf("%d=%s", ref.Port, name)
 	}
 	p.annotate(id, kinds.AnnotationEndpoints, name)
-	p.annotate(id, kinds.AnnotationAddresses, strings.Join(p.patch.Targets, ","))
+	p.annotate(id, kinds.AnnotationAddresses, strings.Join(targets, ","))
 	return ref, nil
 }
 
@@ -207,34 +245,37 @@ func (p *Plan) servicePort(name string) int {
 	return defaultHTTPPort
 }
 
-// replaceBackends makes a route use one backend wherever it used any of the old ones.
+// replaceBackends makes a route use one backend wherever it used any of the old ones. A path keeps its
+// backend even if that was also the site's.
 func replaceBackends(route object, old []objectRef, to objectRef) {
 	for _, r := range list(at(route, "spec"), "rules") {
-		refs := list(r, "backendRefs")
-		if len(refs) == 0 {
-			continue
+		if len(list(r, "backendRefs")) > 0 && !isPrefixRule(get[string](r, "name")) {
+			replaceInRule(r, old, to)
 		}
-		var kept []object
-		replaced := false
-		for _, ref := range refs {
-			switch isOld := slices.ContainsFunc(old, func(x objectRef) bool { return refersTo(ref, x) }); {
-			case !isOld:
-			case replaced:
-				continue
-			default:
-				replaced = true
-				for _, key := range []string{"group", "kind", "namespace", "port"} {
-					delete(ref, key)
-				}
-				maps.Copy(ref, to.backendRef())
-				if len(old) > 1 {
-					delete(ref, "weight") // it may be 0
-				}
-			}
-			kept = append(kept, ref)
-		}
-		r["backendRefs"] = kept
 	}
+}
+
+func replaceInRule(r object, old []objectRef, to objectRef) {
+	var kept []object
+	replaced := false
+	for _, ref := range list(r, "backendRefs") {
+		switch isOld := slices.ContainsFunc(old, func(x objectRef) bool { return refersTo(ref, x) }); {
+		case !isOld:
+		case replaced:
+			continue
+		default:
+			replaced = true
+			for _, key := range []string{"group", "kind", "namespace", "port"} {
+				delete(ref, key)
+			}
+			maps.Copy(ref, to.backendRef())
+			if len(old) > 1 {
+				delete(ref, "weight") // it may be 0
+			}
+		}
+		kept = append(kept, ref)
+	}
+	r["backendRefs"] = kept
 }
 
 // refersTo reports whether a backend reference in one of the site's routes equals x.

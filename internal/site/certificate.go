@@ -33,10 +33,8 @@ func (p *Plan) CheckReferences(ctx context.Context, t Tenant) error {
 	if p.patch == nil {
 		return nil
 	}
-	if name := p.patch.Service; looksLikeHost(name) && p.after.find(wire.DocumentID("Service", "", name)) == nil {
-		if exists, err := t.HasEndpoints(ctx, name); err == nil && !exists {
-			return invalid("service", "the target %s has no port, and no service has that name; add the port, as in %[1]s:8080", name)
-		}
+	if err := p.checkServices(ctx, t); err != nil {
+		return err
 	}
 	if p.tls == nil || p.tls.Mode != wire.TLSSecret {
 		return nil

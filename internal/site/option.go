@@ -42,12 +42,12 @@ func options() []option {
 	}
 }
 
-// OptionFields returns the JSON names of the fields that are stored in policies and Backends.
+// OptionFields returns the JSON names of the fields that only null removes.
 func OptionFields() (fields []string) {
 	for _, o := range options() {
 		fields = append(fields, o.fields...)
 	}
-	return fields
+	return append(fields, "path", "public", "redirect")
 }
 
 // NeedsPolicies reports whether a patch, which may be nil, needs Envoy Gateway's kinds.

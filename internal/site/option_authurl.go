@@ -47,7 +47,8 @@ func (p *Plan) warnOfProtectedURL(field, text, remedy string) {
 	if text == "" || err != nil {
 		return
 	}
-	if u, err := own.Parse(text); err == nil && strings.EqualFold(u.Host, own.Host) && !p.isShared(p.after.id("ListenerSet")) {
+	u, err := own.Parse(text)
+	if err == nil && strings.EqualFold(u.Host, own.Host) && !p.after.isPublic(u.EscapedPath()) && !p.isShared(p.after.id("ListenerSet")) {
 		p.warnings = append(p.warnings, wire.FieldError{
 			Path: field, Detail: "nobody can sign in, because " + u.EscapedPath() + " on this site requires a login itself; " + remedy,
 		})

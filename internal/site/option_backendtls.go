@@ -79,9 +79,6 @@ func (p *Plan) writeBackendTLS(to object) error {
 
 func usesTLS(target string) bool { return strings.HasPrefix(target, httpsPrefix) }
 
-// tlsBackendRef returns the reference to the Backend with the site's https:// targets.
-func (s site) tlsBackendRef() objectRef { return objectRef{Kind: backendKind, Name: s.name("")} }
-
 // backendAddresses returns the endpoints of a Backend, which may be nil, as targets.
 func backendAddresses(backend object) (targets []string) {
 	spec, prefix := get[object](backend, "spec"), ""

@@ -95,7 +95,7 @@ func (p *Plan) writeForwardAuth(to object) error {
 		return err
 	}
 	p.warnOfProtectedURL("auth_url", in.AuthURL, "use the server's own address")
-	p.warnOfProtectedURL("auth_signin", in.AuthSignin, "expose the sign-in pages as another site, or add a route with an empty SecurityPolicy")
+	p.warnOfProtectedURL("auth_signin", in.AuthSignin, "expose the sign-in pages as another site, or add them with --path and --public")
 	switch http := get[object](to, "extAuth", "http"); {
 	case http == nil && in.ForwardAuthHeader != nil:
 		return invalid("forward_auth", "only a site with forward authentication can copy headers")

@@ -66,6 +66,8 @@ func Normalize(patch *wire.SitePatch) (errs []wire.FieldError) {
 	if patch.TLS != nil {
 		normalizeTLS(patch.TLS, fail)
 	}
+	normalizePaths(patch, fail)
+	normalizeRedirect(patch, fail)
 	normalizeOptions(patch, fail)
 	return errs
 }

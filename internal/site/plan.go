@@ -64,6 +64,8 @@ type Plan struct {
 	edits         map[string][]byte
 	before, after site
 	isNew         bool
+	// replacedBackend means that the site has other targets or another service than before.
+	replacedBackend bool
 	// Unlike notices, warnings are about a setting that is probably a mistake.
 	notices, warnings []wire.FieldError
 
@@ -87,7 +89,9 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 	// Each step may read what the earlier ones have chosen or written.
 	steps := []func() error{
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
-		p.writeBind, p.writeAccessLog, p.writeBackend, p.writeTLS, p.writeForgedHeaders, p.writeOptions,
+		p.writeBind, p.writeAccessLog, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
+		p.writePaths, p.updatePublicRules, p.removeUnusedBackends, p.writePublicPolicy, p.writeOptions,
+		p.checkPublic, p.checkRedirectLoop,
 	}
 	if c.Patch == nil {
 		steps = []func() error{p.removeSite}

@@ -86,6 +86,13 @@ func (p *Plan) field(id, path string) string {
 	}
 	https := slices.IndexFunc(p.after.find(id).Spec.Listeners, func(l listener) bool { return l.Name == httpsListener })
 	switch {
+	case id == p.after.publicID():
+		return "public"
+	case kind == "HTTPRoute" && p.patch.Redirect != "":
+		return "redirect"
+	case kind == "HTTPRoute" && p.patch.Path != nil && !p.namesBackend(),
+		(kind == "Service" || kind == backendKind) && id != p.after.id(kind):
+		return "path"
 	case kind == "ConfigMap":
 		return "backend_ca"
 	case kind == backendKind:

@@ -27,6 +27,8 @@ func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
 	}
 	spec := &wire.SiteSpec{}
 	s.readBackend(spec)
+	s.readRedirect(spec)
+	s.readPaths(spec)
 	s.readPorts(spec)
 	s.readTLS(spec, managed)
 	s.readGateway(spec)

@@ -88,7 +88,7 @@ func (f *exposeFlags) validate(args []string) error {
 		return cli.Misuse("specify a hostname and its targets, as in: ecpctl expose shop.example.com 10.0.0.5:8080")
 	case f.remove && len(args) > 1:
 		return cli.Misuse("--delete removes the whole site and takes no targets; to remove a target, list the others without --delete")
-	case !f.remove && len(args) == 1 && (f.print || !f.namesSetting):
+	case !f.remove && len(args) == 1 && (f.print && f.spec.Redirect == "" || !f.namesSetting):
 		return cli.Misuse(specifyTargets)
 	}
 	return nil
@@ -123,8 +123,7 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 		return "", cli.Misuse("%q is an HTTPS URL, which contradicts --no-tls", arg)
 	case rest != "":
 		return "", cli.Misuse("%q has a path, but expose serves whole hostnames; "+
-			"to route by path, expose the hostname, then attach an HTTPRoute to the ListenerSet of that name, "+
-			"with sectionName: https (http with --no-tls) and the filter of the site's own route, which removes forged headers such as X-Real-IP", arg)
+			"to route by path, add --path PREFIX=TARGET", arg)
 	case port != "" && !f.remove:
 		return "", cli.Misuse("%q has a port; specify only the hostname, and use %s %s", arg, portFlag, port)
 	}

@@ -58,7 +58,9 @@ https://HOST:PORT, or the name of one service that has endpoints. WebSocket, HTT
 without further settings.
 
 Options such as --basic-auth-user, --allow and --rate-limit apply to all routes of the site. They keep
-their values until you give the flag again, or remove them with --without.
+their values until you give the flag again, or remove them with --without. --path sends a path to
+another backend, and --public exempts one from the login; both add to the earlier ones. A site with
+--redirect needs no targets.
 
 Run the command again to change the site. Without targets, it changes only the settings whose flags
 you give. With targets, it also selects an automatic certificate unless you give --secret or --no-tls.
@@ -75,7 +77,8 @@ for the certificate.`,
   ecpctl expose app.localhost 127.0.0.1:10080 --no-tls --bind 127.0.0.1 --http-port 10090
   ecpctl expose app.localhost --access-log stdout
   ecpctl expose app.localhost --basic-auth-user ann --allow 127.0.0.0/8 --rate-limit 100/s
-  ecpctl expose app.localhost --without basic-auth,allow
+  ecpctl expose app.localhost --path /api=127.0.0.1:10081 --public /webhooks
+  ecpctl expose app.localhost --without basic-auth,allow,path=/api
   ecpctl expose www.example.com web --secret edge-tls --print
   ecpctl expose app.localhost --delete`,
 	}
@@ -178,11 +181,23 @@ func (e *exposure) run(ctx context.Context) error {
 	if err := e.releaseCertificate(ctx); err != nil || e.DryRun || done.Spec == nil {
 		return err
 	}
-	backend := cmp.Or(strings.Join(done.Spec.Targets, ", "), cli.Prefixed("service ", done.Spec.Service), "the backends in its route")
-	e.Say("%s -> %s", done.URL, cli.Clean(backend))
+	e.sayRoutes()
 	err = e.followCertificate(ctx)
 	e.sayNextSteps(ctx)
 	return err
+}
+
+// sayRoutes prints where the site's requests go.
+func (e *exposure) sayRoutes() {
+	spec, origin := e.Result.Spec, strings.TrimSuffix(e.Result.URL, "/")
+	backend := cmp.Or(strings.Join(spec.Targets, ", "), cli.Prefixed("service ", spec.Service), cli.Prefixed("redirect to ", spec.Redirect))
+	e.Say("%s -> %s", e.Result.URL, cli.Clean(cmp.Or(backend, "the backends in its route")))
+	for _, item := range spec.Path {
+		e.Say("%s%s", origin, cli.Clean(strings.NewReplacer("=", " -> ", ",", ", ").Replace(item)))
+	}
+	for _, prefix := range spec.Public {
+		e.Say("%s%s is public", origin, cli.Clean(prefix))
+	}
 }
 
 // send has a node make the change.

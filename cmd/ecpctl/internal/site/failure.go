@@ -71,6 +71,9 @@ func explainRefusal(err error) error {
 
 // explainFailure prints the steps that a failed change has completed, and adds what to do.
 func (e *exposure) explainFailure(err error) error {
+	if cli.Unsupported(err, site.OptionFields()...) {
+		return cli.NeedsUpgrade(err)
+	}
 	hint := ""
 	if problem, ok := errors.AsType[*client.Error](err); ok {
 		problem.Errors = slices.DeleteFunc(problem.Errors, func(f wire.FieldError) bool {

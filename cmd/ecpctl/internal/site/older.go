@@ -27,7 +27,7 @@ func (e *exposure) changeOnOlderNodes(ctx context.Context) error {
 		return cli.NeedsUpgrade(errors.New("the nodes do not support --access-log"))
 	}
 	if site.NeedsPolicies(e.Patch) {
-		return cli.NeedsUpgrade(errors.New("the nodes do not support policies or https:// targets"))
+		return cli.NeedsUpgrade(errors.New("the nodes do not support policies or https:// targets, nor paths and redirects"))
 	}
 	certificate, err := tenant{e.c}.Certificate(ctx, e.Host)
 	if err != nil {

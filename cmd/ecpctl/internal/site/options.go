@@ -19,7 +19,7 @@ import (
 
 // removable lists the values of --without.
 const removable = "basic-auth hide-credentials allow auth-url auth-signin forward-auth forward-auth-header oidc oidc-allow rate-limit " +
-	"health-check sticky compress max-body backend-ca backend-insecure"
+	"health-check sticky compress max-body backend-ca backend-insecure path public redirect"
 
 // addOptionFlags adds the flags that become policies.
 func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
@@ -45,7 +45,11 @@ func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
 	flags.StringVar(&s.MaxBody, "max-body", "", "buffer request bodies, and refuse those larger than `SIZE`, such as 10MB")
 	flags.StringVar(&f.backendCA, "backend-ca", "", "verify https:// targets with the PEM certificates in `FILE` (default: the proxy's system CAs)")
 	flags.BoolVar(&s.BackendInsecure, "backend-insecure", false, "do not verify the certificates of https:// targets")
-	flags.StringSliceVar(&f.without, "without", nil, "remove a `LIST` of options: "+strings.ReplaceAll(removable, " ", ", "))
+	flags.StringArrayVar(&s.Path, "path", nil, "send a path and those below it to other targets, as `PREFIX=TARGET`; repeatable, and keeps other paths")
+	flags.StringSliceVar(&s.Public, "public", nil, "require no login under the path `PREFIX`; repeatable, and keeps other public paths")
+	flags.StringVar(&s.Redirect, "redirect", "", "redirect requests to `URL` with their path and query, instead of forwarding them to targets")
+	flags.StringSliceVar(&f.without, "without", nil,
+		"remove a `LIST` of options: "+strings.ReplaceAll(removable, " ", ", ")+"; path=PREFIX and public=PREFIX remove one prefix")
 	cli.CompleteFlag(cmd, "without", cli.OneOf(removable))
 }
 
@@ -75,6 +79,7 @@ func (f *exposeFlags) readOptions(flags *pflag.FlagSet) error {
 			f.reset = append(f.reset, field)
 		}
 	}
+	f.signPaths()
 	for _, name := range f.without {
 		if !slices.Contains(strings.Fields(removable), name) {
 			return cli.Misuse("--without takes %s, not %q", strings.ReplaceAll(removable, " ", ", "), name)
@@ -108,6 +113,22 @@ func (f *exposeFlags) readOptions(flags *pflag.FlagSet) error {
 		*file = string(content)
 	}
 	return nil
+}
+
+// signPaths makes the flags change only the prefixes that they name.
+func (f *exposeFlags) signPaths() {
+	for name, items := range map[string]*[]string{"path": &f.spec.Path, "public": &f.spec.Public} {
+		for i, item := range *items {
+			(*items)[i] = site.AddItem + item
+		}
+		f.without = slices.DeleteFunc(f.without, func(item string) bool {
+			prefix, found := strings.CutPrefix(item, name+"=")
+			if found {
+				*items = append(*items, site.RemoveItem+prefix)
+			}
+			return found
+		})
+	}
 }
 
 // discover adds the endpoints of an OIDC issuer, which may be empty, to a patch. Nodes never fetch them.

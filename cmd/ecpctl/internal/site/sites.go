@@ -161,7 +161,7 @@ func printSiteRows(t *cli.Table, all *wire.Sites) {
 	hosts := map[string][]string{}
 	for _, s := range all.Items {
 		t.Row(slices.Concat([]any{s.Host, s.Fleet}, trafficCells(&s.Traffic), []any{
-			backendAddresses(s.Backends, 2), certificateLife(s.Certificate), strings.Join(s.Protection, ","), trafficDetail(&s.Traffic),
+			siteBackends(&s, 2), certificateLife(s.Certificate), strings.Join(s.Protection, ","), trafficDetail(&s.Traffic),
 		})...)
 		if text := s.Traffic.Partial; text != "" {
 			if hosts[text] = append(hosts[text], s.Host); len(hosts[text]) == 1 {
@@ -191,9 +191,12 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	t.Row("Fleet:", s.Fleet)
 	t.Row("Source:", s.Source)
 	t.Row("URLs:", strings.Join(s.URLs, " "))
-	t.Row("Backends:", backendAddresses(s.Backends, 10))
+	t.Row("Backends:", siteBackends(s, 10))
 	t.Row("Certificate:", certificate)
 	t.Row("Protection:", strings.Join(s.Protection, ","))
+	if s.Spec != nil && s.Spec.Public != nil {
+		t.Row("Public:", strings.Join(s.Spec.Public, " "))
+	}
 	for _, id := range s.Policies {
 		t.Row("Policy:", id)
 	}
@@ -269,6 +272,15 @@ func trafficDetail(x *wire.SiteTraffic) cli.Advice {
 		text += " (partial)"
 	}
 	return cli.Advice(strings.TrimSpace(text))
+}
+
+// siteBackends returns the first addresses of a site's backends, and its redirect.
+func siteBackends(s *wire.Site, limit int) string {
+	addresses := backendAddresses(s.Backends, limit)
+	if s.Spec == nil || s.Spec.Redirect == "" {
+		return addresses
+	}
+	return "redirect to " + s.Spec.Redirect + cli.Prefixed(", ", addresses)
 }
 
 // backendAddresses returns the first addresses of some backends, and counts the rest.
