@@ -61,6 +61,8 @@ func (g *generator) policyFilters(t *routeTable, uses *usage) (filters []*hcmv3.
 	filters = append(filters, g.digestFilters(t)...)
 	filters = append(filters, g.disabledFilter(routepolicy.RateLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
 
+	filters = append(filters, g.stickyFilter())
+
 	// Raw filters see responses before they are compressed.
 	filters = append(filters, g.rawFilters(t, uses)...)
 
@@ -220,6 +222,11 @@ func (g *generator) policyRoutes(l *listener, x *rule, br branch, e *routev3.Rou
 	}
 	if rp.invalid != "" {
 		return routes
+	}
+	for _, s := range rp.settings {
+		if s.split != nil {
+			routes = s.split(g, routes)
+		}
 	}
 	return guard(routes, rp, br.filters.raw)
 }

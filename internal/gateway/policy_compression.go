@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 
@@ -13,35 +14,64 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // compression handles both compressor and compression, which exclude each other.
-func (*builder) compression(_ *policy, spec *policyapi.BackendTrafficPolicySpec) *setting {
-	enabled, names := map[string]proto.Message{}, []string{}
+func (b *builder) compression(p *policy, spec *policyapi.BackendTrafficPolicySpec) *setting {
+	var names []string
 	for _, c := range slices.Concat(spec.Compressor, spec.Compression) {
-		name := strings.ToLower(c.Type)
-		enabled[fsm.GeneratedPrefix+name], names = nil, append(names, name)
+		names = append(names, strings.ToLower(c.Type))
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return &setting{
-		name: "compression", summary: "responses compressed with " + strings.Join(names, " or "),
-		filters: func(*generator, *routeTable) map[string]proto.Message { return enabled },
+	field := "compressor"
+	if len(spec.Compressor) == 0 {
+		field = "compression"
 	}
+	b.usesNewer(specOf(p.id).field(field), lint.WeakETag)
+	s := &setting{name: "compression", summary: "responses compressed with " + strings.Join(names, " or ")}
+	s.filters = func(g *generator, _ *routeTable) map[string]proto.Message {
+		enabled, first := map[string]proto.Message{}, fsm.GeneratedPrefix+names[0]
+		for _, name := range names {
+			enabled[fsm.GeneratedPrefix+name] = nil
+		}
+		if len(enabled) > 1 {
+			delete(enabled, first)
+			enabled[routepolicy.FirstEncodingFilter] = &compressorv3.CompressorPerRoute{Override: &compressorv3.CompressorPerRoute_Overrides{
+				Overrides: &compressorv3.CompressorOverrides{CompressorLibrary: g.compressorLibrary(first)},
+			}}
+		}
+		return enabled
+	}
+	return s
 }
 
-// compressionFilters returns a disabled filter for each encoding.
-func (g *generator) compressionFilters() []*hcmv3.HttpFilter {
-	filter := func(name string, library proto.Message) *hcmv3.HttpFilter {
-		return g.disabledFilter(name, &compressorv3.Compressor{
-			CompressorLibrary: &corev3.TypedExtensionConfig{Name: strings.TrimPrefix(name, fsm.GeneratedPrefix), TypedConfig: g.pack(library)},
-		})
+// compressionFilters returns a disabled filter for each encoding, and one that wins when a client
+// accepts several equally. Each route gives that one the library of its first encoding.
+func (g *generator) compressionFilters() (filters []*hcmv3.HttpFilter) {
+	for _, name := range []string{routepolicy.ZstdFilter, routepolicy.BrotliFilter, routepolicy.GzipFilter, routepolicy.FirstEncodingFilter} {
+		filters = append(filters, g.disabledFilter(name, &compressorv3.Compressor{
+			CompressorLibrary: g.compressorLibrary(name), ChooseFirst: name == routepolicy.FirstEncodingFilter,
+			ResponseDirectionConfig: &compressorv3.Compressor_ResponseDirectionConfig{
+				UncompressibleResponseCodes: []uint32{http.StatusPartialContent}, // Content-Range counts the original bytes
+				WeakenEtagOnCompress:        true,
+			},
+		}))
 	}
-	return []*hcmv3.HttpFilter{
-		filter(routepolicy.ZstdFilter, &zstdv3.Zstd{}), filter(routepolicy.BrotliFilter, &brotliv3.Brotli{}),
-		filter(routepolicy.GzipFilter, &gzipv3.Gzip{}),
+	return filters
+}
+
+func (g *generator) compressorLibrary(filter string) *corev3.TypedExtensionConfig {
+	var library proto.Message = &gzipv3.Gzip{}
+	switch filter {
+	case routepolicy.ZstdFilter:
+		library = &zstdv3.Zstd{}
+	case routepolicy.BrotliFilter:
+		library = &brotliv3.Brotli{}
 	}
+	return &corev3.TypedExtensionConfig{Name: strings.TrimPrefix(filter, fsm.GeneratedPrefix), TypedConfig: g.pack(library)}
 }

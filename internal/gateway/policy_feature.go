@@ -68,6 +68,8 @@ type setting struct {
 	// policy and field are set by [buildSettings].
 	policy *policy
 	field  string
+	// extended means that the field is in the annotation instead of the spec.
+	extended bool
 
 	// filters returns the per-route configuration of HTTP filters by their names. A nil value only enables
 	// a filter. It runs once per table, and may generate resources. The route cache compares the result.
@@ -77,6 +79,8 @@ type setting struct {
 	// route edits a complete route, whose slices and match other routes share. Its effect is cached, so it
 	// may depend only on the documents of the policy and the route.
 	route func(g *generator, e *routev3.Route, x *rule)
+	// split may add routes after all settings have edited them. Its effect is cached too.
+	split func(g *generator, routes []*routev3.Route) []*routev3.Route
 	// cluster edits a complete cluster, also for a TCPRoute or TLSRoute. A policy with this hook gets its
 	// own clusters.
 	cluster func(g *generator, c *clusterv3.Cluster, be *backend)
@@ -111,6 +115,23 @@ func (b *builder) addBackendTrafficPolicy(id string, object *document.BackendTra
 	p.merges = object.Spec.MergeType != ""
 	buildSettings(b, p, &object.Spec, b.trafficFeatures())
 	b.checkRateLimitSettings(p, object.Spec.RateLimit)
+	p.addExtended("bodyLimit", b.streamingLimit(p, &object.Spec))
+	p.addExtended("stickyEndpoint", stickyEndpoint(p))
+}
+
+// addExtended adds a setting, which may be nil, that only the policy's annotation configures.
+func (p *policy) addExtended(field string, s *setting) {
+	if s != nil {
+		s.policy, s.field, s.extended = p, field, true
+		p.settings = append(p.settings, s)
+	}
+}
+
+func (s *setting) location() Location {
+	if s.extended {
+		return settingsAt(s.policy.id)
+	}
+	return specOf(s.policy.id).field(s.field)
 }
 
 // buildSettings calls the feature of each field that is set. It starts from the fields, so that one

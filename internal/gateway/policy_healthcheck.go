@@ -85,7 +85,11 @@ func httpHealthCheck(spec *policyapi.HTTPHealthCheck, be *backend, hostname stri
 		check.CodecClientType = typev3.CodecClientType_HTTP2
 	}
 	for _, status := range spec.ExpectedStatuses {
-		check.ExpectedStatuses = append(check.ExpectedStatuses, &typev3.Int64Range{Start: status, End: status + 1})
+		if n := len(check.ExpectedStatuses); n > 0 && check.ExpectedStatuses[n-1].End == status {
+			check.ExpectedStatuses[n-1].End++
+		} else {
+			check.ExpectedStatuses = append(check.ExpectedStatuses, &typev3.Int64Range{Start: status, End: status + 1})
+		}
 	}
 	return check
 }

@@ -142,7 +142,7 @@ func (b *builder) checkMerge(own, inherited *policy) {
 	for _, s := range own.settings {
 		for _, other := range inherited.settings {
 			if s.name == other.name || s.excludes(other) || other.excludes(s) {
-				b.rejectField(own, specOf(own.id).field(s.field),
+				b.rejectField(own, s.location(),
 					"%s cannot be merged with the %s of %s; remove one of them, or mergeType", s.field, other.field, inherited.id)
 			}
 		}

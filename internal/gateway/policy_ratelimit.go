@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	"k8s.io/utils/ptr"
 
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
@@ -40,6 +41,7 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 		EnableXRatelimitHeaders:         ratelimitv3.XRateLimitHeadersRFCVersion_DRAFT_VERSION_03,
 		AlwaysConsumeDefaultTokenBucket: wrapperspb.Bool(false), MaxDynamicDescriptors: wrapperspb.UInt32(maxRateLimitClients),
 	}
+	b.setRetryAfter(at, config, spec.RateLimit.Local.Rules)
 	early := proto.CloneOf(config) // the rules that count before logins
 	var summaries, distinct []string
 	for i, r := range spec.RateLimit.Local.Rules {
@@ -75,6 +77,21 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 	return &setting{
 		name: policyapi.FeatureRateLimit, summary: strings.Join(summaries, "; "),
 		filters: func(*generator, *routeTable) map[string]proto.Message { return filters },
+	}
+}
+
+// setRetryAfter tells refused clients the time in which they regain a request. Every Envoy can send a
+// fixed time, but if the rules differ, it depends on the rule that has refused the request.
+func (b *builder) setRetryAfter(at Location, config *localratelimitv3.LocalRateLimit, rules []policyapi.RateLimitRule) {
+	seconds := func(r policyapi.RateLimitRule) int {
+		return int(math.Ceil(float64(tokenBucket(r.Limit).FillInterval.Seconds) / float64(max(r.Limit.Requests, 1))))
+	}
+	wait := seconds(rules[0])
+	if slices.ContainsFunc(rules, func(r policyapi.RateLimitRule) bool { return seconds(r) != wait }) {
+		config.EnableRetryAfterHeader = true
+		b.usesNewer(at, lint.RetryAfter)
+	} else {
+		config.ResponseHeadersToAdd = replaceHeader("retry-after", strconv.Itoa(wait))
 	}
 }
 

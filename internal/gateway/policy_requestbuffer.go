@@ -47,18 +47,25 @@ func bufferUpTo(size int64) proto.Message {
 // Content-Length instead: first as the client has declared it, and then as the buffer filter has set it.
 func limitAfterLogin(limit int64) map[string]proto.Message {
 	const held = 2 * (retryBufferBytes + clientStreamWindow) // with a margin
-	refuse := unavailableFilter()
-	refuse.Abort.ErrorType = &faultv3.FaultAbort_HttpStatus{HttpStatus: http.StatusRequestEntityTooLarge}
-	refuse.Headers = []*routev3.HeaderMatcher{{
-		Name:                 "content-length",
-		HeaderMatchSpecifier: &routev3.HeaderMatcher_RangeMatch{RangeMatch: &typev3.Int64Range{Start: limit + 1, End: math.MaxInt64}},
-	}}
+	refuse := refuseLongerThan(limit)
 	return map[string]proto.Message{
 		routepolicy.DeclaredSizeFilter: refuse, routepolicy.BodyLimitFilter: bufferUpTo(2 * max(limit, held)), routepolicy.BufferedSizeFilter: refuse,
 	}
 }
 
-// tooLargeReply gives the refusals of [limitAfterLogin] the body of Envoy's own, instead of "fault filter abort".
+// refuseLongerThan configures a fault filter. It inverts the allowed range, since a length can overflow
+// int64. A request without the header still does not match.
+func refuseLongerThan(limit int64) proto.Message {
+	refuse := unavailableFilter()
+	refuse.Abort.ErrorType = &faultv3.FaultAbort_HttpStatus{HttpStatus: http.StatusRequestEntityTooLarge}
+	refuse.Headers = []*routev3.HeaderMatcher{{
+		Name: "content-length", InvertMatch: true,
+		HeaderMatchSpecifier: &routev3.HeaderMatcher_RangeMatch{RangeMatch: &typev3.Int64Range{End: limit + 1}},
+	}}
+	return refuse
+}
+
+// tooLargeReply gives the refusals of [refuseLongerThan] the body of Envoy's own, instead of "fault filter abort".
 func (g *generator) tooLargeReply() *hcmv3.LocalReplyConfig {
 	status := &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusRequestEntityTooLarge}}
 	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Body: inline("Payload Too Large"), Filter: allOf(
@@ -86,8 +93,9 @@ func (g *generator) bodyLimit() proto.Message {
 			&xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_SafeRegex{SafeRegex: regex}})
 	}
 	upgrade := andPredicate(header("upgrade", ".+"), header(":method", "GET"))
+	skip := orPredicate(upgrade, g.limitedWithoutBuffer())
 	return &matchingv3.ExtensionWithMatcher{
 		ExtensionConfig: &corev3.TypedExtensionConfig{Name: "buffer", TypedConfig: g.pack(&bufferv3.Buffer{MaxRequestBytes: wrapperspb.UInt32(1)})},
-		XdsMatcher:      firstMatch(&matcherCase{Predicate: upgrade, OnMatch: g.onMatch("action", &actionv3.SkipFilter{})}),
+		XdsMatcher:      firstMatch(&matcherCase{Predicate: skip, OnMatch: g.onMatch("action", &actionv3.SkipFilter{})}),
 	}
 }

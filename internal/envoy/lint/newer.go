@@ -16,10 +16,10 @@ type Newer string
 
 // The newer settings.
 const (
-	Realm          Newer = "realm"
 	CookieChunking Newer = "token_cookie_chunking"
 	BodySizeLimit  Newer = "body_size_limit"
 	WeakETag       Newer = "weaken_etag_on_compress"
+	RetryAfter     Newer = "enable_retry_after_header"
 )
 
 // availability has the first Envoy release with a setting, and completes the sentence "An older proxy".
@@ -29,10 +29,10 @@ type availability struct{ since, otherwise string }
 // versions have the setting.
 func newerSettings() map[Newer]availability {
 	return map[Newer]availability{
-		Realm:          {"1.40", "makes browsers ask for the password more than once"},
 		CookieChunking: {"1.40", "cannot sign in users whose tokens exceed about 3 KB"},
 		BodySizeLimit:  {"1.40", "buffers request bodies that have no Content-Length in order to limit them"},
 		WeakETag:       {"1.38", "removes the ETag of the responses that it compresses"},
+		RetryAfter:     {"1.40", "omits Retry-After if the rules of a rate limit have different rates"},
 	}
 }
 

@@ -25,6 +25,9 @@ const (
 	ZstdFilter          = fsm.GeneratedPrefix + "zstd"
 	BrotliFilter        = fsm.GeneratedPrefix + "brotli"
 	GzipFilter          = fsm.GeneratedPrefix + "gzip"
+	FirstEncodingFilter = fsm.GeneratedPrefix + "first-encoding"
+	StickyFilter        = fsm.GeneratedPrefix + "sticky"
+	StreamedSizeFilter  = fsm.GeneratedPrefix + "streamed-size" // in clusters, whose metadata then has this key
 )
 
 // CredentialsSuffix follows the name of a route configuration in that of its credentials filter.
@@ -36,7 +39,7 @@ func IsFilter(name string) bool {
 	switch name {
 	case LateHeadersFilter, ErrorPagesFilter, StripHeadersFilter, ExtAuthFilter, OIDCFilter, SelectorFilter,
 		AddressFilter, ClientLimitFilter, DeclaredSizeFilter, BufferedSizeFilter, DigestFilter,
-		BodyLimitFilter, AuthorizationFilter, RateLimitFilter, ZstdFilter, BrotliFilter, GzipFilter:
+		BodyLimitFilter, AuthorizationFilter, RateLimitFilter, ZstdFilter, BrotliFilter, GzipFilter, FirstEncodingFilter, StickyFilter:
 		return true
 	}
 	return strings.HasPrefix(name, fsm.GeneratedPrefix) && strings.HasSuffix(name, CredentialsSuffix)

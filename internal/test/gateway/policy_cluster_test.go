@@ -71,7 +71,7 @@ func (policies) HealthCheck() []scenario {
 		},
 		documents: httpGateway +
 			trafficTo("checked", "http", "healthCheck: {active: {type: HTTP, "+timing+
-				", http: {path: /healthz, hostname: check.test, expectedStatuses: [200, 204]}}}") +
+				", http: {path: /healthz, hostname: check.test, expectedStatuses: [200, 203, 204]}}}") +
 			trafficTo("checked", "default", "healthCheck: {active: {type: HTTP, "+timing+", http: {path: /healthz, expectedStatuses: [204]}}}") +
 			trafficTo("sick", "alone", "healthCheck: {active: {type: HTTP, http: {path: /healthz}}}") +
 			trafficTo("closed", "tcp", "retry: {numRetries: 0}\nhealthCheck: {active: {type: TCP, tcp: {}, "+timing+"}}") +

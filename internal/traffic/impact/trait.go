@@ -53,7 +53,7 @@ func filterTrait(name, typeURL string) trait {
 		return trait{Protection, "login"}
 	case routepolicy.DeclaredSizeFilter, routepolicy.BodyLimitFilter, routepolicy.BufferedSizeFilter:
 		return trait{Protection, "body limit"}
-	case routepolicy.ZstdFilter, routepolicy.BrotliFilter, routepolicy.GzipFilter:
+	case routepolicy.ZstdFilter, routepolicy.BrotliFilter, routepolicy.GzipFilter, routepolicy.FirstEncodingFilter:
 		return trait{Other, "compression"}
 	}
 	switch {
