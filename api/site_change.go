@@ -236,7 +236,7 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 		}
 	}
 	if plan.OrdersCertificate() {
-		if err := plan.OrderCertificate(c.ctx, x.tenant); err != nil {
+		if err := x.orderCertificate(st, plan); err != nil {
 			return nil, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -69,16 +70,20 @@ func TestExpose(t *testing.T) {
 	}
 
 	site := exposedSite{t, "https://shop.example.com:" + strconv.Itoa(ports[1])}
-	for _, host := range []string{"shop.example.com", long, "blog.example.com"} {
-		testkit.Eventually(t, "Pebble's certificate for "+host, func() error {
+	wantIssuer := func(host, issuer string) {
+		t.Helper()
+		testkit.Eventually(t, "the certificate of "+host, func() error {
 			resp, err := site.client(true).Get(strings.Replace(site.url, "shop.example.com", host, 1))
 			if err != nil {
 				return err
 			}
 			defer resp.Body.Close()
 			leaf := resp.TLS.PeerCertificates[0]
-			return errors.Join(leaf.VerifyHostname(host), says("Pebble")(leaf.Issuer.CommonName), says("HTTP/2.0 200")(resp.Proto+" "+resp.Status))
+			return errors.Join(leaf.VerifyHostname(host), says(issuer)(leaf.Issuer.CommonName), says("HTTP/2.0 200")(resp.Proto+" "+resp.Status))
 		})
+	}
+	for _, host := range []string{"shop.example.com", long, "blog.example.com"} {
+		wantIssuer(host, "Pebble")
 	}
 	for range 8 { // each connection goes to either Envoy
 		site.wantRedirect(ports[0])
@@ -100,6 +105,19 @@ func TestExpose(t *testing.T) {
 	}
 	second.Close()
 	site.wantNoFailures()
+
+	// An uploaded certificate is served for as long as the CA is unreachable.
+	cert, key := certificate(t, "uploaded", func(x *x509.Certificate) { x.DNSNames = []string{"*.example.com"} })
+	c.ecpctl(0, "", "secrets", "put", "uploaded", "--cert", cert, "--key", key)
+	c.ecpctl(0, "", "issuers", "put", "untrusted", "--accept-terms")
+	expose("own.example.com", "--secret", "uploaded", wait)
+	expose("own.example.com", "--issuer", "untrusted")
+	expose("shop.example.com", wait) // changes nothing, and waits for the proxies
+	wantIssuer("own.example.com", "uploaded")
+	c.ecpctl(0, "", "certificates", "put", "own.example.com", "--issuer", "pebble", wait)
+	wantIssuer("own.example.com", "Pebble")
+	c.ecpctl(0, "", "expose", "own.example.com", "--delete", wait)
+	c.ecpctl(0, "", "issuers", "delete", "untrusted")
 
 	secret := c.ecpctl(0, "", "secrets", "history", "blog.example.com")
 	c.ecpctl(0, "", "expose", "blog.example.com", "--delete", wait)
