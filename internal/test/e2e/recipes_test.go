@@ -96,6 +96,7 @@ func (s *site) startRecipeServers() (provider *strings.Replacer, exports string)
 		s.t.Cleanup(func() { _ = server.Stop(s.t.Context()) }) // the context has ended, so this closes it
 		return "http://" + server.Addr
 	}
+	startRateLimitService(s.t, "127.0.0.1:10088")
 	serve("127.0.0.1:10089", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	serve("127.0.0.1:4180", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Cookie") != "_oauth2_proxy=valid" {
