@@ -35,7 +35,7 @@ func (g *generator) addListener(p *port) {
 	socket := socketAddress(kinds.Address{Host: p.gateway.Bind.String(), Port: p.boundPort()})
 	socket.GetSocketAddress().Ipv4Compat = p.gateway.Bind.Is6() && p.gateway.Bind.IsUnspecified()
 	out, uses := &listenerv3.Listener{Name: p.resourceName(), Address: socket}, newUsage(p.gateway.id)
-	quic := &quicListener{}
+	quic := quicGroups{}
 	if p.transport == "udp" {
 		filter := g.udpProxy(p.first, uses)
 		if filter == nil {
@@ -72,7 +72,7 @@ func (g *generator) listenerFilter(name string, config proto.Message) *listenerv
 	return &listenerv3.ListenerFilter{Name: name, ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: g.pack(config)}}
 }
 
-func (g *generator) filterChains(p *port, uses *usage, quic *quicListener) (chains []*listenerv3.FilterChain) {
+func (g *generator) filterChains(p *port, uses *usage, quic quicGroups) (chains []*listenerv3.FilterChain) {
 	if p.first.Protocol == gatewayv1.HTTPProtocolType {
 		return []*listenerv3.FilterChain{g.httpChain(p.serving[0], g.addHTTPRoutes(p), uses)}
 	}
@@ -87,9 +87,9 @@ func (g *generator) filterChains(p *port, uses *usage, quic *quicListener) (chai
 		switch {
 		case g.err != nil:
 		case l.Protocol == gatewayv1.HTTPSProtocolType:
-			routes := g.addHTTPSRoutes(l, nested[l.hostname])
+			routes := g.addHTTPSRoutes(p.resourceName()+"/"+l.hostname, nested, l)
 			chains = append(chains, g.httpChain(l, routes, uses))
-			g.addQUICChain(quic, l, routes)
+			g.groupForQUIC(quic, routes)
 		case l.Protocol == gatewayv1.TLSProtocolType:
 			chains = append(chains, g.tlsChains(l, uses)...)
 		default:

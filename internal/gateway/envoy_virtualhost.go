@@ -90,27 +90,30 @@ func (g *generator) addHTTPRoutes(p *port) *routeTable {
 	return g.addRouteTable(t)
 }
 
-// addHTTPSRoutes generates the route configuration of an HTTPS listener. nested are the hostnames of
-// the more specific listeners that its hostname covers.
+// addHTTPSRoutes generates the route configuration of some HTTPS listeners of a port. nested is the
+// result of [port.nestedHostnames].
 //
 // Browsers reuse an HTTP/2 connection for every name in its certificate. A request for another
 // listener gets 421, which makes the client open a new connection.
-func (g *generator) addHTTPSRoutes(l *listener, nested []string) *routeTable {
-	t := g.newRouteTable(l, l.port.resourceName()+"/"+l.hostname)
-	for _, hostname := range l.hostnames() {
-		g.addVirtualHost(t, l, hostname, nil)
-	}
-	others := slices.Clone(nested)
-	if len(l.port.serving) <= maxListedListeners {
-		for _, other := range l.port.serving {
-			if !covers(l.hostname, other.hostname) {
-				others = append(others, other.hostname)
-			}
+func (g *generator) addHTTPSRoutes(name string, nested map[string][]string, listeners ...*listener) *routeTable {
+	t, own := g.newRouteTable(listeners[0], name), map[string]bool{}
+	var others []string
+	for _, l := range listeners {
+		for _, hostname := range l.hostnames() {
+			g.addVirtualHost(t, l, hostname, nil)
 		}
-	} else if l.hostname != anyHost {
+		own[l.hostname], others = true, append(others, nested[l.hostname]...)
+	}
+	if serving := t.listener.port.serving; len(serving) <= maxListedListeners {
+		for _, other := range serving {
+			others = append(others, other.hostname)
+		}
+	} else {
 		others = append(others, anyHost)
 	}
-	if slices.Sort(others); len(others) > 0 {
+	slices.Sort(others)
+	others = slices.DeleteFunc(slices.Compact(others), func(hostname string) bool { return own[hostname] })
+	if len(others) > 0 {
 		misdirected := &routev3.VirtualHost{Name: fsm.GeneratedPrefix + "misdirected", Domains: others, Routes: []*routev3.Route{{
 			Name: "misdirected", Match: prefixMatch("/"), Action: respond(http.StatusMisdirectedRequest),
 		}}}
