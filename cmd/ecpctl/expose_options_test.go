@@ -48,7 +48,7 @@ func TestExposeOptions(t *testing.T) {
 		"--allow 10.0.0.0/33":                          "--allow must be",
 		"--without login":                              "--without takes",
 		"--without basic-auth --basic-auth-user cy":    "not both",
-		"--max-body 4GiB":                              "below 4GiB",
+		"--max-body 1.5GB":                             "a whole size",
 		"--oidc-client-id wiki":                        "needs an issuer",
 		"--backend-insecure":                           "only https:// targets",
 	} {

@@ -42,7 +42,7 @@ func TestPoliciesDoNotOverrideOptionsSilently(t *testing.T) {
 	x.applyStrictly(policy, "BackendTrafficPolicy", upgrades+merge).exits(cli.ExitDone)
 	shows("[basic_auth rate_limit] [ann] 5/s 1MB")
 
-	x.applyStrictly(policy, "BackendTrafficPolicy", upgrades).exits(cli.ExitFailed).complains("rateLimit", "requestBuffer")
+	x.applyStrictly(policy, "BackendTrafficPolicy", upgrades).exits(cli.ExitFailed).complains("rateLimit", "bodyLimit")
 	apply("BackendTrafficPolicy", upgrades)
 	shows("[basic_auth] [ann]")
 	apply("SecurityPolicy", route)

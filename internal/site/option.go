@@ -38,7 +38,7 @@ type option struct {
 func options() []option {
 	return []option{
 		basicAuthOption(), hideCredentialsOption(), oidcOption(), oidcAllowOption(), allowOption(), forwardAuthOption(),
-		rateLimitOption(), healthCheckOption(), stickyOption(), compressOption(), maxBodyOption(), backendTLSOption(),
+		rateLimitOption(), healthCheckOption(), stickyOption(), stickyTargetOption(), compressOption(), maxBodyOption(), backendTLSOption(),
 	}
 }
 

@@ -31,6 +31,13 @@ func healthCheckOption() option {
 				active["http"] = object{"hostname": strings.Replace(p.after.host, "*", "www", 1)}
 			}
 			active["type"], at(active, "http")["path"] = "HTTP", p.patch.HealthCheck
+			if check := at(active, "http"); check["expectedStatuses"] == nil { // the default is only 200
+				successes := make([]int, 100)
+				for i := range successes {
+					successes[i] = 200 + i
+				}
+				check["expectedStatuses"] = successes
+			}
 			delete(active, "tcp")
 			return nil
 		},

@@ -1,25 +1,29 @@
 package site
 
 import (
+	"cmp"
 	"math"
 	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// maxBodyOption refuses larger request bodies.
+// maxBodyOption refuses larger request bodies. A site from before [fsm.LevelApplications] keeps its
+// requestBuffer until the option is set again.
 func maxBodyOption() option {
 	return option{
 		fields: []string{"max_body"}, kind: traffic, path: "requestBuffer",
 		normalize: func(patch *wire.SitePatch, fail failFunc) {
-			if patch.MaxBody != "" && quantityOf(patch.MaxBody) == "" {
-				fail("max_body", "must be a whole size below 4GiB, such as 10MB or 512KiB, not %.40q", patch.MaxBody)
+			if patch.MaxBody != "" && quantityOf(patch.MaxBody).Bytes() == 0 {
+				fail("max_body", "must be a whole size, such as 512KiB, 200MB or 10GB, not %.40q", patch.MaxBody)
 			}
 		},
 		read: func(_ site, from object, to *wire.SiteSpec) {
-			switch limit := get[any](from, "requestBuffer", "limit").(type) {
+			switch limit := cmp.Or(get[any](from, settingsField, "bodyLimit"), get[any](from, "requestBuffer", "limit")).(type) {
 			case string:
 				to.MaxBody = strings.Replace(limit, "k", "K", 1) + "B"
 			case float64:
@@ -27,31 +31,29 @@ func maxBodyOption() option {
 			}
 		},
 		write: func(p *Plan, to object) error {
-			if at(to, "requestBuffer")["limit"] = quantityOf(p.patch.MaxBody); p.patch.MaxBody == "" {
+			limit := quantityOf(p.patch.MaxBody)
+			if limit == "" || !p.change.Lacks(fsm.LevelApplications) {
 				delete(to, "requestBuffer")
+				return writeTrafficSetting(to, "max_body", "bodyLimit", limit)
 			}
+			if limit.Bytes() > math.MaxUint32 {
+				return invalid("max_body", "must be below 4GiB until you run `ecpctl cluster finalize`")
+			}
+			p.notice("max_body", "proxies still buffer request bodies; set the limit again after `ecpctl cluster finalize`")
+			at(to, "requestBuffer")["limit"] = limit
 			return nil
 		},
 	}
 }
 
-var byteSize = regexp.MustCompile(`^([1-9][0-9]{0,9}) ?((?:[kmg]i?)?)b?$`)
+var byteSize = regexp.MustCompile(`^([1-9][0-9]{0,14}) ?((?:[kmg]i?)?)b?$`)
 
-// quantityOf returns a size in the notation of Kubernetes, or "" if it is invalid or too large for
-// Envoy.
-func quantityOf(size string) string {
+// quantityOf returns a size in the notation of Kubernetes, or "" if it is invalid.
+func quantityOf(size string) policyapi.Quantity {
 	m := byteSize.FindStringSubmatch(strings.ToLower(size))
 	if m == nil {
 		return ""
 	}
-	unit := map[string]struct {
-		suffix string
-		bytes  float64
-	}{
-		"": {"", 1}, "k": {"k", 1e3}, "m": {"M", 1e6}, "g": {"G", 1e9}, "ki": {"Ki", 1 << 10}, "mi": {"Mi", 1 << 20}, "gi": {"Gi", 1 << 30},
-	}[m[2]]
-	if n, _ := strconv.ParseFloat(m[1], 64); n*unit.bytes > math.MaxUint32 {
-		return ""
-	}
-	return m[1] + unit.suffix
+	units := map[string]string{"k": "k", "m": "M", "g": "G", "ki": "Ki", "mi": "Mi", "gi": "Gi"}
+	return policyapi.Quantity(m[1] + units[m[2]])
 }

@@ -23,6 +23,20 @@ func (s site) optionSpec(kind string) object {
 	return spec
 }
 
+// writeTrafficSetting stores the value of a patch's field as a setting. The zero value removes it.
+func writeTrafficSetting[T comparable](spec object, field, name string, value T) error {
+	var zero T
+	switch _, unreadable := spec[settingsField].(string); {
+	case value == zero:
+		delete(get[object](spec, settingsField), name)
+	case unreadable:
+		return invalid(field, "the annotation %s of the site's %s is not a JSON object; correct it first", settingsField, traffic)
+	default:
+		at(spec, settingsField)[name] = value
+	}
+	return nil
+}
+
 // takeSettings removes the settings from a result of optionSpec, and returns the annotation or "".
 func takeSettings(spec object) string {
 	defer delete(spec, settingsField)

@@ -4,6 +4,7 @@ package routepolicy
 
 import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -28,6 +29,11 @@ type Feature struct{ Policy, Summary string }
 // IsUnavailable is a cheaper way to get [Description.Unavailable].
 func IsUnavailable(metadata *corev3.Metadata) bool {
 	return metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()[policyapi.MetadataUnavailable].GetBoolValue()
+}
+
+// IsUpgradeCopy reports whether a route repeats the next one in order to exempt upgrades from a body limit.
+func IsUpgradeCopy(route *routev3.Route) bool {
+	return route.GetTypedPerFilterConfig()[StreamedSizeFilter] != nil
 }
 
 // Of reads a route's metadata, which may be nil.

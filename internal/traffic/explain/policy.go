@@ -20,14 +20,14 @@ func isGuard(f *listenerv3.Filter) bool {
 }
 
 // assumeNewConnection removes the conditions that fail only on a connection that is older than the
-// route's filters. It reports false for the route that answers on such a connection.
+// route's filters. It reports false for the route that answers on such a connection, and for a copy.
 func assumeNewConnection(route *routev3.Route) bool {
 	if m := route.GetMatch(); m != nil {
 		m.FilterState = slices.DeleteFunc(m.FilterState, func(s *matcherv3.FilterStateMatcher) bool {
 			return s.GetKey() == policyapi.PolicyFiltersState || s.GetKey() == policyapi.RawFiltersState
 		})
 	}
-	return !routepolicy.IsUnavailable(route.GetMetadata())
+	return !routepolicy.IsUnavailable(route.GetMetadata()) && !routepolicy.IsUpgradeCopy(route)
 }
 
 // describePolicies adds the policies of the route that matches, with their features in the order of their names.

@@ -11,6 +11,7 @@ import (
 	upstreamhttpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // cluster is a cluster without its name, which changes with a generated backend's port or protocol.
@@ -53,8 +54,16 @@ func (x *index) cluster(name string) *cluster {
 	}
 	for key, config := range c.TypedExtensionProtocolOptions {
 		var options upstreamhttpv3.HttpProtocolOptions
-		if config.UnmarshalTo(&options) == nil && options.HttpFilters == nil && options.HeaderValidationConfig == nil {
-			t[fieldTrait("http_protocol_options")] = encode(config)
+		if config.UnmarshalTo(&options) != nil {
+			continue
+		}
+		// A body limit is not part of the protocol. The second filter is always the codec.
+		if f := options.HttpFilters; len(f) == 2 && f[0].Name == routepolicy.StreamedSizeFilter {
+			t.addFilter(routepolicy.BodyLimitFilter, "", encode(f[0])+encode(c.Metadata))
+			options.HttpFilters, c.Metadata = nil, nil
+		}
+		if options.HttpFilters == nil && options.HeaderValidationConfig == nil {
+			t[fieldTrait("http_protocol_options")] = encode(&options)
 			delete(c.TypedExtensionProtocolOptions, key)
 		}
 	}

@@ -41,6 +41,11 @@ func TestExposedSites(t *testing.T) {
 		{"https host", https, `a.test targets: ["https://app:80"]`, "a.test / [BP] backend https://10.0.0.5:80 -> https://app:80; backend TLS changed", ""},
 		{"verification", https + ", backend_insecure: true", https, "a.test / [PS] backend verification changed; backend TLS changed", "verification"},
 		{"health check", "", `a.test health_check: /up`, "a.test / [L] health check changed; load balancing added", ""},
+		{"body limit", "", `a.test max_body: 1MB`, "a.test / [S] body limit added", "body limit"},
+		{
+			"target with options", "a.test max_body: 1MB, sticky_target: true", `a.test max_body: 1MB, sticky_target: true, targets: ["10.0.0.6:80"]`,
+			"a.test / [B] backend 10.0.0.5:80 -> 10.0.0.6:80", "",
+		},
 		{"listener port", "", `a.test http_port: 81`, "a.test / [O] removed from port 80; added on port 81: backend 10.0.0.5:80", "removes"},
 		{"allow list", "", `a.test allow: [10.0.0.0/8]`, "a.test / [S] allow list added", "allow list of a.test"},
 		{"rate limit", `a.test rate_limit: 9/s`, `a.test rate_limit: 1/s`, "a.test / [S] rate limit changed", "rate limit"},

@@ -88,7 +88,7 @@ func (x *index) newRule(h *host, hostName string, routes []*routev3.Route) *rule
 	literal := slices.ContainsFunc(routes, func(e *routev3.Route) bool { return e.GetMatch().GetSafeRegex() == nil })
 	for _, e := range routes {
 		// A route's twin for old connections, and the other spellings of its path, follow from that route.
-		if generated && (routepolicy.IsUnavailable(e.Metadata) || literal && e.Match.GetSafeRegex() != nil) {
+		if generated && (routepolicy.IsUnavailable(e.Metadata) || routepolicy.IsUpgradeCopy(e) || literal && e.Match.GetSafeRegex() != nil) {
 			continue
 		}
 		policies := routepolicy.Of(e.Metadata)

@@ -1,0 +1,47 @@
+package site
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+func TestMaxBodyStreamsOnceItIsSetAgain(t *testing.T) {
+	f := newFleet(t)
+	beforeFinalize := func(size string) (*Plan, error) {
+		patch := &wire.SitePatch{SiteSpec: wire.SiteSpec{MaxBody: size}}
+		return (&Change{Host: "a.test", Level: fsm.LevelApplications - 1, Patch: patch}).Plan(f.stored)
+	}
+	if _, err := beforeFinalize("4GiB"); err == nil || !strings.Contains(err.Error(), "finalize") {
+		t.Errorf("a limit that no buffer can have gives %v", err)
+	}
+	p, err := beforeFinalize("200MB")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range p.Documents {
+		f.stored[d.ID] = d.JSON
+	}
+	f.patch(`{"compress":true}`)
+	f.has(trafficID, `"requestBuffer":{"limit":"200M"}`, "!bodyLimit")
+	f.hasSpec(plainSpec + `,"compress":true,"max_body":"200MB"}`)
+
+	f.patch(`{"max_body":"10GB"}`, "compress")
+	f.has(trafficID, `{\"bodyLimit\":\"10G\"}`, "!requestBuffer")
+	f.hasSpec(plainSpec + `,"max_body":"10GB"}`)
+	f.patch(`{"sticky_target":true}`, "max_body")
+	f.hasSpec(plainSpec + `,"sticky_target":true}`)
+	f.patch(`{}`, "sticky_target")
+	f.has(trafficID, "!Policy")
+}
+
+func TestHealthCheckAcceptsEverySuccess(t *testing.T) {
+	f := newFleet(t)
+	f.patch(`{"health_check":"/a"}`)
+	f.has(trafficID, `"expectedStatuses":[200,201,202,203,204,`, "299]")
+	f.edit(trafficID, "299]", "401]")
+	f.patch(`{"health_check":"/b"}`)
+	f.has(trafficID, "401]")
+}
