@@ -89,6 +89,7 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 	}
 	if routes.policyFilters {
 		manager.LocalReplyConfig = g.tooLargeReply()
+		manager.LocalReplyConfig.Mappers = append(manager.LocalReplyConfig.Mappers, g.passwordPrompt())
 	}
 	g.configureClients(manager, l)
 	serverName := anyHost

@@ -106,6 +106,7 @@ func (s *setting) restricts() bool {
 func (b *builder) addSecurityPolicy(id string, object *document.SecurityPolicy) {
 	p := b.newPolicy(id, object, &object.Spec.Targets)
 	p.access, p.merges = true, object.Spec.MergeType != ""
+	b.checkBasicAuthSettings(p, object.Spec.BasicAuth)
 	b.checkAuthURL(p, object.Spec.ExtAuth)
 	buildSettings(b, p, &object.Spec, b.securityFeatures())
 }

@@ -18,7 +18,8 @@ const SettingsMarker = AnnotationSettings
 
 // SecuritySettings is the value of [AnnotationSettings] on a SecurityPolicy.
 type SecuritySettings struct {
-	ExtAuth *ExtAuthSettings `json:"extAuth,omitzero"`
+	BasicAuth BasicAuthSettings `json:"basicAuth,omitzero"`
+	ExtAuth   *ExtAuthSettings  `json:"extAuth,omitzero"`
 }
 
 // TrafficSettings is the value of [AnnotationSettings] on a BackendTrafficPolicy.
@@ -36,6 +37,14 @@ type RateLimitSettings struct {
 	BeforeLogin bool `json:"beforeLogin,omitzero"`
 	// IPv6Prefix is the length of the prefix that identifies an IPv6 client. The default is 128.
 	IPv6Prefix uint32 `json:"ipv6Prefix,omitzero"`
+}
+
+// BasicAuthSettings applies to the basicAuth of the same policy.
+type BasicAuthSettings struct {
+	// Realm is sent in WWW-Authenticate. The default depends on the name of the secret.
+	Realm string `json:"realm,omitzero"`
+	// HideCredentials removes the Authorization header before a request is forwarded.
+	HideCredentials bool `json:"hideCredentials,omitzero"`
 }
 
 // ExtAuthSettings makes an HTTP authorization server use the protocol of nginx, Caddy and Traefik.

@@ -82,8 +82,8 @@ target: prompt
 responseOverride: [{match: {statusCodes: [{type: Range, range: {start: 400, end: 499}}]}, response: {body: {inline: sorry}}}]`,
 		await: []call{{url: "http://prompt.test/", header: basicLogin("ann", "one"), want: "a"}},
 		calls: []call{
-			{url: "http://prompt.test/", want: "401", gotHeader: headers{`WWW-Authenticate: Basic realm="http://prompt.test/"`}},
-			{url: "http://prompt.test/page", want: "401", gotHeader: headers{`WWW-Authenticate: Basic realm="http://prompt.test/page"`}},
+			{url: "http://prompt.test/", want: "401", gotHeader: headers{`WWW-Authenticate: Basic realm="Restricted 34e8f6f5"`}},
+			{url: "http://prompt.test/page", want: "401", gotHeader: headers{`WWW-Authenticate: Basic realm="Restricted 34e8f6f5"`}},
 			{url: "http://prompt.test/", header: basicLogin("ann", "one", "Test-Fail: 401 1"), want: "401", gotBody: "sorry"},
 		},
 		then: func(t *testing.T, f *fleet) { f.logged(t, "prompt.test", wire.CauseBackendStatus, "") },
