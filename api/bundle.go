@@ -251,6 +251,7 @@ func (s *Server) addSecret(c *call, b *bundle, name string, raw []byte, restrict
 		return notes, nil
 	}
 	notices, errs := s.checkCertificate(b.tenant, name, plain)
+	errs = append(errs, s.checkPasswords(plain)...)
 	if errs != nil {
 		clear(plain)
 		return errs, nil

@@ -153,6 +153,7 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 		return nil, refuseAll(notes)
 	}
 	notices, errs := s.checkCertificate(tenant, name, plain)
+	errs = append(errs, s.checkPasswords(plain)...)
 	if errs != nil {
 		clear(plain)
 		return nil, refuseAll(errs)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -94,16 +93,15 @@ func (s *Server) usersIn(x *fsmpb.Secret, fleet string) ([]credentials.User, err
 	if x == nil || s.deps.Secrets == nil || !fsm.Serves(x, fleet) {
 		return nil, nil
 	}
-	secret := &tlsv3.Secret{}
+	var file []byte
 	plain, err := s.deps.Secrets.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed())
 	if err == nil {
-		err = proto.Unmarshal(plain, secret)
+		file, err = passwordFile(plain)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the users in secret %s: %w", x.GetName(), err)
 	}
-	file := secret.GetGenericSecret().GetSecrets()[credentials.PasswordsKey]
-	users, _ := credentials.ParseUsers(append([]byte(file.GetInlineString()), file.GetInlineBytes()...)) // proxies get only these
+	users, _ := credentials.ParseUsers(file) // proxies get only these
 	return users, nil
 }
 

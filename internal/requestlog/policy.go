@@ -94,6 +94,7 @@ func (s *sites) blamePolicy(e *trafficpb.Request) {
 	}
 	_, oidc := p.Features[policyapi.FeatureOIDC]
 	_, pages := p.Features[policyapi.FeatureErrorPages]
+	_, passwords := p.Features[policyapi.FeatureBasicAuth]
 	switch direct := e.Details == "direct_response"; {
 	case direct && p.Invalid != "":
 		unavailable(`the route's access policy is invalid; "ecpctl get documents" says why`)
@@ -104,11 +105,23 @@ func (s *sites) blamePolicy(e *trafficpb.Request) {
 	case oidc && e.Cause == wire.CauseOther && e.Status == http.StatusUnauthorized:
 		// The details are free text, which may quote the callback's query.
 		e.Cause, e.Reason, e.Details = wire.CauseOIDC, reasonOIDC, ""
+	case passwords && e.Details == "lua_response":
+		explainPasswordScript(e)
 	case pages && e.Cause == wire.CauseOther:
 		p.explainErrorPage(e)
 	}
 	if feature, ok := p.Features[featureOf(e.Cause)]; ok {
 		e.Policy = feature.Policy
+	}
+}
+
+// explainPasswordScript infers a refusal from its status, since all scripts have the same details.
+func explainPasswordScript(e *trafficpb.Request) {
+	switch e.Status {
+	case http.StatusUnauthorized:
+		e.Cause, e.Reason = wire.CauseBasicAuth, "the user name or password is missing or wrong"
+	case http.StatusTooManyRequests:
+		e.Cause, e.Reason = wire.CauseBasicAuth, "too many apr1 passwords had to be checked in one second"
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -79,10 +80,18 @@ func isLine(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// User is an entry of an htpasswd file. Hash includes the prefix {SHA}.
+// User is an entry of an htpasswd file. Hash includes the prefix {SHA} or $apr1$.
 type User struct{ Name, Hash string }
 
 const hashPrefix = "{SHA}"
+
+// APR1Prefix starts the salted MD5 hashes that htpasswd writes by default.
+const APR1Prefix = "$apr1$"
+
+var apr1Hash = regexp.MustCompile(`^\$apr1\$[ -#%-~]{0,8}\$[./0-9A-Za-z]{22}$`)
+
+// HasAPR1 reports whether the user has an apr1 hash, which Envoy's own filter cannot check.
+func (u User) HasAPR1() bool { return strings.HasPrefix(u.Hash, APR1Prefix) }
 
 // NewUser returns the entry for a password.
 func NewUser(name, password string) (User, error) {
@@ -97,9 +106,10 @@ func isUserName(name string) bool {
 	return name != "" && name[0] != '#' && name == Value([]byte(name)) && isLine(name) && !strings.Contains(name, ":")
 }
 
-// ParseUsers returns the entries of an htpasswd file that Envoy accepts, and an error about the
-// first line that it would reject. Of several entries for one user, the first counts.
+// ParseUsers returns the entries of an htpasswd file that proxies can check, and an error about the
+// first other line. Of several entries for one user, the first counts.
 func ParseUsers(file []byte) (users []User, err error) {
+	const remedy = "; set the password again with `htpasswd FILE USER` for apr1, or with `htpasswd -s`"
 	seen, number := map[string]int{}, 0
 	for line := range strings.Lines(string(file)) {
 		number++
@@ -108,14 +118,17 @@ func ParseUsers(file []byte) (users []User, err error) {
 			continue
 		}
 		name, hash, found := strings.Cut(line, ":")
+		hash, _, _ = strings.Cut(hash, ":") // a comment may follow
 		var problem string
 		switch {
-		case !isLine(line):
+		case !isLine(name + hash):
 			problem = "is not UTF-8 text"
 		case !found || !isUserName(name):
-			problem = "is not of the form USER:HASH; create the file with `htpasswd -s`"
-		case !isHash(hash):
-			problem = "has no valid {SHA} hash, the only kind that Envoy supports; set a new password with `htpasswd -s`"
+			problem = "is not of the form USER:HASH; create the file with `htpasswd`"
+		case strings.HasPrefix(hash, "$2"):
+			problem = "has no valid {SHA} hash or apr1 hash: it uses bcrypt, which would stall a proxy's other requests" + remedy
+		case !isSHA(hash) && !apr1Hash.MatchString(hash):
+			problem = "has no valid {SHA} hash or apr1 hash" + remedy
 		case seen[name] > 0:
 			problem = fmt.Sprintf("repeats the user of line %d", seen[name])
 		default:
@@ -128,7 +141,18 @@ func ParseUsers(file []byte) (users []User, err error) {
 	return users, err
 }
 
-func isHash(hash string) bool {
+// IsPlainSHA reports whether all entries of an htpasswd file have a {SHA} hash and no comment.
+func IsPlainSHA(file []byte) bool {
+	for line := range strings.Lines(string(file)) {
+		name, hash, found := strings.Cut(Value([]byte(line)), ":")
+		if found && isUserName(name) && !isSHA(hash) {
+			return false
+		}
+	}
+	return true
+}
+
+func isSHA(hash string) bool {
 	encoded, found := strings.CutPrefix(hash, hashPrefix)
 	sum, err := base64.StdEncoding.DecodeString(encoded)
 	return found && err == nil && len(sum) == sha1.Size

@@ -9,10 +9,14 @@ import (
 
 const hash = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=" // of "password"
 
+const apr1 = "$apr1$salt$0123456789abcdefghijkl"
+
 func TestParseUsers(t *testing.T) {
 	for _, c := range []struct{ file, users, err string }{
 		{"\ufeff# staff\r\n\r\nann:" + hash + " \r\nbob:" + hash, "ann bob", ""},
-		{"ann:$2y$05$hunter2\nbob:" + hash, "bob", "line 1 has no valid {SHA} hash"},
+		{"ann:$2y$05$hunter2\nbob:" + hash, "bob", "line 1 has no valid {SHA} hash or apr1 hash: it uses bcrypt"},
+		{"ann:" + apr1 + "\nbob:" + hash + ":Bob:\tM\xfcller\ncy:" + apr1 + ":", "ann bob cy", ""},
+		{"ann:" + apr1 + "x\nbob:$apr1$hunter2\ncy:" + strings.Replace(apr1, "salt", "123456789", 1), "", "line 1 has no valid"},
 		{"\nann:{SHA}hunter2", "", "line 2 has no valid {SHA} hash"},
 		{"hunter2", "", "line 1 is not of the form USER:HASH"},
 		{":" + hash, "", "line 1 is not of the form USER:HASH"},
@@ -53,13 +57,17 @@ func TestAPIKey(t *testing.T) {
 
 func FuzzParseUsers(f *testing.F) {
 	f.Add([]byte("\ufeff# staff\r\nann:" + hash + "\r\nann:" + hash + "\nbob:$2y$"))
+	f.Add([]byte("ann:" + apr1 + ":Ann"))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		users, _ := ParseUsers(file)
 		if again, err := ParseUsers(FormatUsers(users)); err != nil || !slices.Equal(again, users) {
 			t.Fatalf("%q became %q, %v", users, again, err)
 		}
 		for _, u := range users {
-			if len(u.Hash) != len(hash) {
+			if u.HasAPR1() && IsPlainSHA(file) {
+				t.Fatalf("%q was overlooked", u.Hash)
+			}
+			if !u.HasAPR1() && len(u.Hash) != len(hash) {
 				t.Fatalf("Envoy would reject the length of %q", u.Hash)
 			}
 		}

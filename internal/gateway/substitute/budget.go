@@ -1,6 +1,7 @@
 package substitute
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"math"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
 
 // maxInsertedBytes is the size of the passwords and API keys in one revision, counted once for each
@@ -28,7 +30,21 @@ type insertion struct {
 	size             int
 }
 
-func findInsertions(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret) (found []insertion) {
+// insertedSize includes the script that a file with apr1 hashes needs.
+func (c Credentials) insertedSize(x *fsmpb.Secret) int {
+	if slices.Contains(x.GetInfo().GetKeys(), credentials.PasswordsKey) {
+		if plain, _ := c.Open(x); bytes.Contains(plain, []byte(":"+credentials.APR1Prefix)) {
+			return len(x.GetSealed()) + len(passwordScript)
+		}
+	}
+	return len(x.GetSealed())
+}
+
+func (c Credentials) findInsertions(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret) (found []insertion) {
+	sizes := map[string]int{}
+	for name, x := range secrets {
+		sizes[name] = c.insertedSize(x)
+	}
 	editFilters(r.GetBody(), func(policy string, filter *corev3.TypedExtensionConfig) {
 		x := insertion{resource: r.GetName(), policy: policy}
 		for _, name := range secretsOf(filter) {

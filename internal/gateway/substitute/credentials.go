@@ -9,7 +9,6 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	matchingv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/matching/v3"
 	apikeyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/api_key_auth/v3"
-	basicauthv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/basic_auth/v3"
 	compositev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/composite/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
@@ -58,7 +57,7 @@ func (c Credentials) Fill(rev *fsm.Revision) (out []Filled) {
 		}
 		t := template{Resource: r, secrets: secrets, insertions: c.Known[filledVersion(r, secrets, nil)].insertions}
 		if t.insertions == nil {
-			t.insertions = findInsertions(r, secrets)
+			t.insertions = c.findInsertions(r, secrets)
 		}
 		all = append(all, t)
 	}
@@ -128,7 +127,7 @@ func (c Credentials) fill(t template, omitted map[string]bool) Filled {
 		for _, name := range names {
 			used = append(used, values[name])
 		}
-		edit(filter.GetTypedConfig(), func(f *basicauthv3.BasicAuth) { insertUsers(f, used) })
+		insertUsers(filter.GetTypedConfig(), used)
 		edit(filter.GetTypedConfig(), func(f *apikeyv3.ApiKeyAuth) { insertKeys(f, used) })
 	})
 	out.Version = filledVersion(r, secrets, omitted)
@@ -174,18 +173,7 @@ func (k keyed) value(key string) []byte {
 	return append([]byte(k[key].GetInlineString()), k[key].GetInlineBytes()...)
 }
 
-// insertUsers and insertKeys skip the entries that Envoy would reject: after a NACK, it would keep
-// revoked credentials.
-func insertUsers(filter *basicauthv3.BasicAuth, secrets []keyed) {
-	var file []byte
-	for _, secret := range secrets {
-		file = append(append(file, secret.value(credentials.PasswordsKey)...), '\n')
-	}
-	if users, _ := credentials.ParseUsers(file); len(users) > 0 {
-		filter.Users = &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: credentials.FormatUsers(users)}}
-	}
-}
-
+// insertKeys skips the entries that Envoy would reject: after a NACK, it would keep revoked credentials.
 func insertKeys(filter *apikeyv3.ApiKeyAuth, secrets []keyed) {
 	filter.Credentials = nil
 	seen := map[string]bool{}

@@ -18,7 +18,7 @@ func TestSecretsBeyondTheLimitAreLeftOut(t *testing.T) {
 		return plain, err == nil
 	}}
 	stored, secrets := substitutetest.APIKeyFilter(), map[string]*fsmpb.Secret{"keys": {Sealed: make([]byte, 100)}}
-	x := template{stored, secrets, findInsertions(stored, secrets)}
+	x := template{stored, secrets, c.findInsertions(stored, secrets)}
 	within := func(budget int) Filled {
 		return c.fill(x, overBudget(fsm.NewRevision(&fsmpb.Revision{}, nil), []template{x}, budget)[stored.Name])
 	}
@@ -28,6 +28,16 @@ func TestSecretsBeyondTheLimitAreLeftOut(t *testing.T) {
 	}
 	if !beyond.Truncated || !bytes.Equal(beyond.Body, stored.Body) || beyond.Version == fits.Version {
 		t.Errorf("beyond the limit: %v", beyond)
+	}
+}
+
+func TestScriptCountsTowardsTheLimit(t *testing.T) {
+	c := Credentials{Open: func(x *fsmpb.Secret) ([]byte, bool) { return x.GetSealed(), true }}
+	for file, extra := range map[string]int{"ann:{SHA}x": 0, "ann:$apr1$x": len(passwordScript)} {
+		x := &fsmpb.Secret{Sealed: []byte(file), Info: &fsmpb.SecretInfo{Keys: []string{".htpasswd"}}}
+		if got := c.insertedSize(x); got != len(file)+extra {
+			t.Errorf("%s counts as %d bytes", file, got)
+		}
 	}
 }
 
