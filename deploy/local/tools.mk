@@ -47,6 +47,7 @@ KUBELET          := $(TOOLS)/kubelet/$(call checksum,deploy/local/kubelet.txt)/b
 CONTAINERD       := $(TOOLS)/containerd/$(call checksum,deploy/local/containerd.txt)
 TRAEFIK          := $(TOOLS)/traefik/$(call checksum,deploy/local/traefik.txt)/bin/traefik
 CADDY            := $(TOOLS)/caddy/$(call checksum,deploy/local/caddy.txt)/bin/caddy
+GITEA            := $(TOOLS)/gitea/$(call checksum,deploy/local/gitea.txt)/bin/gitea
 OAUTH2_PROXY     := $(TOOLS)/oauth2-proxy/$(call checksum,deploy/local/oauth2-proxy.txt)/bin/oauth2-proxy
 NODEJS           := $(TOOLS)/node/$(call checksum,api/console/node-requirements.txt)
 OIDC_PROVIDER    := $(TOOLS)/oidc-provider/$(call checksum,deploy/local/oidc/package-lock.json)
@@ -108,6 +109,10 @@ oidc-provider: $(OIDC_PROVIDER)/node_modules/.package-lock.json ## Install an OI
 .PHONY: keycloak
 keycloak: $(KEYCLOAK) ## Install Keycloak for tests and print its directory; needs Maven
 	@echo $(KEYCLOAK)
+
+.PHONY: gitea
+gitea: $(GITEA) ## Install Gitea for tests and print its path
+	@echo $(GITEA)
 
 .PHONY: oauth2-proxy
 oauth2-proxy: $(OAUTH2_PROXY) ## Install oauth2-proxy for tests and print its path
@@ -257,6 +262,9 @@ $(CONTAINERD): | deploy/local/containerd.txt
 
 $(CADDY): | deploy/local/caddy.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
+
+$(GITEA): | deploy/local/gitea.txt
+	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $| >&2
 
 $(OAUTH2_PROXY): | deploy/local/oauth2-proxy.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
