@@ -1024,7 +1024,7 @@ paths:
         encrypted before it is stored. Secrets are live data: proxies whose fleet references the secret receive it immediately. A
         private key must match its certificate. Errors never quote the body.
 
-        Policies use the inline values in `generic_secret.secrets`: `.htpasswd` with `{SHA}` hashes; `client-secret` and
+        Policies use the inline values in `generic_secret.secrets`: `.htpasswd` with apr1 or `{SHA}` hashes; `client-secret` and
         `client-id`; or one key per API client. The key names and the value of `client-id` are not confidential.
 
         If the body has `for`, it is instead a credential that the control plane presents to the server at that address:
@@ -3057,7 +3057,7 @@ components:
         max_body: {type: string, nullable: true, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, nullable: true, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}
         backend_insecure: {type: boolean, nullable: true, description: 'Do not verify `https://` targets'}
-        basic_auth: {type: string, nullable: true, writeOnly: true, description: 'The content of an htpasswd file with `{SHA}` hashes, instead of `basic_auth_user`. It is stored as a secret of the fleet'}
+        basic_auth: {type: string, nullable: true, writeOnly: true, description: 'The content of an htpasswd file with apr1 or `{SHA}` hashes, instead of `basic_auth_user`. It is stored as a secret of the fleet'}
         oidc_client_secret: {type: string, writeOnly: true, description: It is stored as a secret of the fleet}
         oidc_providers: {type: object, description: 'The endpoints of the issuer, as in a change set', additionalProperties: {$ref: '#/components/schemas/OIDCProvider'}}
         accept_terms: {type: boolean, description: 'If the tenant has no issuer, create one and accept the terms of service of its CA'}
