@@ -42,6 +42,7 @@ var limitSections = []struct {
 		"internal/gateway/document.maxDocumentBytes", "internal/gateway/document.maxDocumentValues",
 		"internal/gateway.maxAttachments", "internal/gateway.maxGeneratedBytes", "internal/gateway.maxReferences",
 		"internal/gateway.maxSelections", "internal/gateway.maxSettingsBytes", "internal/gateway/policyapi.maxAuthURLBytes",
+		"internal/gateway.maxContextBytes",
 		"internal/gateway.maxRateLimitClients",
 		"internal/gateway.maxRegexSize", "internal/gateway.maxResponseBodyBytes", "internal/gateway/substitute.maxInsertedBytes", "internal/gateway/kinds.maxLogFormatBytes",
 	}},

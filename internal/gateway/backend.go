@@ -14,11 +14,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// The appProtocols of a Backend that differ from the default.
-const (
-	backendH2C = kinds.EnvoyGatewayGroup + "/h2c"
-	backendWSS = kinds.EnvoyGatewayGroup + "/wss"
-)
+// backendWSS is the appProtocol of a Backend that needs TLS.
+const backendWSS = kinds.EnvoyGatewayGroup + "/wss"
 
 func (t target) isBackend() bool {
 	return t.group == kinds.EnvoyGatewayGroup && t.kind == policyapi.KindBackend
@@ -44,9 +41,9 @@ func (b *builder) addBackend(id string, object *document.Backend) {
 		}
 	}
 	var port corev1.ServicePort
-	if slices.Contains(object.Spec.AppProtocols, backendH2C) {
+	if object.Spec.Speaks("h2c") {
 		port.AppProtocol = new("h2c")
-	} else if slices.Contains(object.Spec.AppProtocols, backendWSS) {
+	} else if object.Spec.Speaks("wss") && !object.Spec.Speaks("ws") {
 		port.AppProtocol = new(backendWSS)
 	}
 	s.spec, s.backendPort = &corev1.ServiceSpec{}, port

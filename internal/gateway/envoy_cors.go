@@ -67,7 +67,7 @@ func isAnnounced(name string, f *gatewayv1.HTTPCORSFilter) bool {
 // required for requests with credentials.
 func corsPolicy(f *gatewayv1.HTTPCORSFilter) *corsv3.CorsPolicy {
 	p := &corsv3.CorsPolicy{
-		AllowMethods: joinNames(f.AllowMethods), AllowHeaders: joinNames(f.AllowHeaders), ExposeHeaders: joinNames(f.ExposeHeaders),
+		AllowMethods: allowedNames(f.AllowMethods), AllowHeaders: allowedNames(f.AllowHeaders), ExposeHeaders: joinNames(f.ExposeHeaders),
 		MaxAge: strconv.Itoa(int(cmp.Or(f.MaxAge, 5))), ForwardNotMatchingPreflights: wrapperspb.Bool(false),
 	}
 	if ptr.Deref(f.AllowCredentials, false) {
@@ -85,6 +85,14 @@ func corsPolicy(f *gatewayv1.HTTPCORSFilter) *corsv3.CorsPolicy {
 		p.AllowOriginStringMatch = append(p.AllowOriginStringMatch, m)
 	}
 	return p
+}
+
+// allowedNames drops the names beside "*", which Envoy recognizes only if it is alone.
+func allowedNames[T ~string](names []T) string {
+	if slices.Contains(names, "*") {
+		return "*"
+	}
+	return joinNames(names)
 }
 
 func joinNames[T ~string](names []T) string {

@@ -160,6 +160,7 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 			rp.filters[routepolicy.SelectorFilter], rp.filters[t.credentialsFilter()] = g.enableFilter(), g.enableFilter()
 		}
 	}
+	g.handleBrokenSessions(t, rp)
 	// Clients must not be able to send the headers that a login sets.
 	if config := stripHeaders(strip); config != nil {
 		rp.filters[routepolicy.StripHeadersFilter] = g.pack(config)

@@ -15,8 +15,6 @@ import (
 	networkrbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
 	networkinputsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	ipmatcherv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/input_matchers/ip/v3"
-	metadatamatcherv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/input_matchers/metadata/v3"
-	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -38,8 +36,13 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 		if len(r.Principal.ClientCIDRs) == 0 && r.Principal.JWT == nil {
 			b.rejectField(p, at, "a principal needs clientCIDRs or jwt")
 		}
-		for j, claim := range cmp.Or(r.Principal.JWT, &policyapi.JWTPrincipal{}).Claims {
-			if slices.Contains(strings.Split(claim.Name, "."), "") { // Envoy would reject the whole route configuration
+		jwt := cmp.Or(r.Principal.JWT, &policyapi.JWTPrincipal{})
+		_, account := p.tokenProvider(jwt)
+		if account && r.Action != actionAllow { // an unverified address would escape the rule
+			b.rejectField(p, specOf(p.id).item("authorization.rules", i).field("action"), "the setting accounts applies only to Allow rules")
+		}
+		for j, claim := range jwt.Claims {
+			if !account && slices.Contains(strings.Split(claim.Name, "."), "") { // Envoy would reject the whole route configuration
 				b.rejectField(p, at.item("jwt.claims", j).field("name"), "a dot selects a nested claim, so it needs a name on each side")
 			}
 		}
@@ -56,20 +59,20 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 	return &setting{
 		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
 		filters: func(g *generator, _ *routeTable) map[string]proto.Message {
-			return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(a, true)}
+			return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(p, a, true)}
 		},
 		// The later filter still has all rules, since older connections may lack the earlier one.
 		withLogin: func(g *generator, _ *routeTable) map[string]proto.Message {
 			return map[string]proto.Message{
-				routepolicy.AddressFilter:       g.routeAuthorization(addressRules(a), false),
-				routepolicy.AuthorizationFilter: g.routeAuthorization(a, true),
+				routepolicy.AddressFilter:       g.routeAuthorization(p, addressRules(a), false),
+				routepolicy.AuthorizationFilter: g.routeAuthorization(p, a, true),
 			}
 		},
 	}
 }
 
-func (g *generator) routeAuthorization(a *policyapi.Authorization, tokens bool) proto.Message {
-	return &rbacfilterv3.RBACPerRoute{Rbac: &rbacfilterv3.RBAC{Matcher: g.authorizationMatcher(a, tokens)}}
+func (g *generator) routeAuthorization(p *policy, a *policyapi.Authorization, tokens bool) proto.Message {
+	return &rbacfilterv3.RBACPerRoute{Rbac: &rbacfilterv3.RBAC{Matcher: g.authorizationMatcher(p, a, tokens)}}
 }
 
 // addressRules assumes the most favorable token: it drops that condition from the rules that allow. Without
@@ -109,10 +112,13 @@ func (b *builder) checkInheritedProviders(p, inherited *policy) {
 	}
 	providers := cmp.Or(spec.JWT, inherited.securitySpec().JWT, &policyapi.JWT{}).Providers
 	for i, r := range spec.Authorization.Rules {
-		jwt := r.Principal.JWT
-		if jwt != nil && !slices.ContainsFunc(providers, func(x policyapi.JWTProvider) bool { return x.Name == jwt.Provider }) {
+		if r.Principal.JWT == nil {
+			continue
+		}
+		name, _ := p.tokenProvider(r.Principal.JWT)
+		if !slices.ContainsFunc(providers, func(x policyapi.JWTProvider) bool { return x.Name == name }) {
 			b.rejectField(p, specOf(p.id).item("authorization.rules", i).field("principal.jwt.provider"),
-				"spec.jwt.providers has no provider named %q", jwt.Provider)
+				"spec.jwt.providers has no provider named %q", name)
 		}
 	}
 }
@@ -159,7 +165,7 @@ func (g *generator) streamAuthorization(rp *routePolicies, statPrefix string) (f
 	}
 	for _, s := range rp.settings {
 		if s.name == policyapi.FeatureAuthorization {
-			config := &networkrbacv3.RBAC{StatPrefix: statPrefix, Matcher: g.authorizationMatcher(s.policy.securitySpec().Authorization, false)}
+			config := &networkrbacv3.RBAC{StatPrefix: statPrefix, Matcher: g.authorizationMatcher(s.policy, s.policy.securitySpec().Authorization, false)}
 			filters = append(filters, &listenerv3.Filter{
 				Name: routepolicy.AuthorizationFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)},
 			})
@@ -169,7 +175,7 @@ func (g *generator) streamAuthorization(rp *routePolicies, statPrefix string) (f
 }
 
 // authorizationMatcher returns the rules for requests, or for connections, which have no token.
-func (g *generator) authorizationMatcher(a *policyapi.Authorization, tokens bool) *xdsmatcherv3.Matcher {
+func (g *generator) authorizationMatcher(p *policy, a *policyapi.Authorization, tokens bool) *xdsmatcherv3.Matcher {
 	decide := func(name, action string) *xdsmatcherv3.Matcher_OnMatch {
 		decision := &rbacv3.Action{Name: name, Action: rbacv3.RBAC_DENY}
 		if action == actionAllow {
@@ -181,7 +187,7 @@ func (g *generator) authorizationMatcher(a *policyapi.Authorization, tokens bool
 	size := 0 // each value of a claim repeats the claim's name
 	for i, r := range a.Rules {
 		if (r.Principal.JWT == nil || tokens) && g.fits(size) {
-			cases = append(cases, &matcherCase{Predicate: g.principal(r.Principal), OnMatch: decide(cmp.Or(r.Name, "rule-"+strconv.Itoa(i)), r.Action)})
+			cases = append(cases, &matcherCase{Predicate: g.principal(p, r.Principal), OnMatch: decide(cmp.Or(r.Name, "rule-"+strconv.Itoa(i)), r.Action)})
 			size += proto.Size(cases[len(cases)-1])
 		}
 	}
@@ -190,7 +196,7 @@ func (g *generator) authorizationMatcher(a *policyapi.Authorization, tokens bool
 	return matcher
 }
 
-func (g *generator) principal(p policyapi.Principal) *predicate {
+func (g *generator) principal(owner *policy, p policyapi.Principal) *predicate {
 	var all []*predicate
 	if len(p.ClientCIDRs) > 0 {
 		ranges := &ipmatcherv3.Ip{StatPrefix: "client_cidrs"}
@@ -200,11 +206,16 @@ func (g *generator) principal(p policyapi.Principal) *predicate {
 		all = append(all, g.customPredicate(&networkinputsv3.SourceIPInput{}, ranges))
 	}
 	if jwt := p.JWT; jwt != nil {
+		provider, account := owner.tokenProvider(jwt)
+		has := g.claimIsOneOf
+		if account {
+			has = g.accountHas
+		}
 		for _, claim := range jwt.Claims {
-			all = append(all, g.claimIsOneOf(jwt.Provider, claim.Name, claim.ValueType == "StringArray", claim.Values...))
+			all = append(all, has(provider, claim.Name, claim.ValueType == "StringArray", claim.Values...))
 		}
 		for _, name := range jwt.Scopes {
-			all = append(all, orPredicate(g.claimIsOneOf(jwt.Provider, "scope", true, name), g.claimIsOneOf(jwt.Provider, "scp", true, name)))
+			all = append(all, orPredicate(g.claimIsOneOf(provider, "scope", true, name), g.claimIsOneOf(provider, "scp", true, name)))
 		}
 	}
 	return andPredicate(all...)
@@ -214,25 +225,4 @@ func (g *generator) principal(p policyapi.Principal) *predicate {
 func cidrRange(cidr string) *corev3.CidrRange {
 	prefix := netip.MustParsePrefix(cidr).Masked()
 	return &corev3.CidrRange{AddressPrefix: prefix.Addr().String(), PrefixLen: wrapperspb.UInt32(uint32(prefix.Bits()))}
-}
-
-// claimIsOneOf matches a claim, or an item of it if it is a list. Dots in the name select nested claims.
-func (g *generator) claimIsOneOf(provider, name string, list bool, values ...string) *predicate {
-	input := &networkinputsv3.DynamicMetadataInput{Filter: tokenNamespace}
-	for _, key := range append([]string{provider}, strings.Split(name, ".")...) {
-		input.Path = append(input.Path, &networkinputsv3.DynamicMetadataInput_PathSegment{
-			Segment: &networkinputsv3.DynamicMetadataInput_PathSegment_Key{Key: key},
-		})
-	}
-	var alternatives []*predicate
-	for _, value := range values {
-		m := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_StringMatch{StringMatch: exactString(value)}}
-		if list {
-			m = &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_ListMatch{
-				ListMatch: &matcherv3.ListMatcher{MatchPattern: &matcherv3.ListMatcher_OneOf{OneOf: m}},
-			}}
-		}
-		alternatives = append(alternatives, g.customPredicate(input, &metadatamatcherv3.Metadata{Value: m}))
-	}
-	return orPredicate(alternatives...)
 }

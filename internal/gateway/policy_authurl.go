@@ -107,23 +107,24 @@ func useAuthURL(config *extauthzv3.ExtAuthz, settings []*corev3.HeaderValue) {
 	server.AuthorizationResponse.AllowedClientHeadersOnSuccess = headerNames([]string{"set-cookie"})
 }
 
-// authURLCluster is like [generator.serverCluster], for the cluster with the script.
-func (g *generator) authURLCluster(p *policy, be *backend, uses *usage) string {
-	name := be.cluster.name + "/auth-url"
+// scriptedCluster is like [generator.serverCluster], for a cluster in which a script converts the checks.
+func (g *generator) scriptedCluster(p *policy, be *backend, uses *usage, purpose, script string) string {
+	name := be.cluster.name + "/" + purpose
 	uses.refer(fsmpb.Reference_CLUSTER, name)
 	if !g.has(fsm.TypeCluster, name) {
-		g.addCluster(name, be, be.policy, &gateway{}, &routePolicies{settings: []*setting{{policy: p, cluster: addAuthURLScript}}})
+		edit := func(g *generator, c *clusterv3.Cluster, be *backend) { g.addClusterScript(c, be, purpose, script) }
+		g.addCluster(name, be, be.policy, &gateway{}, &routePolicies{settings: []*setting{{policy: p, cluster: edit}}})
 	}
 	return name
 }
 
-func addAuthURLScript(g *generator, c *clusterv3.Cluster, be *backend) {
+func (g *generator) addClusterScript(c *clusterv3.Cluster, be *backend, purpose, script string) {
 	filter := func(name string, config proto.Message) *hcmv3.HttpFilter {
 		return &hcmv3.HttpFilter{Name: name, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: g.pack(config)}}
 	}
 	options := httpOptions(be.protocol)
 	options.HttpFilters = []*hcmv3.HttpFilter{
-		filter(fsm.GeneratedPrefix+"auth-url", &luav3.Lua{DefaultSourceCode: inline(authURLScript)}),
+		filter(fsm.GeneratedPrefix+purpose, &luav3.Lua{DefaultSourceCode: inline(script)}),
 		filter("envoy.filters.http.upstream_codec", &codecv3.UpstreamCodec{}),
 	}
 	c.TypedExtensionProtocolOptions[string(proto.MessageName(options))] = g.pack(options)

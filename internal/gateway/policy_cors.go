@@ -3,9 +3,11 @@ package gateway
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -26,6 +28,11 @@ func (b *builder) cors(_ *policy, spec *policyapi.SecurityPolicySpec) *setting {
 		summary = "cross-origin requests from " + joinNames(c.AllowOrigins)
 	}
 	config := corsPolicy(f)
+	for i, origin := range c.AllowOrigins {
+		if strings.HasSuffix(origin, "://*") { // unlike in a route's filter, it matches any port
+			config.AllowOriginStringMatch[i].MatchPattern = &matcherv3.StringMatcher_Prefix{Prefix: strings.ToLower(strings.TrimSuffix(origin, "*"))}
+		}
+	}
 	if c.MaxAge != "" {
 		config.MaxAge = strconv.Itoa(int(c.MaxAge.Value().Seconds()))
 	}

@@ -46,6 +46,7 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 			b.advise(Warning, at.item("headersToBackend", i), "* is not a wildcard here; list each header by its name")
 		}
 	}
+	b.checkContextExtensions(p, auth)
 	var url string
 	var urlSettings []*corev3.HeaderValue
 	if in := p.extended.security.ExtAuth; in != nil {
@@ -72,10 +73,14 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 	}
 	s.filters = func(g *generator, t *routeTable) map[string]proto.Message {
 		var config *extauthzv3.ExtAuthz
-		if url == "" {
+		switch {
+		case auth.GRPC != nil && len(auth.ContextExtensions) > 0:
+			config = extAuthz(auth, g.scriptedCluster(p, be, t.uses, "auth-context", contextScript), authority, durationpb.New(timeout))
+			config.GetGrpcService().InitialMetadata = g.contextMetadata(auth.ContextExtensions)
+		case url == "":
 			config = extAuthz(auth, g.serverCluster(be, t.uses), authority, durationpb.New(timeout))
-		} else {
-			config = extAuthz(auth, g.authURLCluster(p, be, t.uses), authority, durationpb.New(timeout))
+		default:
+			config = extAuthz(auth, g.scriptedCluster(p, be, t.uses, "auth-url", authURLScript), authority, durationpb.New(timeout))
 			useAuthURL(config, urlSettings)
 		}
 		matcher := g.extAuthMatcher(auth, config)

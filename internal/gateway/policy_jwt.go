@@ -57,7 +57,7 @@ func (b *builder) resolveJWKS(p *policy, at Location, jwks policyapi.RemoteJWKS)
 	if jwks.CacheDuration != "" && jwks.CacheDuration.Value() < time.Millisecond {
 		b.rejectField(p, at.field("cacheDuration"), "must be at least 1ms")
 	}
-	if !isJWKSURI(jwks.URI) {
+	if !isEnvoyURL(jwks.URI) {
 		b.rejectField(p, at.field("uri"), "must be a URL such as https://login.example.com/keys, in ASCII and without a user name")
 		return nil
 	}
@@ -68,8 +68,8 @@ func (b *builder) resolveJWKS(p *policy, at Location, jwks policyapi.RemoteJWKS)
 	return server
 }
 
-// isJWKSURI reports whether Envoy can parse a URL. It would reject the other policies of the table too.
-func isJWKSURI(text string) bool {
+// isEnvoyURL reports whether Envoy can parse a URL. It would reject the other policies of the table too.
+func isEnvoyURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.Hostname() == "" {
 		return false
@@ -81,8 +81,8 @@ func isJWKSURI(text string) bool {
 		!strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// jwtProvider fetches keys on demand. Fetching them in advance would query all providers of a table
-// whenever one of its policies or passwords changes.
+// jwtProvider fetches keys in the background, because Envoy then keeps them while their server is down.
+// Listeners do not wait for the first fetch.
 func jwtProvider(p policyapi.JWTProvider, cluster string) *jwtv3.JwtProvider {
 	out := &jwtv3.JwtProvider{
 		Issuer: p.Issuer, Audiences: p.Audiences, Forward: true,
@@ -93,7 +93,9 @@ func jwtProvider(p policyapi.JWTProvider, cluster string) *jwtv3.JwtProvider {
 			HttpUri: &corev3.HttpUri{
 				Uri: p.RemoteJWKS.URI, HttpUpstreamType: &corev3.HttpUri_Cluster{Cluster: cluster}, Timeout: durationpb.New(jwksTimeout),
 			},
-			CacheDuration: durationpb.New(cmp.Or(p.RemoteJWKS.CacheDuration.Value(), jwksCacheDuration)),
+			AsyncFetch: &jwtv3.JwksAsyncFetch{FastListener: true},
+			// Envoy rounds down to seconds, and would fetch without a pause.
+			CacheDuration: durationpb.New(max(cmp.Or(p.RemoteJWKS.CacheDuration.Value(), jwksCacheDuration), time.Second)),
 		}},
 	}
 	for _, c := range p.ClaimToHeaders {

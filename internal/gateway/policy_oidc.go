@@ -22,6 +22,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
@@ -71,8 +72,10 @@ func (b *builder) oidc(p *policy, spec *policyapi.SecurityPolicySpec) *setting {
 		CookieConfigs:      &oauth2v3.CookieConfigs{OauthNonceCookieConfig: forCallback, CodeVerifierCookieConfig: forCallback},
 		ForwardBearerToken: o.ForwardAccessToken, PreserveAuthorizationHeader: !o.ForwardAccessToken,
 		UseRefreshToken:    wrapperspb.Bool(o.RefreshToken == nil || *o.RefreshToken),
-		PassThroughMatcher: b.oidcPassThrough(p, spec),
+		PassThroughMatcher: b.oidcPassThrough(p, spec), DenyRedirectMatcher: backgroundRequests(),
+		TokenCookieChunking: &oauth2v3.TokenCookieChunking{},
 	}
+	b.usesNewer(at, lint.CookieChunking)
 	if !slices.Contains(o.Scopes, "openid") {
 		config.AuthScopes = slices.Concat([]string{"openid"}, o.Scopes)
 	}

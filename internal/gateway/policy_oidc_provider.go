@@ -73,6 +73,10 @@ func (b *builder) oidcProvider(p *policy, spec *policyapi.OIDCProvider) (wire.OI
 			return endpoints, nil
 		}
 	}
+	if !isEnvoyURL(endpoints.AuthorizationEndpoint) { // Envoy does not parse the other endpoints
+		b.rejectField(p, at.field("authorizationEndpoint"), "Envoy rejects %q: a hostname can have only letters, digits, dots "+
+			"and hyphens, and a port must be at most 65535", shorten(endpoints.AuthorizationEndpoint))
+	}
 	if strings.HasPrefix(endpoints.AuthorizationEndpoint, "http:") {
 		b.advise(Warning, at.field("authorizationEndpoint"), "the sign-in page does not use HTTPS, so others on the network can read passwords")
 	}

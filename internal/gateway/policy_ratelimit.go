@@ -147,6 +147,7 @@ func (b *builder) rateDescriptor(p *policy, at Location, name string, r policyap
 	d.add("generic_key", name, &routev3.RateLimit_Action{ActionSpecifier: &routev3.RateLimit_Action_GenericKey_{
 		GenericKey: &routev3.RateLimit_Action_GenericKey{DescriptorValue: name},
 	}})
+	var narrowest netip.Prefix
 	for i, s := range r.ClientSelectors {
 		at := at.item("clientSelectors", i)
 		for j, h := range s.Headers {
@@ -159,6 +160,12 @@ func (b *builder) rateDescriptor(p *policy, at Location, name string, r policyap
 		if err != nil || prefix.Addr().Is4In6() {
 			b.rejectField(p, at.field("sourceCIDR.value"), "%q is not an address range such as 203.0.113.0/24 or 2001:db8::/32", s.SourceCIDR.Value)
 			continue
+		}
+		if narrowest.IsValid() && !narrowest.Overlaps(prefix) {
+			b.advise(Warning, at.field("sourceCIDR"), "this rule limits nothing, because a request must match all of its selectors, "+
+				"and no address is in both %s and %s; write one rule for each range", narrowest, prefix)
+		} else if prefix.Bits() > narrowest.Bits() {
+			narrowest = prefix
 		}
 		d.selectNetwork(prefix.Masked().String(), prefix.Addr().Is4(), uint32(prefix.Bits()))
 		switch bits := p.extended.traffic.RateLimit.IPv6Prefix; {

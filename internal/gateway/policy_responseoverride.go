@@ -123,7 +123,7 @@ func replaceHeader(name, format string) []*corev3.HeaderValueOption {
 func (g *generator) unlessPasswordPrompt(when *predicate) *predicate {
 	prompt := g.inputPredicate(&matcherv3.HttpResponseHeaderMatchInput{HeaderName: "www-authenticate"},
 		&xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Prefix{Prefix: "Basic"}, IgnoreCase: true})
-	return andPredicate(when, &predicate{MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: prompt}})
+	return andPredicate(when, notPredicate(prompt))
 }
 
 // statusPredicate matches statuses by their leading digits, because Envoy compares them as text.

@@ -209,6 +209,10 @@ func localCause(details string) (cause, reason string) {
 		return wire.CauseAPIKey, "the request's API key is not valid"
 	case is(tokenFailure):
 		return wire.CauseOIDC, "the provider's token endpoint is unreachable, or refused the client secret or the code"
+	case is("Unauthorized, and redirecting", "Failed to refresh the access token, and redirecting"):
+		return wire.CauseOIDC, "a page's background request has no session; reloading the page starts a sign-in"
+	case is("OAuth token exceeds"):
+		return wire.CauseOIDC, "the account's tokens are too large for cookies; have the provider send fewer claims"
 	case is("oauth."):
 		return wire.CauseOIDC, reasonOIDC
 	case is("request_payload_too_large"):

@@ -107,6 +107,10 @@ func (s *sites) blamePolicy(e *trafficpb.Request) {
 		e.Cause, e.Reason, e.Details = wire.CauseOIDC, reasonOIDC, ""
 	case passwords && e.Details == "lua_response":
 		explainPasswordScript(e)
+	case oidc && e.Cause == wire.CauseOther && e.Details == "" && e.Status == http.StatusInsufficientStorage:
+		e.Cause, e.Reason = wire.CauseOIDC, "the account's tokens are too large for one cookie; upgrade to Envoy 1.40, which splits them"
+	case oidc && e.Cause == wire.CauseOther && e.Details == "" && e.Status == http.StatusBadGateway:
+		e.Cause, e.Reason = wire.CauseOIDC, "the provider issued no ID token"
 	case pages && e.Cause == wire.CauseOther:
 		p.explainErrorPage(e)
 	}

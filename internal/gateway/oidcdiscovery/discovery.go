@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -36,6 +37,8 @@ type Client struct {
 	// Guard refuses loopback, link-local and metadata addresses, for callers that act on documents
 	// written by others. It also ignores HTTPS_PROXY, since a proxy would hide the address.
 	Guard bool
+	// Scopes sets NoGroupsScope in the results. Only sites need it, and older nodes reject it.
+	Scopes bool
 	// RootCAs is nil for the system's certificate authorities.
 	RootCAs *x509.CertPool
 }
@@ -76,6 +79,7 @@ func (c Client) Fetch(ctx context.Context, issuer string) (provider wire.OIDCPro
 	if err != nil {
 		return wire.OIDCProvider{}, fmt.Errorf("OIDC discovery of %q failed: %w", issuer, err)
 	}
+	provider.NoGroupsScope = provider.NoGroupsScope && c.Scopes
 	return provider, nil
 }
 
@@ -133,6 +137,7 @@ func parse(issuer string, body []byte) (wire.OIDCProvider, error) {
 	var doc struct {
 		wire.OIDCProvider
 		Issuer string `json:"issuer"`
+		Scopes any    `json:"scopes_supported"` // a malformed list must not fail the discovery
 	}
 	if json.Unmarshal(body, &doc) != nil {
 		return wire.OIDCProvider{}, errors.New("the response is not a discovery document")
@@ -143,6 +148,8 @@ func parse(issuer string, body []byte) (wire.OIDCProvider, error) {
 	if field, err := Check(doc.OIDCProvider); err != nil {
 		return wire.OIDCProvider{}, fmt.Errorf("%s %w", field, err)
 	}
+	scopes, _ := doc.Scopes.([]any)
+	doc.NoGroupsScope = !slices.Contains(scopes, "groups")
 	return doc.OIDCProvider, nil
 }
 

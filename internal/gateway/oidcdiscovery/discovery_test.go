@@ -27,7 +27,7 @@ func serve(t *testing.T) (base string, c Client, requests *atomic.Int32) {
 		case "/good":
 			fmt.Fprintf(w, `{"issuer": %q, %s, "jwks_uri": "https://id.example/keys", "scopes_supported": []}`, issuer, endpoints)
 		case "/slash":
-			fmt.Fprintf(w, `{"issuer": %q, %s}`, issuer+"/", endpoints)
+			fmt.Fprintf(w, `{"issuer": %q, %s, "scopes_supported": [{}, "groups"]}`, issuer+"/", endpoints)
 		case "/moved":
 			http.Redirect(w, r, "/good/.well-known/openid-configuration", http.StatusFound)
 		case "/large":
@@ -76,6 +76,16 @@ func TestFetchAll(t *testing.T) {
 	}
 	if _, err := (Client{}).Fetch(t.Context(), base+"/good"); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("with an unknown CA: %v", err)
+	}
+}
+
+func TestGroupsScope(t *testing.T) {
+	base, c, _ := serve(t)
+	c.Scopes = true
+	for path, want := range map[string]bool{"/good": true, "/slash/": false} {
+		if p, err := c.Fetch(t.Context(), base+path); err != nil || p.NoGroupsScope != want {
+			t.Errorf("%s: %+v, %v", path, p, err)
+		}
 	}
 }
 

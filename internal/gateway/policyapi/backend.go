@@ -1,10 +1,17 @@
 package policyapi
 
+import "slices"
+
 // BackendSpec is a backend with fixed addresses or DNS names.
 type BackendSpec struct {
 	Endpoints    []BackendEndpoint `json:"endpoints"`
 	AppProtocols []string          `json:"appProtocols,omitzero"` // gateway.envoyproxy.io/h2c, .../ws or .../wss
 	TLS          *BackendTLS       `json:"tls,omitzero"`
+}
+
+// Speaks reports whether the appProtocols include one, such as "h2c".
+func (s *BackendSpec) Speaks(protocol string) bool {
+	return slices.Contains(s.AppProtocols, "gateway.envoyproxy.io/"+protocol)
 }
 
 // BackendEndpoint is one endpoint. Exactly one field is set.

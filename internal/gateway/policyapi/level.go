@@ -13,10 +13,17 @@ import (
 func RequiredLevel(document []byte) uint32 {
 	var d struct {
 		Metadata struct{ Annotations map[string]string }
+		Spec     struct {
+			BackendSpec
+
+			ExtAuth ExtAuth
+		}
 	}
 	_ = json.Unmarshal(document, &d) // validation reports malformed documents
 	switch {
 	case hasApplicationSettings(d.Metadata.Annotations[AnnotationSettings]):
+		return fsm.LevelApplications
+	case d.Spec.ExtAuth.ContextExtensions != nil, d.Spec.TLS == nil && d.Spec.Speaks("ws") && d.Spec.Speaks("wss") && !d.Spec.Speaks("h2c"):
 		return fsm.LevelApplications
 	case bytes.Contains(document, []byte(`"`+AnnotationSettings+`"`)): // the annotation or the marker
 		return fsm.LevelAccess

@@ -117,6 +117,15 @@ type ExtAuth struct {
 	HeadersToExtAuth []string     `json:"headersToExtAuth,omitzero"`
 	FailOpen         bool         `json:"failOpen,omitzero"`
 	Timeout          Duration     `json:"timeout,omitzero"`
+
+	ContextExtensions []ContextExtension `json:"contextExtensions,omitzero"`
+}
+
+// ContextExtension is a value that a gRPC authorization server gets with each check.
+type ContextExtension struct {
+	Name  string `json:"name"`
+	Type  string `json:"type,omitzero"` // Value
+	Value string `json:"value"`
 }
 
 // HTTPExtAuth is an authorization server that speaks HTTP.

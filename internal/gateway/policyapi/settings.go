@@ -12,15 +12,29 @@ package policyapi
 // A new setting needs a new feature level.
 const AnnotationSettings = "ecp.internal/settings"
 
-// SettingsMarker is the name of a Backend that cannot exist. A reference to it makes a policy invalid
-// wherever [AnnotationSettings] is lost or ignored.
+// SettingsMarker is the name of a Backend or JWT provider that does not exist. A reference to it makes a
+// policy invalid wherever [AnnotationSettings] is lost or ignored.
 const SettingsMarker = AnnotationSettings
 
 // SecuritySettings is the value of [AnnotationSettings] on a SecurityPolicy.
 type SecuritySettings struct {
+	Accounts  *AccountSettings  `json:"accounts,omitzero"`
 	BasicAuth BasicAuthSettings `json:"basicAuth,omitzero"`
 	ExtAuth   *ExtAuthSettings  `json:"extAuth,omitzero"`
 }
+
+// AccountSettings changes how claims are compared in the Allow rules whose JWT provider is [SettingsMarker]:
+//
+//   - A name with dots also selects the claim with that whole name.
+//   - A value also matches the boolean or integer that it spells.
+//   - [EmailClaim] ignores ASCII case, accepts "@DOMAIN", and never matches if email_verified is false.
+type AccountSettings struct {
+	// Provider is the actual JWT provider of those rules.
+	Provider string `json:"provider"`
+}
+
+// EmailClaim is the claim with an account's address.
+const EmailClaim = "email"
 
 // TrafficSettings is the value of [AnnotationSettings] on a BackendTrafficPolicy.
 type TrafficSettings struct {

@@ -5,6 +5,7 @@ x-alternatives:
   authorization.rules.principal.headers: match the header in a named route rule, and target it with sectionName
   authorization.rules.principal.clientIPGeoLocations: list the address ranges in clientCIDRs
   cors.allowOriginRegexes: use a wildcard in allowOrigins
+  extAuth.contextExtensions.valueRef: use value
   extAuth.grpc.backendRef: use backendRefs
   extAuth.http.backendRef: use backendRefs
   extAuth.http.pathOverride: use path, which precedes the request's path
@@ -150,6 +151,15 @@ properties:
               headersToBackend: *tokens
           grpc: {type: object, required: [backendRefs], properties: {backendRefs: *backendRefs}}
           headersToExtAuth: *tokens
+          contextExtensions:
+            type: array
+            maxItems: 64
+            x-kubernetes-list-type: map
+            x-kubernetes-list-map-keys: [name]
+            items:
+              type: object
+              required: [name, value]
+              properties: {name: *name, type: {type: string, enum: [Value], default: Value}, value: {type: string}}
           failOpen: *boolean
           timeout: *duration
       authorization:
