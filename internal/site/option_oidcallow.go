@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // idTokenProvider is the name of the JWT provider that verifies the ID token.
@@ -23,7 +25,9 @@ func oidcAllowOption() option {
 				if claim, value, _ := strings.Cut(item, "="); claim == "" || value == "" {
 					fail("oidc_allow", "must have the form CLAIM=VALUE, such as email=ann@example.com, not %.60q", item)
 				} else if strings.HasPrefix(value, "*") {
-					fail("oidc_allow", "compares whole values, so %.60q cannot have a wildcard", item)
+					fail("oidc_allow", "compares whole values, so %.60q cannot have a wildcard; for a domain, use email=@example.com", item)
+				} else if domain, ok := strings.CutPrefix(item, "email=@"); ok && (domain == "" || domain[0] == '.' || strings.ContainsAny(domain, "*@, ")) {
+					fail("oidc_allow", "needs exactly one domain, as in email=@example.com, not %.60q", item)
 				}
 			}
 			slices.Sort(patch.OIDCAllow)
@@ -55,8 +59,9 @@ func (p *Plan) writeOIDCAllow(to object) error {
 	if oidc == nil && items != nil {
 		return invalid("oidc_issuer", "only a site with OIDC can check claims")
 	}
-	if !slices.Equal(items, old) {
-		setOwnRules(to, claimRules(items, allowedNetworks(to)))
+	// Stored rules must not start to admit more accounts because another option changes.
+	if !slices.Equal(items, old) || slices.ContainsFunc(p.patch.OIDCAllow, needsAccountSettings) {
+		p.writeClaimRules(to, items)
 	}
 	providers := list(get[object](to, "jwt"), "providers")
 	i := slices.IndexFunc(providers, func(x object) bool { return x["name"] == idTokenProvider })
@@ -77,16 +82,60 @@ func (p *Plan) writeOIDCAllow(to object) error {
 		i, providers = len(providers), append(providers, object{"name": idTokenProvider})
 		at(to, "jwt")["providers"] = providers
 	}
-	// Most providers omit this claim unless it is requested.
-	isGroup := func(item string) bool { return strings.HasPrefix(item, "groups=") }
-	if scopes := texts(oidc, "scopes"); slices.ContainsFunc(items, isGroup) && !slices.ContainsFunc(old, isGroup) && !slices.Contains(scopes, "groups") {
-		oidc["scopes"] = append(scopes, "groups")
+	if slices.ContainsFunc(items, isGroup) {
+		p.requestGroups(oidc, providers[i], !slices.ContainsFunc(old, isGroup))
 	}
 	return p.verifyIDToken(oidc, providers[i])
 }
 
+func isGroup(item string) bool { return strings.HasPrefix(item, "groups=") }
+
+// requestGroups decides on the scope for a site's first group, and for a new issuer. Many providers omit the
+// claim without it, and others refuse the sign-in with it. The user may have edited the scopes since.
+func (p *Plan) requestGroups(oidc, provider object, first bool) {
+	issuer, scopes := get[string](oidc, "provider", "issuer"), texts(oidc, "scopes")
+	moved, i := provider["issuer"] != nil && provider["issuer"] != issuer, slices.Index(scopes, "groups")
+	switch unlisted := p.patch.OIDCProviders[issuer].NoGroupsScope; {
+	case unlisted && i >= 0 && !moved:
+		p.notice("oidc_allow", "the provider does not list the scope groups; if it refuses sign-ins, remove that from spec.oidc.scopes of %s",
+			p.after.id(security))
+	case !first && !moved:
+	case unlisted:
+		if i >= 0 {
+			oidc["scopes"] = slices.Delete(scopes, i, i+1)
+		}
+		p.notice("oidc_allow", "the provider does not list the scope groups, so it is not requested; make sure that ID tokens have that claim")
+	case i < 0:
+		oidc["scopes"] = append(scopes, "groups")
+	}
+}
+
+// needsAccountSettings reports whether [policyapi.AccountSettings] can change what a CLAIM=VALUE matches.
+func needsAccountSettings(item string) bool {
+	claim, value, _ := strings.Cut(item, "=")
+	return claim == policyapi.EmailClaim || strings.Contains(claim, ".") || value == "true" || value == "false" || strings.Trim(value, "-0123456789") == ""
+}
+
+// writeClaimRules uses the annotation only if necessary, so that other policies stay portable.
+func (p *Plan) writeClaimRules(to object, items []string) {
+	provider := idTokenProvider
+	switch _, unreadable := to[settingsField].(string); {
+	case unreadable || !slices.ContainsFunc(items, needsAccountSettings):
+	case p.change.Lacks(fsm.LevelApplications):
+		p.notice("oidc_allow", "claims are still compared as exact strings, without domains, URLs as names or email_verified; "+
+			"set them again after `ecpctl cluster finalize`")
+	default:
+		provider, at(to, settingsField)["accounts"] = policyapi.SettingsMarker, object{"provider": idTokenProvider}
+	}
+	setOwnRules(to, claimRules(provider, items, allowedNetworks(to)))
+	marked := func(r object) bool { return get[string](r, "principal", "jwt", "provider") == policyapi.SettingsMarker }
+	if !slices.ContainsFunc(list(get[object](to, "authorization"), "rules"), marked) {
+		delete(get[object](to, settingsField), "accounts")
+	}
+}
+
 // claimRules returns the rules that admit a client from the networks with any of the claims.
-func claimRules(items, networks []string) (rules []object) {
+func claimRules(provider string, items, networks []string) (rules []object) {
 	add := func(name string, principal object) {
 		if networks != nil {
 			principal["clientCIDRs"] = networks
@@ -101,7 +150,7 @@ func claimRules(items, networks []string) (rules []object) {
 	for _, name := range slices.Sorted(maps.Keys(claims)) {
 		for _, valueType := range []string{"String", "StringArray"} { // only the provider knows which it is
 			claim := object{"name": name, "valueType": valueType, "values": claims[name]}
-			add(fmt.Sprintf("%s-claim-%d", rulePrefix, len(rules)), object{"jwt": object{"provider": idTokenProvider, "claims": []object{claim}}})
+			add(fmt.Sprintf("%s-claim-%d", rulePrefix, len(rules)), object{"jwt": object{"provider": provider, "claims": []object{claim}}})
 		}
 	}
 	if rules == nil {

@@ -212,8 +212,14 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		done, err = e.c.DeleteSite(ctx, e.Fleet, e.Host, options, query)
 	} else {
 		e.Patch.SiteChangeOptions = options
-		discover(ctx, e.Env, e.Patch, e.issuer(ctx))
+		issuer := e.issuer(ctx)
+		discover(ctx, e.Env, e.Patch, issuer)
 		done, err = e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
+		if p := e.Patch.OIDCProviders[issuer]; p.NoGroupsScope && client.CodeOf(err) == wire.CodeUnknownField { // an older node
+			p.NoGroupsScope = false
+			e.Patch.OIDCProviders[issuer] = p
+			done, err = e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
+		}
 	}
 	if err == nil {
 		e.Result = *done

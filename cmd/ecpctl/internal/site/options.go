@@ -37,7 +37,7 @@ func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
 	flags.StringVar(&s.OIDCIssuer, "oidc-issuer", "", "require a login at the OpenID Connect provider with this `URL`")
 	flags.StringVar(&s.OIDCClientID, "oidc-client-id", "", "the site's client `ID` at that provider")
 	flags.StringVar(&f.clientSecret, "oidc-client-secret-file", "", "`FILE` with the site's client secret")
-	flags.StringArrayVar(&s.OIDCAllow, "oidc-allow", nil, "admit only accounts whose ID token has `CLAIM=VALUE`; repeat for alternatives")
+	flags.StringArrayVar(&s.OIDCAllow, "oidc-allow", nil, "admit only accounts whose ID token has `CLAIM=VALUE`, or email=@DOMAIN; repeat for alternatives")
 	flags.StringVar(&s.RateLimit, "rate-limit", "", "limit each client address to a `RATE` per proxy: N/s, N/m or N/h")
 	flags.StringVar(&s.HealthCheck, "health-check", "", "request `PATH` from each target, and skip those that fail")
 	flags.BoolVar(&s.Sticky, "sticky", false, "keep each client on one target, with a cookie")
@@ -135,7 +135,8 @@ func (f *exposeFlags) signPaths() {
 func discover(ctx context.Context, env *cli.Env, patch *wire.SitePatch, issuer string) {
 	if issuer != "" {
 		var notices []wire.FieldError
-		patch.OIDCProviders, notices = oidcdiscovery.Client{}.FetchAll(ctx, []string{issuer})
+		scopes := patch.OIDCIssuer != "" || patch.OIDCAllow != nil
+		patch.OIDCProviders, notices = oidcdiscovery.Client{Scopes: scopes}.FetchAll(ctx, []string{issuer})
 		env.Advise(notices)
 	}
 }

@@ -1,0 +1,57 @@
+package site
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+func TestOnlyNewlyGivenClaimsGetAccountSettings(t *testing.T) {
+	const marker, setting = `"provider":"ecp.internal/settings"`, `{\"accounts\":{\"provider\":\"expose\"}}`
+	for _, item := range []string{"email=@a.test", "https://a.test/roles=admin", "email_verified=true", "level=3"} {
+		f := newFleet(t)
+		f.patch(withOIDC + `,"oidc_allow":["groups=ops"]}`)
+		f.has(securityID, "!settings")
+		change := Change{Host: "a.test", Level: fsm.LevelApplications - 1, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{OIDCAllow: []string{item}}}}
+		p, err := change.Plan(f.stored)
+		if err != nil || !strings.Contains(fmt.Sprint(p.notices), "finalize") {
+			t.Fatalf("below the feature level, the plan is %+v, %v", p, err)
+		}
+		f.stored[securityID] = p.edits[securityID]
+		f.patch(withOIDC + `,"allow":["10.0.0.0/8"]}`)
+		f.has(securityID, "!settings")
+
+		f.patch(`{"oidc_allow":["` + item + `"]}`)
+		f.has(securityID, marker, setting, "10.0.0.0/8")
+		f.patch(withOIDC+"}", "allow")
+		f.has(securityID, marker, setting)
+		f.hasSpec(plainSpec + `,"oidc_issuer":"https://id.test","oidc_client_id":"wiki","oidc_allow":["` + item + `"]}`)
+		f.patch(`{}`, "oidc_allow")
+		f.has(securityID, "oidc", "!settings")
+	}
+	for _, item := range []string{"email=@", "email=@*.a.test", "email=@.a.test", "email=@a.test,@b.test", "email=*@a.test"} {
+		if Normalize(&wire.SitePatch{SiteSpec: wire.SiteSpec{OIDCAllow: []string{item}}}) == nil {
+			t.Errorf("%s is accepted", item)
+		}
+	}
+}
+
+func TestGroupsScopeFollowsTheProvider(t *testing.T) {
+	const scope = `"profile","groups"`
+	unlisted := strings.NewReplacer("id.test", "other.test", `"jwks_uri"`, `"no_groups_scope":true,"jwks_uri"`).Replace(withOIDC)
+	f := newFleet(t)
+	f.patch(unlisted + `,"oidc_allow":["groups=ops"]}`)
+	f.has(securityID, "!"+scope)
+	f.patch(`{"oidc_allow":["groups=dev"]}`) // without discovery
+	f.has(securityID, "!"+scope)
+	f.patch(withOIDC + "}")
+	f.has(securityID, scope)
+	f.patch(unlisted + "}")
+	f.has(securityID, "!"+scope)
+	f.edit(securityID, `"profile"`, scope)
+	f.patch(unlisted + `,"oidc_allow":["groups=ops"]}`)
+	f.has(securityID, scope)
+}
