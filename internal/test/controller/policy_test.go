@@ -49,7 +49,11 @@ func (s *scenario) policy(name, fields string) {
 
 func (s *scenario) password(password string) {
 	sum := sha1.Sum([]byte(password))
-	data := map[string][]byte{".htpasswd": []byte("ann:{SHA}" + base64.StdEncoding.EncodeToString(sum[:])), "other": []byte("private")}
+	s.users("ann:{SHA}" + base64.StdEncoding.EncodeToString(sum[:]))
+}
+
+func (s *scenario) users(file string) {
+	data := map[string][]byte{".htpasswd": []byte(file), "other": []byte("private")}
 	s.apply("Secret/users", "data: "+string(must(json.Marshal(data))))
 }
 
@@ -177,7 +181,7 @@ func TestPolicies(t *testing.T) {
 	s.delete("EnvoyExtensionPolicy/lua")
 	testkit.Until(t, "the condition is removed", func() bool { return !strings.Contains(s.conditions("HTTPRoute/wiki"), "PoliciesApplied") })
 
-	s.password("second")
+	s.users("ann:$apr1$BK6l.YwH$F8bqfrmQ9chGb2XfNj/OC.:Ann") // the password is "second"
 	s.wantStatus("wiki", "second", "200")
 	s.delete("Secret/users")
 	s.wantCondition("SecurityPolicy/wiki", "Accepted=False", "Secret/"+s.name+"/users", "does not exist")
