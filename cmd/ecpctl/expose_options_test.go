@@ -25,8 +25,10 @@ func TestExposeOptions(t *testing.T) {
 		"ListenerSet/a.test SecurityPolicy/a.test SecurityPolicy/a.test-redirect Service/a.test")
 	x.converges("expose a.test --basic-auth-user bob,ann").prints("password for bob: ", "no difference").omits("password for ann")
 	x.converges("expose a.test https://app.test --backend-insecure --sticky --compress --max-body 1MiB --health-check /up")
+	x.converges("expose a.test --sticky-target --without sticky")
 	got := decode[wire.SiteChanged](x.run("expose a.test 10.0.0.6:80 -o json")).Spec
-	if !slices.Equal(got.BasicAuthUser, []string{"ann", "bob"}) || got.RateLimit != "5/s" || got.MaxBody != "1MiB" || got.BackendInsecure {
+	if !slices.Equal(got.BasicAuthUser, []string{"ann", "bob"}) || got.RateLimit != "5/s" || got.MaxBody != "1MiB" ||
+		got.BackendInsecure || got.Sticky || !got.StickyTarget {
 		t.Errorf("the spec is %+v", got)
 	}
 	if secret := decode[wire.Secret](x.run("secrets get a.test.basic-auth.edge -o json")); !slices.Equal(secret.Fleets, []string{"edge"}) {

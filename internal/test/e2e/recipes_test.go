@@ -56,7 +56,7 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 					exports += "PASSWORD=" + m[1] + "\n"
 				}
 				// The page mentions the first two warnings, and the third is about the test's keys.
-				return step.check(regexp.MustCompile(`warning: .*(requestBuffer|unreachable|remoteJWKS).*`).ReplaceAllString(out, ""), err)
+				return step.check(regexp.MustCompile(`warning: .*(unreachable|remoteJWKS).*`).ReplaceAllString(out, ""), err)
 			}
 			switch {
 			case strings.HasPrefix(step.command, "export "):

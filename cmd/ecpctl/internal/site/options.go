@@ -19,7 +19,7 @@ import (
 
 // removable lists the values of --without.
 const removable = "basic-auth hide-credentials allow auth-url auth-signin forward-auth forward-auth-header oidc oidc-allow rate-limit " +
-	"health-check sticky compress max-body backend-ca backend-insecure path public redirect"
+	"health-check sticky sticky-target compress max-body backend-ca backend-insecure path public redirect"
 
 // addOptionFlags adds the flags that become policies.
 func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
@@ -39,10 +39,11 @@ func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
 	flags.StringVar(&f.clientSecret, "oidc-client-secret-file", "", "`FILE` with the site's client secret")
 	flags.StringArrayVar(&s.OIDCAllow, "oidc-allow", nil, "admit only accounts whose ID token has `CLAIM=VALUE`, or email=@DOMAIN; repeat for alternatives")
 	flags.StringVar(&s.RateLimit, "rate-limit", "", "limit each client address to a `RATE` per proxy: N/s, N/m or N/h")
-	flags.StringVar(&s.HealthCheck, "health-check", "", "request `PATH` from each target, and skip those that fail")
+	flags.StringVar(&s.HealthCheck, "health-check", "", "request `PATH` from each target, and skip those that do not respond with 2xx")
 	flags.BoolVar(&s.Sticky, "sticky", false, "keep each client on one target, with a cookie")
+	flags.BoolVar(&s.StickyTarget, "sticky-target", false, "like --sticky, but adding targets moves no client; the cookie reveals the target's address")
 	flags.BoolVar(&s.Compress, "compress", false, "compress responses with zstd, Brotli or gzip")
-	flags.StringVar(&s.MaxBody, "max-body", "", "buffer request bodies, and refuse those larger than `SIZE`, such as 10MB")
+	flags.StringVar(&s.MaxBody, "max-body", "", "refuse request bodies larger than `SIZE`, such as 10MB")
 	flags.StringVar(&f.backendCA, "backend-ca", "", "verify https:// targets with the PEM certificates in `FILE` (default: the proxy's system CAs)")
 	flags.BoolVar(&s.BackendInsecure, "backend-insecure", false, "do not verify the certificates of https:// targets")
 	flags.StringArrayVar(&s.Path, "path", nil, "send a path and those below it to other targets, as `PREFIX=TARGET`; repeatable, and keeps other paths")
@@ -85,7 +86,7 @@ func (f *exposeFlags) readOptions(flags *pflag.FlagSet) error {
 			return cli.Misuse("--without takes %s, not %q", strings.ReplaceAll(removable, " ", ", "), name)
 		}
 		for _, field := range site.OptionFields() {
-			if field == "forward_auth_header" && name == "forward-auth" && f.spec.AuthURL != "" {
+			if field == "forward_auth_header" && name == "forward-auth" && f.spec.AuthURL != "" || field == "sticky_target" && name == "sticky" {
 				continue
 			}
 			if flag := flagFor(field); (flag == name || strings.HasPrefix(flag, name+"-")) && flags.Changed(flag) {
