@@ -44,6 +44,7 @@ var limitSections = []struct {
 		"internal/gateway.maxSelections", "internal/gateway.maxSettingsBytes", "internal/gateway/policyapi.maxAuthURLBytes",
 		"internal/gateway.maxContextBytes",
 		"internal/gateway.maxRateLimitClients",
+		"internal/gateway.maxRealmBytes", "internal/gateway/substitute.maxPasswordBytes", "internal/gateway/substitute.maxPasswordChecks",
 		"internal/gateway.maxRegexSize", "internal/gateway.maxResponseBodyBytes", "internal/gateway/substitute.maxInsertedBytes", "internal/gateway/kinds.maxLogFormatBytes",
 	}},
 	{"Storage quotas", []string{
