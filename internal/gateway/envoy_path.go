@@ -43,14 +43,18 @@ type protection struct {
 	limited bool
 	// sendsPath means that an authorization server reads the path.
 	sendsPath bool
+	// public means that the rule is exempt from a login. Other spellings of its path are not, since a
+	// backend may just as well take them for different paths.
+	public bool
 }
 
 // with returns the protection of a rule that has policies, which may be nil.
 func (p *protection) with(rp *routePolicies) *protection {
-	if rp == nil || len(rp.filters) == 0 && rp.invalid == "" {
+	if rp == nil || len(rp.filters) == 0 && rp.invalid == "" && rp.set[skipLoginSlot] == nil {
 		return p
 	}
 	both := *p
+	both.public = rp.set[skipLoginSlot] != nil
 	both.policies, both.guarded = rp.digest, rp.guarded || rp.invalid != ""
 	both.sendsPath = slices.ContainsFunc(rp.settings, func(s *setting) bool { return s.sendsPath })
 	both.limited = rp.filters[routepolicy.RateLimitFilter] != nil || rp.filters[routepolicy.ClientLimitFilter] != nil
@@ -125,7 +129,7 @@ func (g *generator) ambiguousPathRoute(l *listener, matches []compiledMatch) []b
 
 // hiddenParentSegment matches the paths with a segment that Envoy keeps, but that is ".." to a server
 // which decodes escapes, even repeatedly, or drops parameters. It could lead out of the prefix of an
-// authorization server, or out of a path that the server leaves open.
+// authorization server, or out of a path that the server or a policy leaves open.
 const hiddenParentSegment = `(?i).*(?:/|%(?:25)*(?:2f|5c))(?:\.|%(?:25)*2e){2}(?:(?:[/;]|%(?:25)*(?:2f|5c|3b|3f|23|00)).*)?`
 
 // refusePaths returns an encoded route that answers 400.

@@ -141,6 +141,10 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	fields := map[string]*structpb.Value{policyapi.MetadataPolicies: structpb.NewListValue(&structpb.ListValue{Values: ids})}
 	features := map[string]*structpb.Value{}
 	var strip []string
+	if set[skipLoginSlot] != nil {
+		rp.settings, strip = withoutLogins(rp.settings)
+		rp.guarded = strip != nil
+	}
 	for _, s := range rp.settings {
 		features[s.name] = s.metadata()
 		rp.guarded, rp.cors, strip = rp.guarded || s.restricts(), cmp.Or(rp.cors, s.cors), append(strip, s.strip...)
@@ -229,7 +233,7 @@ func (g *generator) policyRoutes(l *listener, x *rule, br branch, e *routev3.Rou
 			routes = s.split(g, routes)
 		}
 	}
-	return guard(routes, rp, br.filters.raw)
+	return guard(rp.hidePasswords(routes), rp, br.filters.raw)
 }
 
 func (rp *routePolicies) editCluster(g *generator, c *clusterv3.Cluster, be *backend, uses *usage) {

@@ -108,6 +108,7 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 			switch {
 			case m.rank[0] == rankGRPC:
 				matches = append(matches, grpcWebPreflight(m.envoy))
+			case c.protection.public: // other spellings keep the login
 			case r.variant.respell && (c.protection.key != "" || c.protection.policies != "") && m.rank[0] != rankRegex && !c.anyPath:
 				if m.respelled == nil {
 					m.respelled = otherSpellings(m.envoy)

@@ -147,7 +147,7 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, 
 	host = append(host, first...)
 	var defaultRetry, buffers bool
 	matches := g.matchesFor(t, l, variant{hostname: hostname})
-	if slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.protection.sendsPath }) {
+	if slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.protection.sendsPath || m.protection.public }) {
 		host = append(host, g.refusePaths(hiddenParentSegment)...)
 	}
 	if filtersDependOnPath(matches) {

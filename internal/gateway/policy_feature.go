@@ -109,6 +109,7 @@ func (b *builder) addSecurityPolicy(id string, object *document.SecurityPolicy) 
 	b.checkBasicAuthSettings(p, object.Spec.BasicAuth)
 	b.checkAuthURL(p, object.Spec.ExtAuth)
 	buildSettings(b, p, &object.Spec, b.securityFeatures())
+	b.checkSkipLogin(p)
 }
 
 func (b *builder) addBackendTrafficPolicy(id string, object *document.BackendTrafficPolicy) {

@@ -55,7 +55,7 @@ func (b *builder) healthCheck(p *policy, spec *policyapi.BackendTrafficPolicySpe
 		// if all fail, which more likely means that the check is wrong.
 		c.CommonLbConfig = &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{Value: 1}}
 	}
-	return s
+	return exceptSitePaths(p, s)
 }
 
 // hostnamesByService returns the first exact hostname by which the policy's routes reach each Service.

@@ -13,11 +13,18 @@ import (
 )
 
 // listenerPolicies are the effective policies of a listener. Each may be nil.
-type listenerPolicies struct{ security, traffic, client *policy }
+type listenerPolicies struct {
+	security, traffic, client *policy
+	// skipLogin is set only for a rule.
+	skipLogin *policy
+}
 
 // policySet has the policies that apply to a rule on a listener: the ClientTrafficPolicy, and for
 // the other kinds the most specific policy, followed by the one that it inherits from. Each may be nil.
-type policySet [5]*policy
+type policySet [6]*policy
+
+// skipLoginSlot is the position in a [policySet] of the policy that removes the logins of the others.
+const skipLoginSlot = 5
 
 // inheritPolicies gives each listener and rule its most specific policy of each kind.
 func (b *builder) inheritPolicies() {
@@ -28,7 +35,7 @@ func (b *builder) inheritPolicies() {
 				return b.mostSpecific(gw, scope{kind, doc.ID, string(l.Name)}, scope{kind, doc.ID, ""}, scope{kind, gw.id, ""})
 			}
 			l.listenerPolicies = listenerPolicies{
-				of(policyapi.KindSecurityPolicy), of(policyapi.KindBackendTrafficPolicy), of(policyapi.KindClientTrafficPolicy),
+				security: of(policyapi.KindSecurityPolicy), traffic: of(policyapi.KindBackendTrafficPolicy), client: of(policyapi.KindClientTrafficPolicy),
 			}
 			b.warnOpenListener(l)
 		}
@@ -51,6 +58,7 @@ func (b *builder) inheritPolicies() {
 			if own.security.exemptsRedirect() && (i >= len(r.rules) || r.rules[i].filters.redirect == nil) {
 				own.security = nil
 			}
+			own.skipLogin = b.loginExemption(r, name)
 			r.policies = append(r.policies, own)
 			for _, l := range r.listeners {
 				b.inherit(r, l, own.security, l.security)
@@ -70,7 +78,7 @@ func (p *policy) exemptsRedirect() bool {
 func (b *builder) mostSpecific(gw *gateway, scopes ...scope) (winner *policy) {
 	for _, s := range scopes {
 		switch p := b.claims[s]; {
-		case !p.inForce() || p == winner:
+		case !p.inForce() || p == winner || p.skipsLogin():
 		case winner == nil:
 			winner = p
 		default:
@@ -173,6 +181,9 @@ func policiesOf(l *listener, r *route, rule int) (set policySet) {
 	set[0], set[1] = choose(own.security, l.security)
 	set[2], set[3] = choose(own.traffic, l.traffic)
 	set[4] = l.client
+	if own.skipLogin != nil && (set[0].hasLogin() || set[1].hasLogin()) {
+		set[skipLoginSlot] = own.skipLogin
+	}
 	return set
 }
 

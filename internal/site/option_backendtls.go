@@ -45,6 +45,8 @@ func (p *Plan) writeBackendTLS(to object) error {
 	isSet := in.BackendCA != "" || in.BackendInsecure
 	isReset := p.resets("backend_ca") && tls["caCertificateRefs"] != nil || p.resets("backend_insecure") && get[bool](tls, "insecureSkipVerify")
 	switch {
+	case tls == nil && isSet && p.patch.Path != nil:
+		return invalid("path", "the options for https:// targets apply only to the site's own; add the path without them, then edit spec.tls of its Backend")
 	case tls == nil && in.BackendInsecure:
 		return invalid("backend_insecure", "only https:// targets have certificates to verify")
 	case tls == nil && isSet:

@@ -202,7 +202,10 @@ func (p *Plan) checkRedirectLoop() error {
 			chain = append(chain, to.host)
 		}
 		// DNS may send a name under a wildcard elsewhere, and another route may serve the path.
-		certain = certain && s.host == to.host && s.listener(to.scheme) != nil && !p.isShared(s.id("ListenerSet"))
+		certain = certain && s.host == to.host && s.listener(to.scheme) != nil
+		for d := range p.users(s.id("ListenerSet")) {
+			certain = certain && (d.Kind != "HTTPRoute" || s.owns(d))
+		}
 		to = s.redirect(to.path)
 	}
 	const loop = "the redirects would form a loop: %s"

@@ -183,15 +183,19 @@ func siteRule(route wire.MappedRoute, metrics *wire.RouteMetrics) *wire.SiteRule
 
 // finish removes what several listeners have in common, and derives the fields that depend on the rules.
 func (s *Site) finish() {
-	seen := map[string]bool{}
+	seen := map[string]*wire.SiteRule{}
 	s.Rules = slices.DeleteFunc(s.Rules, func(r *wire.SiteRule) bool {
 		key := fmt.Sprint(r.Name, r.Metrics)
 		if !s.Generated || r.Metrics == nil { // a generated match may need several routes, which have one name
 			key += fmt.Sprint(r.Match, r.Conditions, r.Clusters)
 		}
-		repeated := seen[key]
-		seen[key] = true
-		return repeated
+		first := seen[key]
+		if first == nil {
+			seen[key] = r
+		} else if slices.Equal(r.Clusters, first.Clusters) && len(r.Match) <= len(first.Match) && len(r.Conditions) <= len(first.Conditions) {
+			first.Match, first.Conditions = r.Match, r.Conditions // the simplest one is the document's
+		}
+		return first != nil
 	})
 	for _, r := range s.Rules {
 		s.Clusters = append(s.Clusters, r.Clusters...)
