@@ -101,9 +101,12 @@ responseOverride: [{match: {statusCodes: [{value: 401}]}, response: {body: {inli
 				http.Error(w, "own challenge", http.StatusUnauthorized)
 			}))
 			set := f.replacement(scenario{documents: documents})
-			if notices := fmt.Sprint(f.change(t, set).Notices); strings.Contains(notices, "about 3 KB") == splits {
-				t.Errorf("the notices are %s", notices)
-			}
+			f.change(t, f.replacement(scenario{documents: webGateway}))
+			testkit.Until(t, "only an older proxy causes a notice", func() bool {
+				preview := must(api.Change(t.Context(), f.name, set, client.ChangeOptions{DryRun: true}))
+				return strings.Contains(fmt.Sprint(preview.Notices), "about 3 KB") != splits
+			})
+			f.change(t, set)
 			for _, host := range []string{"wiki.test", "api.corp.test"} {
 				f.eventually(t, call{url: "https://" + host + "/", header: f.signIn(t, host, "x").header(""), want: "a"})
 				checkBrowserSessions(t, f, host, splits)
@@ -156,5 +159,6 @@ func checkBrowserSessions(t *testing.T, f *fleet, host string, splits bool) {
 		v.expire(page.url, "identity")
 		v.check(t, call{url: page.url, header: headers{h}, want: "a"}, 1)
 	}
-	f.check(t, call{url: "wss://" + host + "/", want: "401"})
+	socket := "wss://" + host + "/"
+	f.check(t, call{url: socket, want: "401"}, call{url: socket, header: f.signIn(t, host, "x").header(""), want: "a"})
 }
