@@ -166,7 +166,7 @@ func TestRoutes(t *testing.T) {
 }
 
 func TestRequests(t *testing.T) {
-	r := measuredClusters(t, "requests", "--requests", "2000")
+	r := measuredClusters(t, "requests", "--requests", "2000", "--neighbor")
 	wantFigures(t, r, "CPU per request")
 }
 

@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -32,11 +34,16 @@ const (
 	responseBytes  = 1 << 10
 )
 
+// neighborOptions are those of the second site. An earlier version gets the ones that it has.
+const neighborOptions = `--basic-auth-user=ann --hide-credentials --allow=127.0.0.0/8 --auth-url=http://BACKEND/auth --rate-limit=100/s
+	--health-check=/ --sticky --sticky-target --compress --max-body=10MB --path=/api=BACKEND --public=/hooks`
+
 type requestsOptions struct {
 	clusterOptions
 
 	proxies  []string
 	requests int
+	neighbor bool
 }
 
 func (a *app) requestsCommand() *cobra.Command {
@@ -60,6 +67,7 @@ It needs a checkout, from which it installs the other proxies; installing nginx 
 	f.StringSliceVar(&o.proxies, "servers", all, "proxies to measure")
 	f.StringVar(&o.release, "release", "", "`DIR` with the binaries of another version, which is measured too")
 	f.IntVar(&o.requests, "requests", 50_000, "number of requests per round")
+	f.BoolVar(&o.neighbor, "neighbor", false, "give Envoy a second, idle site on the same port, with logins, limits and the other options")
 	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.requests < requestStreams {
@@ -80,6 +88,13 @@ It needs a checkout, from which it installs the other proxies; installing nginx 
 }
 
 func (o *requestsOptions) measure(ctx context.Context, r *clusterRun) error {
+	if o.neighbor { // its password is a secret
+		file, key := filepath.Join(r.dir, "secrets.key"), []byte(rand.Text() + rand.Text())[:32]
+		if err := os.WriteFile(file, base64.StdEncoding.AppendEncode(nil, key), 0o600); err != nil {
+			return err
+		}
+		r.ecpArgs = append(r.ecpArgs, "--secrets-key-file", file)
+	}
 	body := bytes.Repeat([]byte{'x'}, responseBytes)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(body) }))
 	defer backend.Close()
@@ -88,7 +103,7 @@ func (o *requestsOptions) measure(ctx context.Context, r *clusterRun) error {
 		if err != nil {
 			return 0, err
 		}
-		s := proxiedSite{port: ports[0], backend: backend.Listener.Addr().String(), requests: o.requests}
+		s := proxiedSite{port: ports[0], backend: backend.Listener.Addr().String(), requests: o.requests, neighbor: o.neighbor}
 		if s.dir, err = os.MkdirTemp(r.dir, name+"-"); err != nil {
 			return 0, err
 		}
@@ -118,13 +133,39 @@ func (o *requestsOptions) measure(ctx context.Context, r *clusterRun) error {
 type proxiedSite struct {
 	dir, backend   string
 	port, requests int
+	neighbor       bool
+}
+
+// expose creates the site and its neighbor.
+func (s proxiedSite) expose(ctx context.Context, c *threenodes.Cluster, ecpctl string) error {
+	run := func(args ...string) (string, error) {
+		common := []string{"--no-tls", "--http-port", strconv.Itoa(s.port), "--bind", "127.0.0.1", "--fleet", fleetName(0), "--server", c.URL(0)}
+		out, err := exec.CommandContext(ctx, ecpctl, append(args, common...)...).CombinedOutput() //nolint:gosec // the user's own program
+		if err != nil {
+			return "", fmt.Errorf("ecpctl expose: %w: %s", err, out)
+		}
+		return string(out), nil
+	}
+	if _, err := run("expose", siteName(0), s.backend); err != nil || !s.neighbor {
+		return err
+	}
+	help, err := run("expose", "--help")
+	if err != nil {
+		return err
+	}
+	args := []string{"expose", siteName(1), s.backend}
+	for option := range strings.FieldsSeq(neighborOptions) {
+		if flag, _, _ := strings.Cut(option, "="); strings.Contains(help, flag+" ") {
+			args = append(args, strings.ReplaceAll(option, "BACKEND", s.backend))
+		}
+	}
+	_, err = run(args...)
+	return err
 }
 
 func (s proxiedSite) throughEnvoy(ctx context.Context, c *threenodes.Cluster, ecpctl string) (float64, error) {
-	out, err := exec.CommandContext(ctx, ecpctl, "expose", siteName(0), s.backend, "--no-tls", //nolint:gosec // the user's own program
-		"--http-port", strconv.Itoa(s.port), "--bind", "127.0.0.1", "--fleet", fleetName(0), "--server", c.URL(0)).CombinedOutput()
-	if err != nil {
-		return 0, fmt.Errorf("ecpctl expose: %w: %s", err, out)
+	if err := s.expose(ctx, c, ecpctl); err != nil {
+		return 0, err
 	}
 	config, err := bootstrap.Envoy(bootstrap.Options{
 		Proxy: "bench", Fleet: fleetName(0), XDS: []string{c.XDS(0)}, MetricsInterval: 10 * time.Second,
