@@ -22,7 +22,8 @@ const overrides: Record<string, string> = {
 /** Returns the texts of the form. Their names are the paths of the API's errors. */
 function draftOf(host: string, fleet: string, spec?: SiteSpec) {
   return {
-    host, fleet, "backend": spec?.service ? "service" : "targets", "targets": spec?.targets?.join(", ") ?? "", "service": spec?.service ?? "",
+    host, fleet, "backend": spec?.redirect ? "redirect" : spec?.service ? "service" : "targets",
+    "redirect": spec?.redirect ?? "", "targets": spec?.targets?.join(", ") ?? "", "service": spec?.service ?? "",
     "tls.mode": spec ? spec.tls?.mode ?? "" : "auto", "tls.secret": spec?.tls?.mode === "secret" && spec.tls.secret || "", "tls.issuer": spec?.tls?.issuer ?? "",
     "accept_terms": "", "email": "", "http_port": String(spec?.http_port ?? ""), "https_port": String(spec?.https_port ?? ""),
     "bind": spec?.bind ?? "", "gateway": spec?.gateway ?? "", "access_log": spec?.access_log?.join(", ") ?? "",
@@ -40,7 +41,9 @@ function patchOf(draft: Draft, stored: Draft, isNew: boolean): SitePatch {
   const tls = mode === "secret" ? { mode, secret: text("tls.secret") } : { mode, issuer: mode === "auto" && text("tls.issuer") || undefined };
   const tlsDiffers = isNew || differs("tls.mode") || mode === "secret" && differs("tls.secret") || mode === "auto" && differs("tls.issuer");
   return {
-    ...(draft.backend === "service" ? { service: field("service", String) } : { targets: field("targets", list) }),
+    ...(draft.backend === "targets" && { targets: field("targets", list) }),
+    ...(draft.backend === "service" && { service: field("service", String) }),
+    ...(draft.backend === "redirect" && { redirect: field("redirect", String) }),
     tls: tlsDiffers ? tls : undefined,
     ...(mode === "auto" && draft.accept_terms && { accept_terms: true, email: text("email") || undefined }),
     http_port: field("http_port", Number), https_port: mode === "none" ? undefined : field("https_port", Number),
@@ -104,7 +107,7 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
   const host = draft.host.trim().toLowerCase(), fleet = draft.fleet.trim(), mode = draft["tls.mode"], patch = patchOf(draft, stored, !!fleets);
   const { data: issuers } = useData<IssuerList>(mode === "auto" ? path("tenants", tenant, "issuers") : "", { once: true });
   const { data: secrets } = useData<SecretList>(mode === "secret" ? path("tenants", tenant, "secrets") + "?limit=1000" : "", { kinds: /^secret_/ });
-  const backend = draft.backend as "targets" | "service", lacksBackend = !draft[backend].trim() && (!!fleets || backend !== stored.backend);
+  const backend = draft.backend as "targets" | "service" | "redirect", lacksBackend = !draft[backend].trim() && (!!fleets || backend !== stored.backend);
   const ready = host && fleet && !lacksBackend && (mode !== "secret" || draft["tls.secret"].trim()) && JSON.stringify(patch) !== "{}";
   const { result, error: refusal, override, apply } = useSiteWrite("PATCH", ready ? sitePath(tenant, fleet, host) : "", patch);
   const [passwords, setPasswords] = useState<Record<string, string>>(), leave = () => go(link(tenant, "sites", fleet, host));
@@ -129,8 +132,8 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
   const area = (name: keyof Draft, label: string, hint: string) => (
     <Field key={name} label={label} hint={hint} errors={errorsAt(name)}>{(control) => <textarea {...control} {...bind(name)} rows={3} />}</Field>
   );
-  const check = (name: keyof Draft, label: string) => (
-    <Field key={name} label={label} errors={errorsAt(name)}>
+  const check = (name: keyof Draft, label: string, hint?: string) => (
+    <Field key={name} label={label} hint={hint} errors={errorsAt(name)}>
       {(control) => <input {...control} name={name} type="checkbox" checked={!!draft[name]} onChange={(e) => set(name, e.currentTarget.checked ? "yes" : "")} />}
     </Field>
   );
@@ -145,8 +148,9 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
             <datalist id="fleets">{fleets.map((name) => <option key={name} value={name} />)}</datalist>
           </div>
         )}
-        {select("backend", "Forward to", [["targets", "Addresses"], ["service", "A service"]])}
+        {select("backend", "Forward to", [["targets", "Addresses"], ["service", "A service"], ["redirect", "Another URL (redirect)"]])}
         {backend === "service" ? input("service", "Service", { placeholder: "web" }, "A name from the Services page.")
+          : backend === "redirect" ? input("redirect", "Redirect to", { placeholder: "https://example.com" }, "The request's path and query are kept.")
           : input("targets", "Addresses", { placeholder: fleets ? "10.0.0.5:8080, 10.0.0.6:8080" : "as set in the documents" }, "HOST:PORT or https://HOST:PORT, separated by commas.")}
         {select("tls.mode", "HTTPS", [
           ...stored["tls.mode"] ? [] : [["", "As set in the documents"]], ["auto", "Automatic certificate (ACME)"], ["secret", "Uploaded certificate"], ["none", "Off: HTTP only"],

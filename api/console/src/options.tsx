@@ -8,10 +8,11 @@ export function optionDraft(spec: SiteSpec = {}) {
   return {
     login, basic_auth_user: spec.basic_auth_user?.join(", ") ?? "", basic_auth: "",
     oidc_issuer: spec.oidc_issuer ?? "", oidc_client_id: spec.oidc_client_id ?? "", oidc_client_secret: "", oidc_allow: spec.oidc_allow?.join("\n") ?? "",
-    authorization_endpoint: "", token_endpoint: "", jwks_uri: "", end_session_endpoint: "",
+    authorization_endpoint: "", token_endpoint: "", jwks_uri: "", end_session_endpoint: "", no_groups_scope: "",
     allow: spec.allow?.join(", ") ?? "", forward_auth: spec.forward_auth ?? "", forward_auth_header: spec.forward_auth_header?.join(", ") ?? "",
     auth_url: spec.auth_url ?? "", auth_signin: spec.auth_signin ?? "",
     rate_limit: spec.rate_limit ?? "", health_check: spec.health_check ?? "", max_body: spec.max_body ?? "", sticky: flag(spec.sticky), compress: flag(spec.compress),
+    hide_credentials: flag(spec.hide_credentials), sticky_target: flag(spec.sticky_target), path: spec.path?.join("\n") ?? "", public: spec.public?.join("\n") ?? "",
     backend_ca: spec.backend_ca?.trim() ?? "", backend_insecure: flag(spec.backend_insecure),
   };
 }
@@ -19,6 +20,9 @@ export function optionDraft(spec: SiteSpec = {}) {
 type Draft = ReturnType<typeof optionDraft>;
 type Name = keyof Draft;
 
+const lines = (text: string) => text.split("\n").map((line) => line.trim()).filter(Boolean);
+const hasPasswords = (draft: Draft) => draft.login === "users" || draft.login === "file";
+const hasLogin = (draft: Draft) => !!(draft.login || draft.auth_url || draft.forward_auth);
 const hasTLSTargets = (draft: { targets: string }) => /https:\/\//i.test(draft.targets);
 
 /** Returns the options that differ from the stored ones. Only the choice "None" removes a login; the API refuses an empty one. */
@@ -29,7 +33,7 @@ export function optionPatch(draft: Draft & { targets: string }, stored: Draft): 
   const list = (text: string) => text.split(/[\s,]+/).filter(Boolean), users = required("basic_auth_user");
   const endpoints = {
     authorization_endpoint: text("authorization_endpoint"), token_endpoint: text("token_endpoint"),
-    jwks_uri: text("jwks_uri") || undefined, end_session_endpoint: text("end_session_endpoint") || undefined,
+    jwks_uri: text("jwks_uri") || undefined, end_session_endpoint: text("end_session_endpoint") || undefined, no_groups_scope: !!draft.no_groups_scope || undefined,
   };
   return {
     ...(stored.login === "users" && (login === "" || login === "oidc") && { basic_auth: null }),
@@ -38,14 +42,15 @@ export function optionPatch(draft: Draft & { targets: string }, stored: Draft): 
     ...(login === "file" && { basic_auth: draft.basic_auth }),
     ...(login === "oidc" && {
       oidc_issuer: required("oidc_issuer"), oidc_client_id: required("oidc_client_id"), oidc_client_secret: required("oidc_client_secret"),
-      oidc_allow: field("oidc_allow", (text) => text.split("\n").map((line) => line.trim()).filter(Boolean)),
+      oidc_allow: field("oidc_allow", lines),
       oidc_providers: Object.values(endpoints).some(Boolean) ? { [text("oidc_issuer")]: endpoints } : undefined,
     }),
     allow: field("allow", list), forward_auth: field("forward_auth", String),
     auth_url: field("auth_url", String), auth_signin: text("auth_url") ? field("auth_signin", String) : undefined,
     forward_auth_header: text("auth_url") || text("forward_auth") ? field("forward_auth_header", list) : undefined,
     rate_limit: field("rate_limit", String), health_check: field("health_check", String), max_body: field("max_body", String),
-    sticky: field("sticky", Boolean), compress: field("compress", Boolean),
+    hide_credentials: hasPasswords(draft) ? field("hide_credentials", Boolean) : undefined, path: field("path", lines), public: field("public", lines),
+    sticky: field("sticky", Boolean), sticky_target: field("sticky_target", Boolean), compress: field("compress", Boolean),
     ...(hasTLSTargets(draft) && { backend_ca: field("backend_ca", String), backend_insecure: field("backend_insecure", Boolean) }),
   };
 }
@@ -57,17 +62,19 @@ export function optionFields({ draft, stored, input, select, area, check }: {
   input: (name: Name, label: string, attributes: object, hint?: string) => ComponentChildren;
   select: (name: Name, label: string, choices: string[][]) => ComponentChildren;
   area: (name: Name, label: string, hint: string) => ComponentChildren;
-  check: (name: Name, label: string) => ComponentChildren;
+  check: (name: Name, label: string, hint?: string) => ComponentChildren;
 }) {
   const kept = { placeholder: stored.oidc_issuer && stored.oidc_issuer === draft.oidc_issuer ? "unchanged" : "" };
   return (
     <>
+      {area("path", "Backends for paths (optional)", "One PREFIX=TARGET per line, such as /api=10.0.0.6:8080. The site's login and limits apply there too.")}
       {hasTLSTargets(draft) && area("backend_ca", "CA of the addresses (optional)", "PEM certificates. By default, proxies use their system's CAs.")}
       {hasTLSTargets(draft) && check("backend_insecure", "Do not verify the addresses' certificates")}
       <h2>Access</h2>
       {select("login", "Login", [["", "None"], ["users", "Generated passwords"], ["file", "Passwords from an htpasswd file"], ["oidc", "Single sign-on (OIDC)"]])}
       {draft.login === "users" && input("basic_auth_user", "Users", { placeholder: "ann, bob" }, "New users get a random password, which is shown once. Existing users keep theirs.")}
-      {draft.login === "file" && area("basic_auth", "htpasswd file", "Create it with htpasswd -s. It replaces all users.")}
+      {draft.login === "file" && area("basic_auth", "htpasswd file", "Create it with htpasswd, but not with bcrypt. It replaces all users.")}
+      {hasPasswords(draft) && check("hide_credentials", "Hide the password from the backend", "For applications with their own login, such as Gitea.")}
       {draft.login === "oidc" && (
         <>
           {input("oidc_issuer", "Issuer URL", { placeholder: "https://accounts.example.com" }, "Copy the endpoints from its /.well-known/openid-configuration.")}
@@ -77,7 +84,8 @@ export function optionFields({ draft, stored, input, select, area, check }: {
           </div>
           <div class="fields">{input("authorization_endpoint", "Authorization endpoint", kept)}{input("token_endpoint", "Token endpoint", kept)}</div>
           <div class="fields">{input("jwks_uri", "JWKS URI", kept)}{input("end_session_endpoint", "End session endpoint (optional)", kept)}</div>
-          {area("oidc_allow", "Allowed accounts", "One CLAIM=VALUE per line, such as email=ann@example.com. Without any, every account can sign in.")}
+          {check("no_groups_scope", "The provider does not list the scope groups", "See its scopes_supported. Enter the endpoints too.")}
+          {area("oidc_allow", "Allowed accounts", "One CLAIM=VALUE per line, such as email=ann@example.com, or email=@example.com for a domain. Without any, every account can sign in.")}
         </>
       )}
       {input("allow", "Allowed client addresses", { placeholder: "all" }, "Addresses or ranges such as 203.0.113.0/24, separated by commas.")}
@@ -85,6 +93,7 @@ export function optionFields({ draft, stored, input, select, area, check }: {
       {draft.auth_url && input("auth_signin", "Sign-in URL", { placeholder: "none" }, "Where visitors go when the authentication URL responds with 401.")}
       {(draft.forward_auth || !draft.auth_url) && input("forward_auth", "Forward authentication", { placeholder: "none" }, "An alternative for servers with Envoy's protocol. The request's path is appended to this URL.")}
       {(draft.auth_url || draft.forward_auth) && input("forward_auth_header", "Headers to copy from its response", { placeholder: "Remote-User, Remote-Groups, Remote-Email, Remote-Name" })}
+      {(hasLogin(draft) || draft.public) && area("public", "Public paths (optional)", "One prefix per line, such as /webhooks. They need no login, but the allowed client addresses still apply.")}
       <h2>Traffic</h2>
       <div class="fields">
         {input("rate_limit", "Rate limit", { placeholder: "none" }, "Per client, as in 100/s.")}
@@ -92,6 +101,7 @@ export function optionFields({ draft, stored, input, select, area, check }: {
         {input("health_check", "Health check", { placeholder: "none" }, "A path such as /healthz.")}
       </div>
       <div class="fields">{check("sticky", "Sticky sessions")}{check("compress", "Compress responses")}</div>
+      {check("sticky_target", "Sticky sessions by address", "An alternative that moves no session when you add an address. Its cookie reveals the backend's address.")}
     </>
   );
 }

@@ -67,8 +67,8 @@ export function Requests({ tenant }: { tenant: string }) {
   );
 }
 
-export function RecentRequests({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
-  const limit = 8, { data, error } = useLogs(tenant, [fleet], { host, limit });
+export function RecentRequests({ tenant, fleet, host, since }: { tenant: string; fleet: string; host: string; since: string }) {
+  const limit = 8, { data, error } = useLogs(tenant, [fleet], { host, since, limit });
   return (
     <section aria-label="Failed and slow requests">
       <div class="row"><h2>Failed and slow requests</h2><div class="actions"><a href={query(link(tenant, "requests"), { fleet, host })}>Search all</a></div></div>

@@ -1,11 +1,13 @@
 // One site: its figures, its recent failed and slow requests, and its routes.
 import { mayChange, path, query } from "./api";
+import { Unhealthy, unhealthyOf, useClusters } from "./backends";
 import { Advice, figure, HealthBadge, MissingNodes, severity, trafficPath, useLive } from "./health";
 import { useData } from "./live";
-import { Command, count, Trouble, useTitle, word } from "./parts";
+import { Badge, Command, count, Trouble, useTitle, word } from "./parts";
 import { RecentRequests } from "./requests";
 import { link } from "./route";
 import { Routes } from "./routes";
+import { Settings } from "./settings";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./sites";
 import { ChangeText, Timeline } from "./timeline";
 import type { Fleet, FleetTraffic, Site } from "./wire";
@@ -13,13 +15,15 @@ import type { Fleet, FleetTraffic, Site } from "./wire";
 /** The number of unhealthy rules that the page names above the route map. */
 const mostRules = 5;
 
+const mostAddresses = 3;
+
 export function sitePath(tenant: string, fleet: string, host: string): string { return path("tenants", tenant, "fleets", fleet, "sites", host); }
 
 export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet: string; host: string }) {
   useTitle(host);
   const { data: site, error } = useLive<Site>(query(sitePath(tenant, name, host), { window: chosenWindow() }));
   const { data: fleet } = useData<Fleet>(path("tenants", tenant, "fleets", name), { fleet: name });
-  const live = useLive<FleetTraffic>(trafficPath(tenant, name));
+  const live = useLive<FleetTraffic>(trafficPath(tenant, name)), window = chosenWindow() || "5m";
   return (
     <main>
       <div class="row">
@@ -32,11 +36,11 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
       </div>
       <Trouble error={error} />
       {site && <><Incident site={site} /><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
-      {site && <Timeline tenant={tenant} site={site} />}
+      {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}
       {error?.status !== 404 && (
         <>
-          <RecentRequests tenant={tenant} fleet={name} host={host} />
-          {fleet && <Routes tenant={tenant} fleet={fleet} traffic={live.data} site={{ host, window: chosenWindow() || "5m" }} />}
+          <RecentRequests tenant={tenant} fleet={name} host={host} since={window} />
+          {fleet && <Routes tenant={tenant} fleet={fleet} traffic={live.data} site={{ host, window }} />}
         </>
       )}
       <Command text={`ecpctl sites ${word(host)} --fleet ${word(name)}`} />
@@ -78,7 +82,7 @@ function Figures({ site: { traffic: t } }: { site: Site }) {
 }
 
 function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
-  const fleet = (...tab: string[]) => link(tenant, "fleets", s.fleet, ...tab);
+  const fleet = (...tab: string[]) => link(tenant, "fleets", s.fleet, ...tab), traffic = useClusters(tenant, s.fleet, s.backends.map((b) => b.cluster));
   return (
     <dl class="card properties">
       <div><dt>URLs</dt><dd>{s.urls.map((url) => <div key={url}>{/^https?:\/\/[^*]+$/.test(url) ? <a href={url} target="_blank" rel="noreferrer">{url}</a> : url}</div>)}</dd></div>
@@ -86,7 +90,10 @@ function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
         <dt>Backends</dt>
         <dd>
           {s.backends.map((b) => (
-            <div key={b.cluster}><Backend backend={b} most={3} /> {b.service && <small><a href={link(tenant, "services", b.service)}>service {b.service}</a></small>}</div>
+            <div key={b.cluster}>
+              <Backend backend={b} most={mostAddresses} /> {b.service && <small><a href={link(tenant, "services", b.service)}>service {b.service}</a></small>}{" "}
+              <BackendHealth tenant={tenant} traffic={traffic} cluster={b.cluster} />
+            </div>
           ))}
           {s.more_backends ? <small>and {count(s.more_backends, "other backend")}</small> : !s.backends.length && "none"}
         </dd>
@@ -97,7 +104,7 @@ function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
       </div>
       <div>
         <dt>Protection</dt>
-        <dd><Protection site={s} />{s.policies?.map((id) => <div><a href={query(fleet("documents"), { id })}>{id}</a></div>)}</dd>
+        <dd><Protection site={s} /></dd>
       </div>
       <div>
         <dt>Configuration</dt>
@@ -107,5 +114,17 @@ function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
         </dd>
       </div>
     </dl>
+  );
+}
+
+/** Marks a backend with problems. Envoy only counts its unhealthy addresses; agents name them. */
+function BackendHealth({ tenant, traffic, cluster }: { tenant: string; traffic?: FleetTraffic; cluster: string }) {
+  const { hosts, health } = traffic?.clusters.find((c) => c.name === cluster) ?? {};
+  return (
+    <>
+      {hosts && hosts.healthy < hosts.total ? <Badge state="unhealthy">{hosts.total - hosts.healthy} of {hosts.total} unhealthy</Badge>
+        : severity(health) > 0 && <HealthBadge health={health} />}
+      {unhealthyOf(traffic, cluster).slice(0, mostAddresses).map((h) => <div key={h.address}><code>{h.address}</code> <Unhealthy tenant={tenant} report={h} /></div>)}
+    </>
   );
 }

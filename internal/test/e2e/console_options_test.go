@@ -8,13 +8,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// TestConsoleSiteOptions gives a site a password and limits in the browser, and then changes its login.
+// TestConsoleSiteOptions gives a site a password and limits in the browser, changes its paths and
+// its login, and adds a redirect.
 func TestConsoleSiteOptions(t *testing.T) {
 	t.Parallel()
 	c, port := startCluster(t, 1, "", "--secrets-key-file", secretsKey(t)), freePorts(t, 1)[0]
@@ -29,7 +31,8 @@ func TestConsoleSiteOptions(t *testing.T) {
 	b.press("Add site")
 	b.choose("none")
 	b.choose("users")
-	fill("host wiki.example.com", "targets "+local.Loopback(startUpstream(t, "wiki")), "http_port "+strconv.Itoa(port), "bind 127.0.0.1")
+	backend := local.Loopback(startUpstream(t, "wiki"))
+	fill("host wiki.example.com", "targets 127.0.0.1:1, "+backend, "http_port "+strconv.Itoa(port), "bind 127.0.0.1")
 	b.invalid("basic_auth_user", "must not be empty")
 	fill("basic_auth_user ann", "allow 127.0.0.0/8", "rate_limit often")
 	b.invalid("rate_limit", "100/s")
@@ -45,7 +48,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge"})
+	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge", MetricsInterval: time.Second})
 	for password, want := range map[string]int{password: http.StatusOK, "wrong": http.StatusUnauthorized} {
 		testkit.Eventually(t, "a request with a password", func() error {
 			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+local.Loopback(port), http.NoBody)
@@ -62,6 +65,9 @@ func TestConsoleSiteOptions(t *testing.T) {
 		})
 	}
 	b.press("Done")
+	b.shows(".settings", "^Users ann Allowed client addresses 127.0.0.0/8 Rate limit 5000/h Upload limit 1MB Health check / .* Compression on$")
+	b.shows(".properties", "1 of 2 unhealthy")
+	b.lacks("SecurityPolicy/")
 	b.press("Edit site")
 	b.does("show the stored options", `(() => {
 		const shown = ["basic_auth_user", "allow", "rate_limit", "health_check", "max_body"].map((n) => document.querySelector("[name=" + n + "]")?.value);
@@ -69,6 +75,22 @@ func TestConsoleSiteOptions(t *testing.T) {
 	})()`)
 	b.lacks(password)
 
+	fill("path api")
+	b.invalid("path", "")
+	fill("path /api="+backend+",127.0.0.1:1\n/docs="+backend, "public /hooks\n/status")
+	for _, name := range []string{"hide_credentials", "sticky", "sticky_target"} {
+		b.tick(name)
+	}
+	b.sees("%2F")
+	b.picture("console-site-options")
+	b.press("Apply")
+	b.shows(".settings", `/api=\S+,\S+ /docs=.* from the backend on Public paths /hooks, /status .* / Sticky sessions by address on`)
+	b.accessible()
+	b.fitsPhone()
+	b.picture("console-site-settings")
+
+	b.press("Edit site")
+	fill("path  ", "public  ")
 	b.choose("oidc")
 	const issuer = "https://localhost:1"
 	fill("oidc_issuer "+issuer, "oidc_client_id wiki", "authorization_endpoint "+issuer+"/authorize", "token_endpoint "+issuer+"/token",
@@ -76,12 +98,30 @@ func TestConsoleSiteOptions(t *testing.T) {
 	b.invalid("oidc_client_secret", "must not be empty")
 	fill("oidc_client_secret hunter2")
 	b.sees("every account")
+	fill("oidc_allow groups=ops")
+	b.shows("[aria-label=Preview]", "- groups")
+	b.tick("no_groups_scope")
+	b.shows("[aria-label=Preview]", "^(?!.*- groups).*expose-claim-0")
 	fill("oidc_allow email=ann@example.com")
 	b.sees("expose-claim-0")
 	b.press("Apply")
-	b.sees("Edit site")
+	b.shows(".settings", "^Single sign-on "+issuer+" Client ID wiki Allowed accounts email=ann@example.com Allowed client")
 	documents := c.ecpctl(0, "", "get", "documents", "--fleet", "edge", "-o", "yaml")
 	if strings.Contains(documents, "basicAuth") || strings.Contains(documents, "hunter2") || !strings.Contains(documents, issuer+"/keys") {
 		t.Errorf("the documents are\n%s", documents)
 	}
+
+	b.press("Sites")
+	b.press("Add site")
+	b.choose("none")
+	b.choose("redirect")
+	fill("host www.example.com", "redirect https://example.com")
+	b.press("Apply")
+	b.shows(".settings", "^Redirect to https://example.com$")
+	b.press("Edit site")
+	b.choose("targets")
+	fill("targets " + backend)
+	b.press("Apply")
+	b.shows(".properties", backend)
+	b.lacks("Redirect to")
 }

@@ -31,6 +31,15 @@ spec:
     - backendRefs: [{name: web, port: 80}]
 `
 
+const storePolicy = `---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: slow}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: store}]
+  timeout: {http: {requestTimeout: 1m}}
+`
+
 // sitesPage is the console of a fleet with one Envoy, which serves HTTP on port.
 type sitesPage struct {
 	*browser
@@ -70,7 +79,7 @@ func TestConsoleSites(t *testing.T) {
 	for _, service := range []string{"web", "payments"} {
 		c.ecpctl(0, "", "endpoints", "put", service, backend)
 	}
-	c.ecpctl(0, storeRoute, "apply", "-f", "-", "--fleet", "edge")
+	c.ecpctl(0, storeRoute+storePolicy, "apply", "-f", "-", "--fleet", "edge")
 	p.press("Sites")
 	p.sees("5 no data", "36 days left", "no proxy is connected")
 	p.lacks("healthy")
@@ -118,6 +127,15 @@ func (b *browser) fitsPhone() {
 	b.resize(1440)
 }
 
+// shows waits until the text of an element, with single spaces between its words, matches a pattern.
+func (b *browser) shows(selector, pattern string) {
+	b.t.Helper()
+	b.does("show "+pattern, fmt.Sprintf(`(() => {
+		const text = document.querySelector(%q)?.innerText.replace(/\s+/g, " ").trim() ?? "";
+		return new RegExp(%q).test(text) ? "" : "got " + text;
+	})()`, selector, pattern))
+}
+
 func (p *sitesPage) add(backend string) {
 	p.sees("No sites yet")
 	p.picture("console-no-sites")
@@ -145,6 +163,8 @@ func (p *sitesPage) findIncidents() {
 		const rows = [...document.querySelectorAll(".sites tbody tr")].map((row) => row.innerText.replace(/\s+/g, " ")).join("\n");
 		return /^api.*failing.*connect.*\nstore.*degraded.*500.*\nreports.*slow.*\nshop.*healthy.*\nblog.*idle/.test(rows) ? "" : rows || "no rows";
 	})()`)
+	p.does("show each hostname on one line",
+		`[...document.querySelectorAll(".sites td:first-child b")].filter((e) => e.getClientRects().length > 1).map((e) => e.innerText).join()`)
 	p.accessible()
 	p.fitsPhone()
 	p.picture("console-sites")
@@ -154,10 +174,21 @@ func (p *sitesPage) findIncidents() {
 		const rules = [...document.querySelectorAll("[role=treeitem].route")].map(%s).join("\n");
 		return /^.*checkout.*failing.*100%% errors.*\n.*healthy.* 0%% errors.*$/.test(rules) ? "" : rules || "no rules";
 	})()`, cardText))
+	p.shows(".properties", `payments\W+failing`)
+	p.shows(".settings", "^Policy slow timeout$")
 	p.lacks("Edit site")
 	p.accessible()
 	p.fitsPhone()
 	p.picture("console-site")
+
+	p.choose("30s")
+	p.sees("GET /checkout")
+	p.does("apply the time range to the failed requests", `(() => {
+		const urls = performance.getEntriesByType("resource").map((e) => e.name).join("\n");
+		performance.clearResourceTimings();
+		return /requests.*since=30s/.test(urls) ? "" : "got " + urls;
+	})()`)
+	p.choose("")
 }
 
 // findRequest starts with only what a customer can quote.
