@@ -3050,9 +3050,9 @@ components:
         sticky: {type: boolean, nullable: true, description: 'A cookie keeps each client on one target'}
         sticky_target: {type: boolean, nullable: true, description: 'Like `sticky`, but clients stay when targets are added. The cookie reveals the address of the target. Needs feature level 18'}
         hide_credentials: {type: boolean, nullable: true, description: 'The backend does not get the password of basic authentication. Needs feature level 18'}
-        path: {type: array, nullable: true, description: 'Items `PREFIX=TARGET`, which send the requests under a path to another backend', items: {type: string}}
-        public: {type: array, nullable: true, description: 'The path prefixes that need no login. `allow` still applies', items: {type: string}}
-        redirect: {type: string, nullable: true, description: 'The URL to which requests are redirected, with their path and query. It excludes `targets` and `service`'}
+        path: {type: array, nullable: true, description: 'Items `PREFIX=TARGET`, which send the requests under a path to a service, or to addresses separated by commas. The list replaces the stored one, unless every item is `+PREFIX=TARGET` or `-PREFIX`. Needs feature level 18', items: {type: string}}
+        public: {type: array, nullable: true, description: 'The path prefixes that need no login. `allow` still applies. The list replaces the stored one, unless every item is `+PREFIX` or `-PREFIX`. Needs feature level 18', items: {type: string}}
+        redirect: {type: string, nullable: true, description: 'The URL to which requests are redirected, with their path and query. Sending `targets` or `service` instead ends the redirect, and `null` restores the earlier backend'}
         compress: {type: boolean, nullable: true, description: 'Compress responses with zstd, Brotli or gzip'}
         max_body: {type: string, nullable: true, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, nullable: true, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}

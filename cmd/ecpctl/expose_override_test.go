@@ -58,7 +58,7 @@ spec:
   parentRefs: [{kind: ListenerSet, name: a.test%s}]
   rules: [{matches: [{path: {value: /api}}], backendRefs: [{name: a.test, port: 80}], filters: [%s]}]`
 	x := newExposeTest(t)
-	x.run("expose a.test/api 10.0.0.5:80").exits(cli.ExitUsage).complains("sectionName: https", "X-Real-IP")
+	x.run("expose a.test/api 10.0.0.5:80").exits(cli.ExitUsage).complains("--path PREFIX=TARGET")
 	x.converges("expose a.test 10.0.0.5:80 --no-tls")
 	_, filter, _ := strings.Cut(x.applyStrictly(route, "", "").exits(cli.ExitDone).complains("X-Real-IP").stderr, "add the filter ")
 	filter, _, _ = strings.Cut(filter, "\n")

@@ -84,12 +84,14 @@ func TestReleasedExposeKeepsPolicies(t *testing.T) {
 	for _, site := range []string{"a.example.com --no-tls", "b.example.com --secret all"} {
 		c.ecpctl(0, "", strings.Fields("expose "+site+" 127.0.0.1:1 --allow 10.0.0.0/8 --forward-auth http://127.0.0.1:2 --rate-limit 5/s")...)
 	}
+	c.ecpctl(0, "", strings.Fields("expose c.example.com 127.0.0.1:1 --no-tls --basic-auth-user ann --public /hooks")...)
 	for _, step := range []struct {
 		args, scheme string // of a.example.com afterwards
 		code         int
 	}{
 		{"expose a.example.com 127.0.0.1:3 --no-tls", "http", 0},
 		{"expose b.example.com 127.0.0.1:3 --secret all", "http", 0},
+		{"expose c.example.com 127.0.0.1:3 --no-tls", "http", 1}, // the exemption would lose its rule
 		{"apply -f ../../../deploy/examples/gateway --fleet edge --prune", "http", 0},
 		{"expose a.example.com 127.0.0.1:3 --secret all", "https", 0},
 		{"expose b.example.com 127.0.0.1:3 --no-tls", "https", 1},

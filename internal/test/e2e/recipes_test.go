@@ -55,8 +55,8 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 				if m := regexp.MustCompile(`password for ann: (\w+)`).FindStringSubmatch(out); m != nil {
 					exports += "PASSWORD=" + m[1] + "\n"
 				}
-				// The page mentions the first two warnings, and the third is about the test's keys.
-				return step.check(regexp.MustCompile(`warning: .*(unreachable|remoteJWKS).*`).ReplaceAllString(out, ""), err)
+				// The page mentions all warnings but the last, which is about the test's keys.
+				return step.check(regexp.MustCompile(`warning: .*(unreachable|%2F|remoteJWKS).*`).ReplaceAllString(out, ""), err)
 			}
 			switch {
 			case strings.HasPrefix(step.command, "export "):

@@ -41,10 +41,26 @@ authorization:
 			{"\n--- SecurityPolicy other\n" + skipLogin + "target: app#other", "skipLogin needs"},
 			{"\n--- SecurityPolicy other\n" + skipLogin + "target: app#other\nmergeType: StrategicMerge\nauthorization: {defaultAction: Deny}", "skipLogin needs"},
 		},
-	},
-		{name: "paths and public paths", documents: gateway, then: testSitePaths, thenOnOldest: true},
-		{name: "redirect", documents: gateway, then: testSiteRedirect, thenOnOldest: true},
-	}
+	}, {
+		name: "skipLogin with OIDC", newEnvoy: true,
+		setup: func(t *testing.T, f *fleet) {
+			putClientSecret(t)
+			f.serve(t, "tokens", http.HandlerFunc(tokenEndpoint))
+		},
+		documents: webGateway + `
+--- HTTPRoute app
+rules: [{to: a}, {name: open, matches: [{path: {value: /open}}], to: a}]
+--- SecurityPolicy login
+oidc: {` + statedProvider + "}, " + oidcClient + `}
+--- SecurityPolicy open
+` + skipLogin + "target: app#open\nmergeType: StrategicMerge",
+		await: []call{{url: "https://x.test/", want: "302"}},
+		calls: []call{{url: "https://x.test/open", want: "a"}, {url: "https://x.test/open;x", want: "302"}},
+	}, {
+		name: "paths and public paths", documents: gateway, then: testSitePaths, thenOnOldest: true,
+	}, {
+		name: "redirect", documents: gateway, then: testSiteRedirect, thenOnOldest: true,
+	}}
 }
 
 // siteEditor returns a function that runs "ecpctl expose" for a site, and waits for Envoy.
