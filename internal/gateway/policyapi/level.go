@@ -4,8 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
+)
 
-	"github.com/org/envoy-control-plane/fsm"
+// These are feature levels of package fsm, which the agent must not link.
+const (
+	levelCanaries     = 14
+	levelAccess       = 16
+	levelApplications = 18
 )
 
 // RequiredLevel returns the lowest feature level at which all nodes understand a document of one of
@@ -13,25 +18,19 @@ import (
 func RequiredLevel(document []byte) uint32 {
 	var d struct {
 		Metadata struct{ Annotations map[string]string }
-		Spec     struct {
-			BackendSpec
-
-			ExtAuth ExtAuth
-		}
+		Spec     struct{ ExtAuth ExtAuth }
 	}
 	_ = json.Unmarshal(document, &d) // validation reports malformed documents
 	switch {
-	case hasApplicationSettings(d.Metadata.Annotations[AnnotationSettings]):
-		return fsm.LevelApplications
-	case d.Spec.ExtAuth.ContextExtensions != nil, d.Spec.TLS == nil && d.Spec.Speaks("ws") && d.Spec.Speaks("wss") && !d.Spec.Speaks("h2c"):
-		return fsm.LevelApplications
+	case hasApplicationSettings(d.Metadata.Annotations[AnnotationSettings]), d.Spec.ExtAuth.ContextExtensions != nil:
+		return levelApplications
 	case bytes.Contains(document, []byte(`"`+AnnotationSettings+`"`)): // the annotation or the marker
-		return fsm.LevelAccess
+		return levelAccess
 	}
-	return fsm.LevelCanaries
+	return levelCanaries
 }
 
-// hasApplicationSettings reports whether the annotation is valid JSON with more than [fsm.LevelAccess] allows.
+// hasApplicationSettings reports whether the annotation is valid JSON with more than levelAccess allows.
 func hasApplicationSettings(text string) bool {
 	var known struct {
 		ExtAuth   struct{ URL, SignIn any }

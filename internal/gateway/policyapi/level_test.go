@@ -19,8 +19,6 @@ func TestRequiredLevel(t *testing.T) {
 		{`{"spec":{"extAuth":{"http":{"backendRefs":[{"name":"` + SettingsMarker + `"}]}}}}`, fsm.LevelAccess},
 		{settings(`{"extAuth":{"url":"http://a/","signIn":"/"},"rateLimit":{"ipv6Prefix":64,"beforeLogin":true}}`), fsm.LevelAccess},
 		{`{"spec":{"extAuth":{"contextExtensions":[]}}}`, fsm.LevelApplications},
-		{`{"spec":{"appProtocols":["gateway.envoyproxy.io/ws","gateway.envoyproxy.io/wss"]}}`, fsm.LevelApplications},
-		{`{"spec":{"appProtocols":["gateway.envoyproxy.io/ws","gateway.envoyproxy.io/wss"],"tls":{}}}`, fsm.LevelCanaries},
 		{settings(`{`), fsm.LevelAccess},
 		{settings(`{"basicAuth":{"realm":"a"}}`), fsm.LevelApplications},
 		{settings(`{"rateLimit":{"other":true}}`), fsm.LevelApplications},
