@@ -459,6 +459,11 @@ func TestPoliciesBeforeFinalization(t *testing.T) {
 	r.post(changePath, set).is(http.StatusCreated)
 	set = strings.Replace(set, `"name":"a"`, `"name":"a","annotations":{"ecp.internal/settings":"{}"}`, 1)
 	r.post(changePath, set).refused(wire.CodeNotFinalized)
+
+	r = newRigOn(t, newNode(newLedgerAt(fsm.LevelApplications-1)), withEnvoy).withFleet()
+	r.post(changePath, set).is(http.StatusCreated)
+	set = strings.NewReplacer("SecurityPolicy", "BackendTrafficPolicy", `"{}"`, `"{\"stickyEndpoint\":true}"`).Replace(set)
+	contains(t, r.post(changePath, set).refused(wire.CodeNotFinalized), "level 18")
 }
 
 // revisionArchive has one revision, without the references and addresses of its resources.

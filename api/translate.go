@@ -93,7 +93,8 @@ func checkDocumentLevel(st *fsm.State, upsert []*fsmpb.Resource) error {
 	var need uint32
 	for _, res := range upsert {
 		if isExtension(res) {
-			need = max(need, policyapi.RequiredLevel(res.GetBody()))
+			object, _ := translation.Object(res) // the plan has just encoded it
+			need = max(need, policyapi.RequiredLevel(object))
 		}
 		if hasSiteCheck(res) {
 			need = max(need, fsm.LevelSites)
