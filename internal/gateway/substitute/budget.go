@@ -48,7 +48,7 @@ func (c Credentials) findInsertions(r *fsmpb.Resource, secrets map[string]*fsmpb
 	editFilters(r.GetBody(), func(policy string, filter *corev3.TypedExtensionConfig) {
 		x := insertion{resource: r.GetName(), policy: policy}
 		for _, name := range secretsOf(filter) {
-			x.size += len(secrets[name].GetSealed())
+			x.size += sizes[name]
 		}
 		found = append(found, x)
 	})

@@ -35,8 +35,9 @@ func TestScriptCountsTowardsTheLimit(t *testing.T) {
 	c := Credentials{Open: func(x *fsmpb.Secret) ([]byte, bool) { return x.GetSealed(), true }}
 	for file, extra := range map[string]int{"ann:{SHA}x": 0, "ann:$apr1$x": len(passwordScript)} {
 		x := &fsmpb.Secret{Sealed: []byte(file), Info: &fsmpb.SecretInfo{Keys: []string{".htpasswd"}}}
-		if got := c.insertedSize(x); got != len(file)+extra {
-			t.Errorf("%s counts as %d bytes", file, got)
+		got := c.findInsertions(substitutetest.APIKeyFilter(), map[string]*fsmpb.Secret{"keys": x})
+		if got[0].size != len(file)+extra {
+			t.Errorf("%s counts as %d bytes", file, got[0].size)
 		}
 	}
 }
