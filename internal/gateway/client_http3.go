@@ -47,7 +47,8 @@ type quicGroups map[string][]*routeTable
 // groupForQUIC adds the table of an HTTPS listener to its group, if the listener serves HTTP/3.
 func (g *generator) groupForQUIC(groups quicGroups, t *routeTable) {
 	switch l := t.listener; {
-	case l.servesHTTP3() && t.limitsRates(): // a second table would have its own counts, and double the limits
+	// A second table would double the rate limits, and put each raw filter into every chain of the group.
+	case l.servesHTTP3() && (t.limitsRates() || len(t.rawFilters) > 0):
 		groups[t.name] = []*routeTable{t}
 	case l.servesHTTP3():
 		settings := *l.clients

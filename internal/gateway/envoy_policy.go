@@ -176,6 +176,7 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	if rp.invalid != "" {
 		fields[policyapi.MetadataInvalid] = structpb.NewStringValue(rp.invalid)
 	}
+	t.digests = t.digests || rp.filters[routepolicy.DigestFilter] != nil
 	for name := range rp.filters {
 		t.policyFilters = t.policyFilters || name != corsFilter // every chain has that one
 	}

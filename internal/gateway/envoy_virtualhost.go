@@ -29,6 +29,8 @@ type routeTable struct {
 	hasChallenges bool
 	// largeBodies means that a direct response exceeds Envoy's default limit.
 	largeBodies bool
+	// digests means that a route uses the filter of [generator.digestFilters].
+	digests bool
 
 	// listener is the first listener of the table's filter chain.
 	listener *listener

@@ -63,11 +63,7 @@ end
 // digestFilters returns the filter with the script. It costs an interpreter for each worker thread, so a
 // chain for one hostname has it only while a route needs it.
 func (g *generator) digestFilters(t *routeTable) []*hcmv3.HttpFilter {
-	needed := !t.listener.usesTLS() || t.listener.hostname[0] == '*'
-	for _, rp := range t.policies {
-		needed = needed || rp.filters[routepolicy.DigestFilter] != nil
-	}
-	if !needed {
+	if t.listener.usesTLS() && t.listener.hostname[0] != '*' && !t.digests {
 		return nil
 	}
 	return []*hcmv3.HttpFilter{g.disabledFilter(routepolicy.DigestFilter, &luav3.Lua{DefaultSourceCode: inline(digestScript)})}
