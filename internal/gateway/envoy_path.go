@@ -43,8 +43,8 @@ type protection struct {
 	limited bool
 	// sendsPath means that an authorization server reads the path.
 	sendsPath bool
-	// public means that the rule is exempt from a login. Other spellings of its path are not, since a
-	// backend may just as well take them for different paths.
+	// public means that the rule is exempt from a login. Other spellings of its path get 400: a backend
+	// could take them for a path that needs the login, or for this one, whose other checks must hold.
 	public bool
 }
 
@@ -135,10 +135,12 @@ const hiddenParentSegment = `(?i).*(?:/|%(?:25)*(?:2f|5c))(?:\.|%(?:25)*2e){2}(?
 // refusePaths returns an encoded route that answers 400.
 func (g *generator) refusePaths(regex string) []byte {
 	pattern := &matcherv3.RegexMatcher{Regex: regex}
-	return g.marshal(&routev3.VirtualHost{Routes: []*routev3.Route{{
-		Name: fsm.GeneratedPrefix + "ambiguous-path", Action: respond(http.StatusBadRequest),
-		Match: &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_SafeRegex{SafeRegex: pattern}},
-	}}})
+	match := &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_SafeRegex{SafeRegex: pattern}}
+	return g.marshal(&routev3.VirtualHost{Routes: []*routev3.Route{refuseAmbiguous(match)}})
+}
+
+func refuseAmbiguous(match *routev3.RouteMatch) *routev3.Route {
+	return &routev3.Route{Name: fsm.GeneratedPrefix + "ambiguous-path", Match: match, Action: respond(http.StatusBadRequest)}
 }
 
 // Parts of the patterns for other spellings. A normalized path has only printable ASCII characters,

@@ -108,18 +108,21 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 			switch {
 			case m.rank[0] == rankGRPC:
 				matches = append(matches, grpcWebPreflight(m.envoy))
-			case c.protection.public: // other spellings keep the login
 			case r.variant.respell && (c.protection.key != "" || c.protection.policies != "") && m.rank[0] != rankRegex && !c.anyPath:
 				if m.respelled == nil {
 					m.respelled = otherSpellings(m.envoy)
 				}
 				matches = append(matches, m.respelled)
-				if c.protection.limited { // each Envoy route has its own counts, so one must get all spellings
+				if c.protection.limited && !c.protection.public { // each Envoy route has its own counts, so one must get all spellings
 					slices.Reverse(matches)
 				}
 			}
 			host, rule := &routev3.VirtualHost{}, r.id+"/"+strconv.Itoa(i)
 			for _, match := range matches {
+				if c.protection.public && match == m.respelled {
+					host.Routes = append(host.Routes, refuseAmbiguous(match))
+					continue
+				}
 				for _, br := range r.branches[i] {
 					e := &routev3.Route{Name: rule + "/" + strconv.Itoa(j), Match: match}
 					if l.port.gateway.routeMetrics && br.forwards() {

@@ -108,8 +108,11 @@ func (b *builder) addSecurityPolicy(id string, object *document.SecurityPolicy) 
 	p.access, p.merges = true, object.Spec.MergeType != ""
 	b.checkBasicAuthSettings(p, object.Spec.BasicAuth)
 	b.checkAuthURL(p, object.Spec.ExtAuth)
+	if p.skipsLogin() {
+		b.checkSkipLogin(p, &object.Spec)
+		return
+	}
 	buildSettings(b, p, &object.Spec, b.securityFeatures())
-	b.checkSkipLogin(p)
 }
 
 func (b *builder) addBackendTrafficPolicy(id string, object *document.BackendTrafficPolicy) {

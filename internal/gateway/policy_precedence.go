@@ -58,7 +58,9 @@ func (b *builder) inheritPolicies() {
 			if own.security.exemptsRedirect() && (i >= len(r.rules) || r.rules[i].filters.redirect == nil) {
 				own.security = nil
 			}
-			own.skipLogin = b.loginExemption(r, name)
+			if p := b.claims[scope{policyapi.KindSecurityPolicy, r.id, name}]; p.skipsLogin() {
+				own.skipLogin = p
+			}
 			r.policies = append(r.policies, own)
 			for _, l := range r.listeners {
 				b.inherit(r, l, own.security, l.security)

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"reflect"
 	"slices"
 
@@ -13,10 +12,18 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
-// checkSkipLogin requires the form of a policy that keeps the listener's login where the annotation is ignored.
-func (b *builder) checkSkipLogin(p *policy) {
-	if p.skipsLogin() && (!p.merges || len(p.settings) > 0) {
-		b.rejectField(p, settingsAt(p.id), "skipLogin needs a spec that has only targets and mergeType")
+// checkSkipLogin requires a spec that closes the targets wherever the annotation is ignored. It must name
+// each rule, so that it cannot open a whole site, or one that is added later.
+func (b *builder) checkSkipLogin(p *policy, spec *policyapi.SecurityPolicySpec) {
+	closed := &policyapi.SecurityPolicySpec{Targets: spec.Targets, Authorization: &policyapi.Authorization{DefaultAction: "Deny"}}
+	broad := func(ref policyapi.TargetRef) bool {
+		return ref.SectionName == "" || ref.Kind != "HTTPRoute" && ref.Kind != "GRPCRoute"
+	}
+	switch {
+	case !reflect.DeepEqual(spec, closed):
+		b.rejectField(p, settingsAt(p.id), "skipLogin needs a spec that has only targets and authorization: {defaultAction: Deny}")
+	case len(spec.TargetSelectors) > 0 || slices.ContainsFunc(spec.Refs(), broad):
+		b.rejectField(p, settingsAt(p.id), "skipLogin applies only to rules of an HTTPRoute or GRPCRoute; name each with sectionName")
 	}
 }
 
@@ -24,15 +31,6 @@ func (b *builder) checkSkipLogin(p *policy) {
 // targets would have without it.
 func (p *policy) skipsLogin() bool {
 	return p != nil && p.invalid == "" && p.extended.security.SkipLogin
-}
-
-// loginExemption returns the most specific SecurityPolicy of a rule if that skips the login, or else nil.
-func (b *builder) loginExemption(r *route, rule string) *policy {
-	const kind = policyapi.KindSecurityPolicy
-	if p := cmp.Or(b.claims[scope{kind, r.id, rule}], b.claims[scope{kind, r.id, ""}]); p.skipsLogin() {
-		return p
-	}
-	return nil
 }
 
 // hasLogin reports whether a policy, which may be nil, has a login.

@@ -96,7 +96,8 @@ func (p *Plan) writePublicPolicy() error {
 		return nil
 	}
 	if p.after.own(id) == nil {
-		if err := p.createWith(policyapi.LabelExposePolicy, id, object{"mergeType": "StrategicMerge"}); err != nil {
+		closed := object{"authorization": object{"defaultAction": "Deny"}} // it applies only if the setting is ignored
+		if err := p.createWith(policyapi.LabelExposePolicy, id, closed); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ const SettingsMarker = AnnotationSettings
 // SecuritySettings is the value of [AnnotationSettings] on a SecurityPolicy.
 type SecuritySettings struct {
 	// SkipLogin exempts the targets from the logins of the policies that they would have without this one.
-	// It needs no marker: the policy must have mergeType, so ignoring the setting keeps the listener's login.
+	// In place of the marker, the spec denies everyone.
 	SkipLogin bool `json:"skipLogin,omitzero"`
 
 	Accounts  *AccountSettings  `json:"accounts,omitzero"`

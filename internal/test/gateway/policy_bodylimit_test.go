@@ -32,10 +32,10 @@ func (f *fleet) lacks(t *testing.T, version, documents, notice string) bool {
 	t.Helper()
 	_, build, _ := strings.Cut(f.admin(t, "/server_info"), `"version": "`)
 	older := envoyfile.OlderThan(strings.Split(build, "/")[1], version)
-	notices := must(api.Change(t.Context(), f.name, f.update(documents), client.ChangeOptions{DryRun: true})).Notices
-	if slices.ContainsFunc(notices, func(n wire.FieldError) bool { return strings.Contains(n.Detail, notice) }) != older {
-		t.Errorf("older than %s: %v, but the notices are %v", version, older, notices)
-	}
+	testkit.Until(t, "only an older proxy causes the notice", func() bool { // its record is replicated later
+		notices := must(api.Change(t.Context(), f.name, f.update(documents), client.ChangeOptions{DryRun: true})).Notices
+		return slices.ContainsFunc(notices, func(n wire.FieldError) bool { return strings.Contains(n.Detail, notice) }) == older
+	})
 	return older
 }
 

@@ -10,7 +10,9 @@ import (
 	"testing"
 )
 
-const skipLogin = `metadata: {annotations: {ecp.internal/settings: '{"skipLogin": true}'}}` + "\n"
+const skipLogin = `metadata: {annotations: {ecp.internal/settings: '{"skipLogin": true}'}}
+authorization: {defaultAction: Deny}
+`
 
 func (policies) SitePaths() []scenario {
 	gateway := httpGateway + "\nallowedListeners: {namespaces: {from: Same}}\n"
@@ -31,15 +33,16 @@ jwt:
 authorization:
   rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.8/32], jwt: {provider: id, scopes: [read]}}}]
 --- SecurityPolicy open
-` + skipLogin + "target: app#open\nmergeType: StrategicMerge",
+` + skipLogin + "target: app#open",
 		calls: []call{
 			{url: "http://x.test/", from: "127.0.0.8", want: "302"},
 			{url: "http://x.test/open", from: "127.0.0.8", header: headers{"X-Subject: ann"}, want: "a", sawHeader: headers{"X-Subject"}},
 			{url: "http://x.test/open", from: "127.0.0.9", want: "403"},
 		},
 		refused: []refusal{
-			{"\n--- SecurityPolicy other\n" + skipLogin + "target: app#other", "skipLogin needs"},
-			{"\n--- SecurityPolicy other\n" + skipLogin + "target: app#other\nmergeType: StrategicMerge\nauthorization: {defaultAction: Deny}", "skipLogin needs"},
+			{"\n--- SecurityPolicy other\n" + skipLogin + "target: app", "skipLogin applies only"},
+			{"\n--- SecurityPolicy other\n" + strings.Replace(skipLogin, "Deny", "Allow", 1) + "target: app#other", "skipLogin needs"},
+			{"\n--- SecurityPolicy other\n" + skipLogin + "target: app#other\ncors: {}", "skipLogin needs"},
 		},
 	}, {
 		name: "skipLogin with OIDC", newEnvoy: true,
@@ -53,9 +56,23 @@ rules: [{to: a}, {name: open, matches: [{path: {value: /open}}], to: a}]
 --- SecurityPolicy login
 oidc: {` + statedProvider + "}, " + oidcClient + `}
 --- SecurityPolicy open
-` + skipLogin + "target: app#open\nmergeType: StrategicMerge",
+` + skipLogin + "target: app#open",
 		await: []call{{url: "https://x.test/", want: "302"}},
-		calls: []call{{url: "https://x.test/open", want: "a"}, {url: "https://x.test/open;x", want: "302"}},
+		calls: []call{{url: "https://x.test/open", want: "a"}, {url: "https://x.test/open;x", want: "400"}},
+	}, {
+		name: "another spelling of a public path does not reach a route without its allow list",
+		documents: httpGateway + `
+--- HTTPRoute rest
+rules: [{to: a}]
+--- HTTPRoute app
+rules: [{name: open, matches: [{path: {value: /open}}], to: a}]
+--- SecurityPolicy login
+target: app
+jwt: {providers: [{name: id, remoteJWKS: {uri: "https://127.0.0.1:1/keys"}}]}
+authorization: {rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.8/32]}}]}
+--- SecurityPolicy open
+` + skipLogin + "target: app#open",
+		calls: slices.Concat(gets("x.test", "403", "/open/run"), gets("x.test", "400", "/open;x/run"), gets("x.test", "a", "/openly")),
 	}, {
 		name: "paths and public paths", documents: gateway, then: testSitePaths, thenOnOldest: true,
 	}, {
