@@ -121,10 +121,12 @@ func ParseUsers(file []byte) (users []User, err error) {
 		hash, _, _ = strings.Cut(hash, ":") // a comment may follow
 		var problem string
 		switch {
-		case !isLine(name + hash):
+		case !isLine(strings.ReplaceAll(name+hash, "\t", " ")):
 			problem = "is not UTF-8 text"
-		case !found || !isUserName(name):
-			problem = "is not of the form USER:HASH; create the file with `htpasswd`"
+		case !found || !isUserName(name) || !isLine(hash):
+			problem = "is not of the form USER:HASH or USER:HASH:COMMENT; create the file with `htpasswd`"
+		case strings.HasPrefix(hash, "$$apr1$$"):
+			problem = "is escaped for Docker Compose; replace each $$ with $"
 		case strings.HasPrefix(hash, "$2"):
 			problem = "has no valid {SHA} hash or apr1 hash: it uses bcrypt, which would stall a proxy's other requests" + remedy
 		case !isSHA(hash) && !apr1Hash.MatchString(hash):
