@@ -43,6 +43,9 @@ const (
 	addsFailure
 	// isIntended marks a refusal by a policy, or a fixed response that the route's author asked for.
 	isIntended
+	// isInterrupted marks an upload that exceeded a limit on its way to a backend. The route statistics
+	// have its start but no response, as if the backend hung.
+	isInterrupted
 )
 
 func (e effect) has(bits effect) bool { return e&bits == bits }
@@ -84,6 +87,9 @@ func outcomeOf(x *record) (outcome, bool) {
 		o.cause, o.reason = causeOf(x, details, cutOff)
 	} else {
 		o.cause, o.reason = wire.CauseSlow, "the response took more than a second to begin"
+	}
+	if o.cause == wire.CauseBodyLimit && !counted && len(x.backend) > 0 {
+		o.effect |= isInterrupted
 	}
 	return o, failed || o.has(isSlow)
 }

@@ -26,6 +26,9 @@ type Trend struct {
 	Refused float64
 	// Rejected counts the other 4xx responses in the newest two slots.
 	Rejected float64
+	// Interrupted counts the window's uploads that a body limit ended on their way to a backend, and
+	// JustInterrupted those in the newest two slots.
+	Interrupted, JustInterrupted float64
 	// Recent is the most frequent error in the newest two slots.
 	Recent Outcome
 }
@@ -54,6 +57,10 @@ func (s *Summary) Trend(site string, names ...string) (out Trend) {
 			out.Refused += scale * c.Count
 		} else if e.has(isClientError) && len(c.Timeline) >= 2 {
 			out.Rejected += scale * float64(c.Timeline[0]+c.Timeline[1])
+		}
+		if e.has(isInterrupted) && len(c.Timeline) >= 2 {
+			out.Interrupted += scale * c.Count
+			out.JustInterrupted += scale * float64(c.Timeline[0]+c.Timeline[1])
 		}
 		for i := 0; e.has(isError) && i < min(len(c.Timeline), len(out.Timeline)); i++ {
 			n := scale * float64(c.Timeline[i])

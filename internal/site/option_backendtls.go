@@ -79,6 +79,23 @@ func (p *Plan) writeBackendTLS(to object) error {
 	return nil
 }
 
+// checkPathTLS points out the paths that users may expect to be verified like the site's own targets.
+func (p *Plan) checkPathTLS() error {
+	tlsOf := func(id string) object { return get[object](p.after.decode(id), "spec", "tls") }
+	if p.patch.Path == nil && p.patch.BackendCA == "" && !p.patch.BackendInsecure {
+		return nil
+	}
+	if own := tlsOf(p.after.id(backendKind)); own == nil || own["wellKnownCACertificates"] != nil {
+		return nil
+	}
+	for _, prefix := range prefixes(p.after.rules(), isPathRule) {
+		if id := wire.DocumentID(backendKind, "", p.after.pathBackend(prefix)); tlsOf(id)["wellKnownCACertificates"] != nil {
+			p.notice("path", "unlike the site's own targets, those of %s are verified with the system's CAs; to change that, edit spec.tls of %s", prefix, id)
+		}
+	}
+	return nil
+}
+
 func usesTLS(target string) bool { return strings.HasPrefix(target, httpsPrefix) }
 
 // backendAddresses returns the endpoints of a Backend, which may be nil, as targets.

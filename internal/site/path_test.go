@@ -66,6 +66,25 @@ func TestPathsChangeOnlyWhatTheyName(t *testing.T) {
 	}
 }
 
+func TestPathWithOwnVerification(t *testing.T) {
+	f := newFleet(t)
+	for _, step := range []struct {
+		patch string
+		warns bool
+	}{
+		{`{"targets":["https://a"],"path":["+/api=https://b"]}`, false},
+		{`{"backend_insecure":true}`, true},
+		{`{"compress":true}`, false},
+		{`{"path":["+/api=https://c"]}`, true},
+		{`{"path":["+/api=c:80"]}`, false},
+	} {
+		f.patch(step.patch)
+		if strings.Contains(fmt.Sprint(f.result.Notices), "system's CAs") != step.warns {
+			t.Errorf("%s gives %v", step.patch, f.result.Notices)
+		}
+	}
+}
+
 func TestPathsRespectEdits(t *testing.T) {
 	f := newFleet(t)
 	f.edit(routeID, `"filters":[`, `"name":"main","filters":[{"extensionRef":{"kind":"Filter","name":"login"}},`+

@@ -91,7 +91,7 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
 		p.writeBind, p.writeAccessLog, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
 		p.writePaths, p.updatePublicRules, p.removeUnusedBackends, p.writePublicPolicy, p.writeOptions,
-		p.checkPublic, p.checkRedirectLoop,
+		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop,
 	}
 	if c.Patch == nil {
 		steps = []func() error{p.removeSite}

@@ -20,7 +20,7 @@ type phase struct {
 	reports               int
 	ok, failed, unhealthy float64 // the cluster has two hosts
 	hung                  float64
-	notFound              uint32
+	notFound, tooLarge    uint32
 	unreachable, elected  bool
 	health                string
 	alarm                 bool
@@ -41,6 +41,8 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 		"repair":                   {working, {reports: 30, failed: 100, health: "failing", alarm: true}, {reports: 1, ok: 9, health: "degraded"}},
 		"rare requests":            {working, {reports: 9, failed: 1, health: "failing"}, {reports: 1, failed: 1, health: "failing", alarm: true}},
 		"hanging backend":          {working, {reports: 1, hung: 20, health: "slow"}, {reports: 1, ok: 20, health: "healthy"}},
+		"oversized uploads":        {{reports: 2, ok: 1, health: "healthy"}, {reports: 1, hung: 20, tooLarge: 20, health: "healthy"}},
+		"upload during a hang":     {working, {reports: 1, hung: 20, tooLarge: 1, health: "slow"}},
 		"mistyped path":            {working, {reports: 6, notFound: 50, health: "degraded"}},
 		"scanner":                  {working, {reports: 6, ok: 5, notFound: 500, health: "healthy"}},
 		"one burst":                {working, {reports: 1, failed: 500, health: "failing"}, {reports: 9, health: "failing"}},
@@ -93,10 +95,13 @@ func liveAt(store *traffic.Store, now time.Time, p phase) *Live {
 		Fleets: []string{"f"}, TimelineSlot: traffic.TimelineSlot(now),
 		Rows: &trafficpb.Selection{Routes: true, WindowMs: traffic.MaxWindow.Milliseconds()},
 	}, now)}}
-	if p.unreachable || p.notFound > 0 {
+	if p.unreachable || p.notFound+p.tooLarge > 0 {
 		counts := []*trafficpb.RequestCount{{Site: "h", Cause: wire.CauseConnectFailed, Effect: 1, Count: 1, Timeline: []uint32{1}}}
 		if p.notFound > 0 {
 			counts[0] = &trafficpb.RequestCount{Site: "h", Effect: 2, Count: float64(p.notFound), Timeline: []uint32{p.notFound, 0}}
+		} else if p.tooLarge > 0 {
+			const interruptedByPolicy = 0b1111010
+			counts[0] = &trafficpb.RequestCount{Site: "h", Effect: interruptedByPolicy, Count: float64(p.tooLarge), Timeline: []uint32{p.tooLarge, 0}}
 		}
 		answers[0].Requests = &trafficpb.RequestAnswer{Fleets: []*trafficpb.FleetRequests{{Name: "f", Counts: counts}}}
 	}

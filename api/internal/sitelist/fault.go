@@ -3,6 +3,7 @@ package sitelist
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -54,7 +55,7 @@ func (l *Live) backendFault(clusters []string) fault {
 		if service := l.emptyService(cluster); service != "" {
 			down, reason = down+1, "service "+service+" has no endpoints"
 		} else if h := l.Routes.Unhealthy[l.StatName(name, cluster.GetBody())]; h != nil {
-			reason = cmp.Or(reason, fmt.Sprintf("%d of %d endpoints of %s are unhealthy", h.Total-h.Healthy, h.Total, name))
+			reason = cmp.Or(reason, fmt.Sprintf("%d of %d endpoints of %s are unhealthy", h.Total-h.Healthy, h.Total, backendName(name)))
 			if 2*int(h.ProxiesWithNone) > l.Routes.Reporting {
 				down++
 			}
@@ -67,6 +68,20 @@ func (l *Live) backendFault(clusters []string) fault {
 		return fault{health: wire.TrafficFailing, reason: "no healthy backend: " + reason, backend: true}
 	}
 	return fault{health: wire.TrafficDegraded, reason: reason, backend: true}
+}
+
+// backendName shortens the name of a generated cluster, which continues with NAMESPACE/SERVICE/PORT or
+// backend/NAMESPACE/BACKEND, to that of its Service or Backend.
+func backendName(cluster string) string {
+	rest, generated := strings.CutPrefix(cluster, fsm.GeneratedPrefix)
+	switch parts := strings.Split(rest, "/"); {
+	case !generated || len(parts) < 3:
+	case strings.Trim(parts[2], "0123456789") == "":
+		return wire.ScopedName(parts[0], parts[1])
+	case parts[0] == "backend":
+		return wire.ScopedName(parts[1], parts[2])
+	}
+	return cluster
 }
 
 // emptyService returns a cluster's service if its list of endpoints is empty. A missing list proves

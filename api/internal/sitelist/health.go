@@ -59,6 +59,8 @@ type counts struct {
 	health                               string
 	// hanging is set if most requests, or the latest ones, have no response.
 	hanging bool
+	// erring is set if errors are frequent, or are a rule's only responses.
+	erring bool
 }
 
 // count adds the log, which may be nil, to the named route statistics.
@@ -70,10 +72,12 @@ func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) coun
 		// An entry can arrive before the report that counts its request.
 		c.requests = max(c.requests+log.Requests, c.errors+c.clientErrors, c.slow)
 	}
+	r.Unanswered -= t.log.Interrupted
 	// Envoy logs a request only when it ends, which takes minutes if the backend hangs.
 	if c.hanging = t.hanging || r.Unanswered >= r.All+half; c.hanging {
 		c.requests, c.slow = max(c.requests, r.All+r.Unanswered), max(c.slow, r.Unanswered)
 	}
+	c.erring = c.errors >= degradedShare*c.requests || r.ServerErrors >= minRecent && slices.ContainsFunc(statistics, l.onlyFails)
 	switch {
 	case t.failing && c.errors >= half:
 		c.health = wire.TrafficFailing
@@ -85,7 +89,7 @@ func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) coun
 		c.health = wire.TrafficIdle
 	case c.errors >= half*c.requests && !t.recovered:
 		c.health = wire.TrafficFailing
-	case c.errors >= degradedShare*c.requests, t.rejected, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
+	case c.erring, t.rejected, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
 		c.health = wire.TrafficDegraded
 	case c.slow >= half*c.requests, t.hanging:
 		c.health = wire.SiteSlow
@@ -93,6 +97,12 @@ func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) coun
 		c.health = wire.TrafficHealthy
 	}
 	return c
+}
+
+// onlyFails reports whether a route has had several responses, all of them 5xx.
+func (l *Live) onlyFails(route string) bool {
+	r := l.Routes.Responses([]string{route})
+	return r.ServerErrors >= max(minRecent, r.All-half)
 }
 
 // Site returns a site's figures.
@@ -171,7 +181,7 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 		out.Reason = "the response headers take a second or more"
 	case t.failing && c.health == wire.TrafficFailing:
 		out.Reason = cmp.Or(t.log.Recent.Reason, log.TopError.Reason, "5xx responses")
-	case c.errors >= degradedShare*c.requests:
+	case c.erring:
 		out.Reason = cmp.Or(log.TopError.Reason, "5xx responses")
 	case c.health == wire.TrafficDegraded, t.log.Refused > c.requests-half:
 		out.Reason = cmp.Or(log.TopClientError.Reason, "only 4xx responses")

@@ -72,6 +72,32 @@ func TestHealth(t *testing.T) {
 	}
 }
 
+func TestBrokenRuleOfBusySite(t *testing.T) {
+	site := &explain.Site{Rules: []*wire.SiteRule{{}, {}}, Statistics: []string{"api", "main"}}
+	for api, want := range map[[5]float32]string{{4: 5}: "degraded 5xx responses", {4: 4}: "healthy ", {1: 1, 4: 5}: "healthy "} {
+		rows := []*trafficpb.Row{{Name: "api", Counters: api[:]}, {Name: "main", Counters: []float32{1: 9000}}}
+		l := &Live{Routes: traffic.MergeRoutes([]*trafficpb.Answer{{Fleets: []*trafficpb.Fleet{{Reporting: 1, Seconds: 30, Rows: rows}}}})[""]}
+		if got := l.Site(site); got.Health+" "+got.Reason != want {
+			t.Errorf("%v gives %+v, want %s", api, got, want)
+		}
+	}
+}
+
+func TestFaultNamesBackend(t *testing.T) {
+	l := &Live{Revision: fsm.NewRevision(&fsmpb.Revision{}, nil), StatName: func(string, []byte) string { return "c" }}
+	l.Routes.Unhealthy = map[string]*trafficpb.Hosts{"c": {Healthy: 1, Total: 2}}
+	for cluster, want := range map[string]string{
+		"gateway/default/a.test/80/http/policy/default/a.test": "a.test",
+		"gateway/backend/shop/web/http":                        "shop/web",
+		"gateway/backend/web/80/http":                          "backend/web",
+		"my/own/raw/cluster/name":                              "my/own/raw/cluster/name",
+	} {
+		if got := l.backendFault([]string{cluster}).reason; got != "1 of 2 endpoints of "+want+" are unhealthy" {
+			t.Errorf("%s: %s", cluster, got)
+		}
+	}
+}
+
 func TestCache(t *testing.T) {
 	c := NewCache()
 	c.limit = 2 * entry{list: &List{SiteList: &explain.SiteList{}}}.size()

@@ -45,7 +45,7 @@ func (l *Live) trend(site *explain.Site, statistics []string, routes ...string) 
 	counted := len(site.Rules) == 0 || len(statistics) > 0 && l.Routes.Reporting > 0 && (!l.Routes.Truncated || t.Succeeded)
 	t.failing, t.recovered = counted && errors >= max(minRecent, successes), errors == 0 && successes >= minRecent
 	if t.Latest.Successes == 0 {
-		t.hanging = t.Unanswered >= minRecent
+		t.hanging = t.Unanswered-t.log.JustInterrupted >= minRecent
 		t.rejected = t.log.Rejected >= max(minRefused, t.Timeline[0].Successes+t.Timeline[1].Successes)
 	}
 	return t
