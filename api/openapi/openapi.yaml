@@ -3638,7 +3638,8 @@ components:
           enum: [no_data, idle, failing, degraded, slow, healthy]
           description: |
             The first that applies: `no_data` without statistics, `idle` without requests, `failing` from 50% errors in the latest requests,
-            `degraded` from 1% errors or with ten or more requests that all got an unintended 4xx, `slow` if half are slow. Whatever the
+            `degraded` from 1% errors, with a rule whose five or more responses were all 5xx, or with ten or more requests that all got an
+            unintended 4xx, `slow` if half are slow. Whatever the
             requests, an unusable certificate or the lack of a healthy backend means `failing`, and an unhealthy endpoint `degraded`.
         reason: {type: string, description: 'The most frequent cause of failures, or empty. For `no_data`, gives the remedy'}
         requests: {type: integer}

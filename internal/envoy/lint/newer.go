@@ -29,7 +29,7 @@ type availability struct{ since, otherwise string }
 // versions have the setting.
 func newerSettings() map[Newer]availability {
 	return map[Newer]availability{
-		CookieChunking: {"1.40", "cannot sign in users whose tokens exceed about 3 KB"},
+		CookieChunking: {"1.40", "cannot sign in users whose tokens exceed about 3 KB, or before 1.38.3 any users"},
 		BodySizeLimit:  {"1.40", "buffers request bodies that have no Content-Length in order to limit them"},
 		WeakETag:       {"1.38", "removes the ETag of the responses that it compresses"},
 		RetryAfter:     {"1.40", "omits Retry-After if the rules of a rate limit have different rates"},
