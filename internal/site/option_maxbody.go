@@ -8,11 +8,10 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// maxBodyOption refuses larger request bodies. A site from before [fsm.LevelApplications] keeps its
+// maxBodyOption refuses larger request bodies. A site from before [policyapi.LevelApplications] keeps its
 // requestBuffer until the option is set again.
 func maxBodyOption() option {
 	return option{
@@ -32,7 +31,7 @@ func maxBodyOption() option {
 		},
 		write: func(p *Plan, to object) error {
 			limit := quantityOf(p.patch.MaxBody)
-			if limit == "" || !p.change.Lacks(fsm.LevelApplications) {
+			if limit == "" || !p.change.Lacks(policyapi.LevelApplications) {
 				delete(to, "requestBuffer")
 				return writeTrafficSetting(to, "max_body", "bodyLimit", limit)
 			}

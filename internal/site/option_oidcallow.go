@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -121,7 +120,7 @@ func (p *Plan) writeClaimRules(to object, items []string) {
 	provider := idTokenProvider
 	switch _, unreadable := to[settingsField].(string); {
 	case unreadable || !slices.ContainsFunc(items, needsAccountSettings):
-	case p.change.Lacks(fsm.LevelApplications):
+	case p.change.Lacks(policyapi.LevelApplications):
 		p.notice("oidc_allow", "claims are still compared as exact strings, without domains, URLs as names or email_verified; "+
 			"set them again after `ecpctl cluster finalize`")
 	default:

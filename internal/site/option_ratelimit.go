@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 var rate = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
@@ -63,7 +63,7 @@ func rateLimitOption() option {
 // IPv6 client has. It keeps settings that the user has edited.
 func (p *Plan) countLoginsAndNetworks(spec object) {
 	_, unreadable := spec[settingsField].(string)
-	if p.change.Lacks(fsm.LevelAccess) {
+	if p.change.Lacks(policyapi.LevelAccess) {
 		p.notice("rate_limit", "the limit does not yet count failed logins or group IPv6 addresses; set it again after `ecpctl cluster finalize`")
 	} else if !unreadable && at(spec, settingsField)["rateLimit"] == nil {
 		at(spec, settingsField)["rateLimit"] = object{"beforeLogin": true, "ipv6Prefix": 64}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -130,9 +129,9 @@ func (p *Plan) writePaths() error {
 	if field == "" {
 		return nil
 	}
-	if p.change.Lacks(fsm.LevelApplications) && len(p.patch.Path)+len(p.patch.Public) > 0 {
+	if p.change.Lacks(policyapi.LevelApplications) && len(p.patch.Path)+len(p.patch.Public) > 0 {
 		return refuse(wire.CodeNotFinalized, field, "the option %s needs feature level %d; upgrade all nodes, then run: ecpctl cluster finalize",
-			field, fsm.LevelApplications)
+			field, policyapi.LevelApplications)
 	}
 	var stored wire.SiteSpec
 	p.before.readPaths(&stored)

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// These are feature levels of package fsm, which the agent must not link.
+// These are feature levels of package fsm, which ecpctl and the agent must not link.
 const (
-	levelCanaries     = 14
-	levelAccess       = 16
-	levelApplications = 18
+	LevelCanaries     = 14
+	LevelAccess       = 16
+	LevelApplications = 18
 )
 
 // RequiredLevel returns the lowest feature level at which all nodes understand a document of one of
@@ -23,14 +23,14 @@ func RequiredLevel(document []byte) uint32 {
 	_ = json.Unmarshal(document, &d) // validation reports malformed documents
 	switch {
 	case hasApplicationSettings(d.Metadata.Annotations[AnnotationSettings]), d.Spec.ExtAuth.ContextExtensions != nil:
-		return levelApplications
+		return LevelApplications
 	case bytes.Contains(document, []byte(`"`+AnnotationSettings+`"`)): // the annotation or the marker
-		return levelAccess
+		return LevelAccess
 	}
-	return levelCanaries
+	return LevelCanaries
 }
 
-// hasApplicationSettings reports whether the annotation is valid JSON with more than levelAccess allows.
+// hasApplicationSettings reports whether the annotation is valid JSON with more than LevelAccess allows.
 func hasApplicationSettings(text string) bool {
 	var known struct {
 		ExtAuth   struct{ URL, SignIn any }

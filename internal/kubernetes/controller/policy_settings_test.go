@@ -14,7 +14,11 @@ func TestSettingsArePreservedOrCloseTheRoute(t *testing.T) {
 		if f.base[id] != nil || !isClosed(f.base[webRoute]) {
 			t.Errorf("%s: older nodes get the policy, or an open route", id)
 		}
-		f.level.Store(fsm.LevelAccess)
+		f.level.Store(fsm.LevelApplications - 1)
+		if all := f.replan().acceptAll(); all[id] != nil || !isClosed(all[webRoute]) {
+			t.Errorf("%s: nodes that know only earlier settings get the policy, or an open route", id)
+		}
+		f.level.Store(fsm.LevelApplications)
 		all := f.replan().acceptAll()
 		if got := policyOf(all[id]).settings[policyapi.AnnotationSettings]; got != settings || isClosed(all[webRoute]) {
 			t.Errorf("%s has the settings %v, and the route is %s", id, got, all[webRoute].document)
