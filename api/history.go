@@ -113,7 +113,7 @@ func RecentHistory(st *fsm.State, tenant string, q wire.HistoryQuery) (*wire.His
 	own, _ := st.Tenant(tenant)                      // what is older belongs to a former tenant of the name
 	out := &wire.History{Items: []wire.Event{}, Source: wire.SourceMemory}
 	var events []*fsmpb.Event
-	for ev := range st.Events(max(1, own.GetFirstSeq()) - 1) {
+	for ev := range st.EventSummaries(max(1, own.GetFirstSeq()) - 1) {
 		if out.CompleteSince == nil {
 			first := instantJSON(ev.GetAt())
 			out.CompleteSince = &first

@@ -126,7 +126,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the OpenAPI document: %w", err)
 	}
-	hub := feed.New(deps.Cluster, encodeEvent, cfg.EventStreams)
+	hub := feed.NewSummaries(deps.Cluster, encodeEvent, cfg.EventStreams)
 	var m *metrics
 	translations := translation.NewCache(func(took time.Duration) { m.translation.Observe(took.Seconds()) })
 	m, err = newMetrics(deps.Registry, hub, translations)

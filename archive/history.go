@@ -224,7 +224,7 @@ func readLineage(ctx context.Context, q querier, here timeline, through uint64) 
 // pending adds the matching events above a sequence that only the memory has.
 func (r *reader) pending(before, after uint64) error {
 	var found []*fsmpb.Event
-	for ev := range r.st.Events(after) {
+	for ev := range r.st.EventSummaries(after) {
 		if ev.Seq >= before {
 			break
 		}

@@ -92,7 +92,7 @@ func (s *session) countDefaults(ctx context.Context) {
 // firstMonth is the month of the oldest event that waits.
 func (s *session) firstMonth(st *fsm.State, now time.Time) month {
 	first, floor := monthOf(now), monthOf(now).add(-maxMonthsBack)
-	for ev := range st.Events(s.cursor) {
+	for ev := range st.EventSummaries(s.cursor) {
 		if m := monthOf(time.Unix(0, ev.At)); m.Before(first.Time) {
 			first = m
 		}

@@ -139,7 +139,7 @@ func (r *reading) asOf(extents []extent) time.Time {
 	case extents[0].seq < r.spans[0].through:
 		return extents[0].at.UTC()
 	}
-	for ev := range r.st.Events(r.spans[0].through) {
+	for ev := range r.st.EventSummaries(r.spans[0].through) {
 		return timeOf(ev.At)
 	}
 	return time.Now().UTC().Truncate(time.Microsecond)

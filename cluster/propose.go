@@ -39,7 +39,7 @@ func (n *Node) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, er
 	if err := refuseReserved(c); err != nil {
 		return nil, err
 	}
-	body, err := proto.Marshal(c)
+	body, err := proto.Marshal(n.State().Compact(c))
 	if err != nil {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}

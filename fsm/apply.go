@@ -316,10 +316,10 @@ func tenantOf(c *fsmpb.Command) string {
 	return ""
 }
 
-// emit fills in an event's common fields and appends it to the outbox.
-func (t *transition) emit(ev *fsmpb.Event) {
+// emit fills in an event's common fields and resources, and appends it to the outbox.
+func (t *transition) emit(ev *fsmpb.Event, resources ...*storedResource) {
 	ev.Index, ev.At, ev.By, ev.Origin = t.index, t.stamp, t.by, t.origin
-	t.outbox.add(ev)
+	t.outbox.add(ev, resources)
 	t.events = append(t.events, ev)
 }
 

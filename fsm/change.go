@@ -21,9 +21,11 @@ type revisionBuilder struct {
 	fleet *fsmpb.Fleet
 	base  *Revision // nil before the first
 	types []typeSet
-	txns  map[string]*tableTxn[*fsmpb.Resource]
+	txns  map[string]*tableTxn[*storedResource]
 	// old is the size of what the revision replaces, now that of what it has instead.
 	old, now sizes
+	// history is the part of old that the revision does not share.
+	history sizes
 }
 
 // revise begins the next revision of a fleet, after the checks that every
@@ -45,7 +47,7 @@ func (t *transition) revise(tenant, fleet string, expect *uint64) (*revisionBuil
 
 // next begins a fleet's next revision without any check.
 func (t *transition) next(row *fsmpb.Fleet) *revisionBuilder {
-	r := &revisionBuilder{t: t, fleet: row, txns: map[string]*tableTxn[*fsmpb.Resource]{}}
+	r := &revisionBuilder{t: t, fleet: row, txns: map[string]*tableTxn[*storedResource]{}}
 	if base, ok := t.Revision(row.Tenant, row.Name, 0); ok {
 		r.base, r.types = base, slices.Clone(base.types)
 	}
@@ -64,13 +66,13 @@ func (r *revisionBuilder) copyFrom(target *Revision) {
 }
 
 // txn returns the open set of a type.
-func (r *revisionBuilder) txn(url string) *tableTxn[*fsmpb.Resource] {
+func (r *revisionBuilder) txn(url string) *tableTxn[*storedResource] {
 	if txn, ok := r.txns[url]; ok {
 		return txn
 	}
 	tree := r.base.tree(url)
 	if tree == nil {
-		tree = newTable[*fsmpb.Resource]()
+		tree = newTable[*storedResource]()
 	}
 	txn := tree.Txn()
 	r.txns[url] = txn
@@ -81,7 +83,7 @@ func (r *revisionBuilder) txn(url string) *tableTxn[*fsmpb.Resource] {
 // content already.
 func (r *revisionBuilder) upsert(res *fsmpb.Resource) {
 	txn, name := r.txn(res.TypeUrl), []byte(res.Name)
-	if old, ok := r.base.Resource(res.TypeUrl, res.Name); ok && bytes.Equal(old.Hash, res.Hash) {
+	if old := r.base.row(res.TypeUrl, res.Name); old != nil && bytes.Equal(old.head.Hash, res.Hash) {
 		if now, _ := txn.Get(name); now != old {
 			txn.Insert(name, old)
 		}
@@ -92,11 +94,11 @@ func (r *revisionBuilder) upsert(res *fsmpb.Resource) {
 		Version: Version(r.t.index, res.Hash), Index: r.t.index,
 		Aliases: res.Aliases, TtlMs: res.TtlMs, References: res.References, Binds: res.Binds,
 	}
-	txn.Insert(name, row)
+	txn.Insert(name, r.t.storedForm(row))
 }
 
 func (r *revisionBuilder) remove(url, name string) {
-	if _, ok := r.base.Resource(url, name); ok {
+	if r.base.has(url, name) {
 		r.txn(url).Delete([]byte(name))
 	}
 }
@@ -108,8 +110,8 @@ func (r *revisionBuilder) removeOthers(c *fsmpb.ChangeFleet) {
 		stays[[2]string{res.TypeUrl, res.Name}] = true
 	}
 	for _, url := range r.base.Types() {
-		for res := range r.base.Resources(url) {
-			if !stays[[2]string{url, res.Name}] && !r.spares(c, res) {
+		for row := range r.base.rows(url) {
+			if res := row.head; !stays[[2]string{url, res.Name}] && !r.spares(c, res) {
 				r.remove(url, res.Name)
 			}
 		}
@@ -142,10 +144,10 @@ func (r *revisionBuilder) finish(message string, rollbackOf uint64) *Revision {
 		Index: r.t.index, At: r.t.stamp, By: r.t.by,
 		Changed: Diff(r.base, next), Message: message, RollbackOf: rollbackOf,
 	}
-	r.old, r.now = changeSizes(r.base, next)
-	next.replaced, next.size = r.old, r.now
+	r.old, r.now, r.history = changeSizes(r.base, next)
+	next.replaced, next.size = r.history, r.now
 	if r.base != nil {
-		next.replaced = r.base.replaced.plus(r.old)
+		next.replaced = r.base.replaced.plus(r.history)
 		next.size = r.base.size.minus(r.old).plus(r.now)
 	}
 	return next
@@ -165,7 +167,7 @@ func (r *revisionBuilder) commit(next *Revision, s *fsmpb.Strategy) *Error {
 func (r *revisionBuilder) store(next *Revision, deliver func(*fsmpb.Fleet)) {
 	t, info := r.t, next.Info
 	had := t.history(r.fleet.Tenant, r.fleet.Name)
-	t.budget.charge(r.fleet.Tenant, Usage{History: t.counted(r.old)})
+	t.budget.charge(r.fleet.Tenant, Usage{History: t.counted(r.history)})
 	row := &fsmpb.Fleet{
 		Tenant: r.fleet.Tenant, Name: r.fleet.Name, Labels: r.fleet.Labels, Settings: r.fleet.Settings,
 		Revision: info.Revision, CreatedIndex: r.fleet.CreatedIndex, Index: t.index, Proof: proto.CloneOf(r.fleet.Proof),
@@ -176,18 +178,18 @@ func (r *revisionBuilder) store(next *Revision, deliver func(*fsmpb.Fleet)) {
 	t.budget.moveHistory(row.Tenant, row.Name, had, t.history(row.Tenant, row.Name))
 	t.releaseHeld(row)
 	t.forgetRevisions(row)
-	var stored []*fsmpb.Resource
+	var stored []*storedResource
 	for _, c := range info.Changed {
-		if res, ok := next.Resource(c.TypeUrl, c.Name); ok {
+		if res := next.row(c.TypeUrl, c.Name); res != nil {
 			stored = append(stored, res)
 		}
 	}
 	t.emit(&fsmpb.Event{
-		Tenant: row.Tenant, Fleet: row.Name, Resources: stored,
+		Tenant: row.Tenant, Fleet: row.Name,
 		Data: &fsmpb.Event_RevisionCreated{RevisionCreated: &fsmpb.RevisionCreated{
 			Revision: info.Revision, Message: info.Message, Changed: info.Changed, RollbackOf: info.RollbackOf,
 		}},
-	})
+	}, stored...)
 }
 
 // forgetRevisions drops a fleet's oldest revisions: those beyond its limit, and those for which
@@ -215,6 +217,9 @@ func (t *transition) changeFleet(c *fsmpb.ChangeFleet) (*fsmpb.Result, *Error) {
 		return nil, err
 	}
 	if err := checkItems(c.Upsert); err != nil {
+		return nil, err
+	}
+	if c, err = r.expand(c); err != nil {
 		return nil, err
 	}
 	if c.Mode == fsmpb.ChangeFleet_REPLACE {

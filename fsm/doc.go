@@ -6,7 +6,8 @@
 // ones as in snapshots, stored in immutable radix trees. Apply produces the next State by copying
 // the path to each changed row and sharing the rest. As a result, any goroutine may read a State
 // while Apply runs on another, taking a snapshot never blocks writes, and a dry run is an Apply
-// whose result is discarded. A row in a State is never modified.
+// whose result is discarded. A row in a State is never modified. Large generated resources are
+// stored in chunks, and assembled when they are read (stored.go).
 //
 // Only one goroutine calls Apply: the one that reads the Raft log.
 //

@@ -45,7 +45,7 @@ func (s *State) isGenerated(r *Revision, name string) bool {
 }
 
 // prefixed yields the resources of a type whose names start with GeneratedPrefix.
-func (r *Revision) prefixed(typeURL string) iter.Seq[*fsmpb.Resource] {
+func (r *Revision) prefixed(typeURL string) iter.Seq[*storedResource] {
 	return values(r.tree(typeURL), []byte(GeneratedPrefix), "")
 }
 

@@ -9,6 +9,15 @@ import (
 // InService yields the Envoy resources of one type, or of all types for "", in the revisions that a
 // fleet's proxies are served, each with its revision. A resource can appear more than once.
 func (s *State) InService(tenant, fleet, typeURL string) iter.Seq2[uint64, *fsmpb.Resource] {
+	return s.inService(tenant, fleet, typeURL, func(*storedResource) bool { return true })
+}
+
+// referrers is like InService for all types, but may skip resources without references of a kind.
+func (s *State) referrers(tenant, fleet string, kind fsmpb.Reference_Kind) iter.Seq2[uint64, *fsmpb.Resource] {
+	return s.inService(tenant, fleet, "", func(row *storedResource) bool { return row.mayRefer(kind) })
+}
+
+func (s *State) inService(tenant, fleet, typeURL string, wanted func(*storedResource) bool) iter.Seq2[uint64, *fsmpb.Resource] {
 	return func(yield func(uint64, *fsmpb.Resource) bool) {
 		var seen *Revision
 		for _, n := range s.Delivery(tenant, fleet).Revisions() {
@@ -17,8 +26,8 @@ func (s *State) InService(tenant, fleet, typeURL string) iter.Seq2[uint64, *fsmp
 				if typeURL != "" && url != typeURL || seen != nil && r.SameType(seen, url) {
 					continue
 				}
-				for res := range r.Resources(url) {
-					if !yield(n, res) {
+				for row := range r.rows(url) {
+					if wanted(row) && !yield(n, row.whole()) {
 						return
 					}
 				}
@@ -39,7 +48,7 @@ func (s *State) FleetsUsing(tenant string, kind fsmpb.Reference_Kind, names []st
 		users[name] = nil
 	}
 	for f := range s.Fleets(tenant, "") {
-		for _, res := range s.InService(tenant, f.Name, "") {
+		for _, res := range s.referrers(tenant, f.Name, kind) {
 			for _, ref := range res.References {
 				found, wanted := users[ref.Name]
 				if wanted && ref.Kind == kind && (len(found) == 0 || found[len(found)-1] != f.Name) {

@@ -54,8 +54,10 @@ const (
 	LevelSites = 17
 	// LevelApplications allows apr1 password hashes, and more settings in policies. Apply is unchanged.
 	LevelApplications = 18
+	// LevelChunks stores large generated resources in chunks, which revisions share.
+	LevelChunks = 19
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 18
+	SupportedLevel = 19
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"iter"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -53,10 +54,36 @@ type outbox struct {
 // archived and dropped.
 type kept struct {
 	*fsmpb.Event
-	size uint64
+	size uint64 // with whole resources, as the archive gets it
+	// resources replaces the event's own list if any of them is stored in chunks.
+	resources []*storedResource
 }
 
-func keptOf(ev *fsmpb.Event) kept { return kept{ev, uint64(EventSize(ev))} }
+// keptOf sets an event's resources, and returns the form in which it is retained.
+func keptOf(ev *fsmpb.Event, resources []*storedResource) kept {
+	ev.Resources = nil
+	for _, row := range resources {
+		ev.Resources = append(ev.Resources, row.whole())
+	}
+	k := kept{Event: ev, size: uint64(EventSize(ev))}
+	if slices.ContainsFunc(resources, (*storedResource).isChunked) {
+		k.Event, k.resources = shallowCopy(ev), resources
+		k.Resources = nil
+	}
+	return k
+}
+
+// event returns the event with its resources in the given form.
+func (k kept) event(form func(*storedResource) *fsmpb.Resource) *fsmpb.Event {
+	if k.resources == nil {
+		return k.Event
+	}
+	ev := shallowCopy(k.Event)
+	for _, row := range k.resources {
+		ev.Resources = append(ev.Resources, form(row))
+	}
+	return ev
+}
 
 func newOutbox() outbox {
 	return outbox{
@@ -96,7 +123,7 @@ func (s *State) CollapsedProxies() int { return s.outbox.collapsed.Len() }
 // Unarchived returns the log time of the oldest event that the archive has not
 // acknowledged, in nanoseconds since the Unix epoch, and whether there is one.
 func (s *State) Unarchived() (at int64, ok bool) {
-	for ev := range s.Events(s.ArchivedSeq()) {
+	for ev := range s.EventSummaries(s.ArchivedSeq()) {
 		return ev.At, true
 	}
 	return 0, false
@@ -113,6 +140,17 @@ func (s *State) FirstSeq() uint64 {
 
 // Events yields the retained events above a sequence, in order.
 func (s *State) Events(after uint64) iter.Seq[*fsmpb.Event] {
+	return func(yield func(*fsmpb.Event) bool) {
+		for k := range values(s.outbox.events, nil, string(numberKey(after))) {
+			if !yield(k.event((*storedResource).whole)) {
+				return
+			}
+		}
+	}
+}
+
+// EventSummaries is like Events, but may omit the field Resources, which is costly to assemble.
+func (s *State) EventSummaries(after uint64) iter.Seq[*fsmpb.Event] {
 	return func(yield func(*fsmpb.Event) bool) {
 		for k := range values(s.outbox.events, nil, string(numberKey(after))) {
 			if !yield(k.Event) {
@@ -152,13 +190,13 @@ func (o *outbox) proxiesFull() bool {
 const maxSearched = 32
 
 // add numbers and keeps an event.
-func (o *outbox) add(ev *fsmpb.Event) {
+func (o *outbox) add(ev *fsmpb.Event, resources []*storedResource) {
 	o.seq++
 	ev.Seq = o.seq
 	if ev.Tenant != "" {
 		ev.TenantSeq = o.tenantSeq(ev.Tenant) + 1
 	}
-	k := keptOf(ev)
+	k := keptOf(ev, resources)
 	o.added = append(o.added, k)
 	o.count(k)
 }
@@ -193,8 +231,8 @@ func (o *outbox) storeAdded() {
 }
 
 // keep adds an event of a snapshot, which has its number already.
-func (o *outbox) keep(ev *fsmpb.Event) {
-	k := keptOf(ev)
+func (o *outbox) keep(ev *fsmpb.Event, resources []*storedResource) {
+	k := keptOf(ev, resources)
 	o.events = o.events.Insert(numberKey(ev.Seq), k)
 	o.count(k)
 }

@@ -83,9 +83,8 @@ func (r *revisionBuilder) whyProtected(next *Revision, url, name string) string 
 	if !r.t.isGenerated(r.base, name) {
 		return ""
 	}
-	old, _ := r.base.Resource(url, name)
-	switch now, _ := next.Resource(url, name); old {
-	case now:
+	switch r.base.row(url, name) {
+	case next.row(url, name):
 		return ""
 	case nil:
 		return fmt.Sprintf("%s %q needs another name: the prefix %q is reserved in a fleet with documents",
@@ -100,7 +99,7 @@ func (r *revisionBuilder) protectReferenced(next *Revision) *Error {
 		return nil
 	}
 	for _, url := range next.Types() {
-		for res := range next.prefixed(url) {
+		for res := range wholeResources(next.prefixed(url)) {
 			for _, ref := range res.References {
 				if needs, ok := referenceTypes[ref.Kind]; ok && r.base.has(needs, ref.Name) && !next.has(needs, ref.Name) {
 					return Refusal(CodeInUse, "%s %q cannot be removed, even with force, because the generated %s %q "+
@@ -120,9 +119,9 @@ func (r *revisionBuilder) reservePrefix() *Error {
 	var names []string
 	n := 0
 	for _, url := range r.base.Types() {
-		for res := range r.base.prefixed(url) {
+		for row := range r.base.prefixed(url) {
 			if n++; n <= maxNamed {
-				names = append(names, fmt.Sprintf("%s %q", ShortType(url), res.Name))
+				names = append(names, fmt.Sprintf("%s %q", ShortType(url), row.head.Name))
 			}
 		}
 	}

@@ -53,10 +53,7 @@ func (r *revisionBuilder) missing(next *Revision, upsert []*fsmpb.Resource) []*f
 	return out[:min(len(out), maxWarnings)]
 }
 
-func (r *Revision) has(url, name string) bool {
-	_, ok := r.Resource(url, name)
-	return ok
-}
+func (r *Revision) has(url, name string) bool { return r.row(url, name) != nil }
 
 func removes(changed []*fsmpb.Change) bool {
 	for _, c := range changed {
@@ -71,10 +68,11 @@ func removes(changed []*fsmpb.Change) bool {
 func (r *revisionBuilder) orphans(next *Revision) []*fsmpb.FieldError {
 	var out []*fsmpb.FieldError
 	for _, url := range r.t.served(next).Types() {
-		for res := range next.Resources(url) {
-			if old, _ := r.base.Resource(url, res.Name); old != res || r.t.isGenerated(next, res.Name) {
+		for row := range next.rows(url) {
+			if r.base.row(url, row.head.Name) != row || r.t.isGenerated(next, row.head.Name) {
 				continue
 			}
+			res := row.whole()
 			for _, ref := range res.References {
 				needs, ok := referenceTypes[ref.Kind]
 				if ok && r.base.has(needs, ref.Name) && !next.has(needs, ref.Name) {
@@ -139,7 +137,7 @@ func (t *transition) inUse(tenant string, kind fsmpb.Reference_Kind, name string
 		return nil
 	}
 	for f := range t.Fleets(tenant, "") {
-		for n, res := range t.InService(tenant, f.Name, "") {
+		for n, res := range t.referrers(tenant, f.Name, kind) {
 			if Refers(res, kind, name) {
 				return Refusal(CodeInUse, "%s %q of fleet %q needs it, in revision %d", ShortType(res.TypeUrl), res.Name, f.Name, n)
 			}
@@ -195,9 +193,9 @@ func gatewayConflict(generated, raw, bind string) string {
 // binds returns the listeners that bind each address.
 func (r *Revision) binds() map[string][]string {
 	owners := map[string][]string{}
-	for l := range r.Resources(TypeListener) {
-		for _, bind := range l.Binds {
-			owners[bind] = append(owners[bind], l.Name)
+	for l := range r.rows(TypeListener) {
+		for _, bind := range l.head.Binds {
+			owners[bind] = append(owners[bind], l.head.Name)
 		}
 	}
 	return owners

@@ -139,9 +139,11 @@ type builder struct {
 	secrets   *tableTxn[*fsmpb.Secret]
 	proxies   *tableTxn[*fsmpb.Proxy]
 
+	chunks chunkDecoder
+
 	// Of the fleet whose revisions are being read.
 	fleet *fsmpb.Fleet
-	pool  []*fsmpb.Resource
+	pool  []*storedResource
 	last  *Revision
 }
 
@@ -174,7 +176,9 @@ func (b *builder) take(record *fsmpb.Record) error {
 		b.fleets.Insert(key(r.Fleet.Tenant, r.Fleet.Name), r.Fleet)
 		b.fleet, b.pool, b.last = r.Fleet, nil, nil
 	case *fsmpb.Record_Resource:
-		b.pool = append(b.pool, r.Resource)
+		rows, err := b.resources(r.Resource)
+		b.pool = append(b.pool, rows...)
+		return err
 	case *fsmpb.Record_Revision:
 		return b.revision(r.Revision)
 	case *fsmpb.Record_Rollout:
@@ -196,7 +200,9 @@ func (b *builder) take(record *fsmpb.Record) error {
 		}
 		s.answers.add(r.Remembered)
 	case *fsmpb.Record_Event:
-		s.outbox.keep(r.Event)
+		rows, err := b.resources(r.Event.Resources...)
+		s.outbox.keep(r.Event, rows)
+		return err
 	case *fsmpb.Record_Collapsed:
 		s.outbox.collapsed = s.outbox.collapsed.Insert(key(r.Collapsed.Tenant, r.Collapsed.Id), r.Collapsed)
 	case *fsmpb.Record_Past:
@@ -271,6 +277,20 @@ func (b *builder) header(h *fsmpb.Header) error {
 	return nil
 }
 
+func (b *builder) resources(encoded ...*fsmpb.Resource) (rows []*storedResource, _ error) {
+	for _, res := range encoded {
+		if res.Chunks != nil && b.s.level < LevelChunks {
+			return nil, damaged("resource %q has chunks at feature level %d", res.Name, b.s.level)
+		}
+		row, err := b.chunks.decode(res)
+		if err != nil {
+			return nil, damaged("resource %q: %v", res.Name, err)
+		}
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
 // revision rebuilds a revision on the one before it.
 func (b *builder) revision(r *fsmpb.RevisionRecord) error {
 	info := r.GetRevision()
@@ -280,7 +300,7 @@ func (b *builder) revision(r *fsmpb.RevisionRecord) error {
 	if r.Whole != (b.last == nil) || r.Held && !r.Whole {
 		return damaged("revision %d of %q does not follow one", info.Revision, info.Fleet)
 	}
-	next := &revisionBuilder{base: b.last, txns: map[string]*tableTxn[*fsmpb.Resource]{}}
+	next := &revisionBuilder{base: b.last, txns: map[string]*tableTxn[*storedResource]{}}
 	if b.last != nil {
 		next.types = append(next.types, b.last.types...)
 		for _, c := range info.Changed {
@@ -294,14 +314,14 @@ func (b *builder) revision(r *fsmpb.RevisionRecord) error {
 			return damaged("revision %d of %q needs resource %d", info.Revision, info.Fleet, n)
 		}
 		res := b.pool[n]
-		next.txn(res.TypeUrl).Insert([]byte(res.Name), res)
+		next.txn(res.head.TypeUrl).Insert([]byte(res.head.Name), res)
 	}
 	last := &Revision{Info: info, types: next.commitTypes()}
 	if b.last == nil {
 		last.size = revisionSizes(last)
 	} else {
-		old, now := changeSizes(b.last, last)
-		last.replaced, last.size = b.last.replaced.plus(old), b.last.size.minus(old).plus(now)
+		old, now, history := changeSizes(b.last, last)
+		last.replaced, last.size = b.last.replaced.plus(history), b.last.size.minus(old).plus(now)
 	}
 	if r.Held {
 		b.s.held = b.s.held.Insert(revisionKey(info.Tenant, info.Fleet, info.Revision), last)

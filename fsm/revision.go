@@ -27,7 +27,7 @@ type Revision struct {
 // typeSet holds the resources of one type, by name.
 type typeSet struct {
 	url  string
-	tree *table[*fsmpb.Resource]
+	tree *table[*storedResource]
 }
 
 func findType(types []typeSet, url string) (int, bool) {
@@ -36,7 +36,7 @@ func findType(types []typeSet, url string) (int, bool) {
 	})
 }
 
-func (r *Revision) tree(url string) *table[*fsmpb.Resource] {
+func (r *Revision) tree(url string) *table[*storedResource] {
 	if r == nil {
 		return nil
 	}
@@ -60,21 +60,32 @@ func (r *Revision) Types() []string {
 
 // Resource returns the resource of a type by its name.
 func (r *Revision) Resource(typeURL, name string) (*fsmpb.Resource, bool) {
+	row := r.row(typeURL, name)
+	return row.whole(), row != nil
+}
+
+// row returns a resource without joining its chunks, or nil.
+func (r *Revision) row(typeURL, name string) *storedResource {
 	tree := r.tree(typeURL)
 	if tree == nil {
-		return nil, false
+		return nil
 	}
-	return tree.Get([]byte(name))
+	row, _ := tree.Get([]byte(name))
+	return row
+}
+
+func (r *Revision) rows(typeURL string) iter.Seq[*storedResource] {
+	return values(r.tree(typeURL), nil, "")
 }
 
 // Resources yields the resources of a type by name.
 func (r *Revision) Resources(typeURL string) iter.Seq[*fsmpb.Resource] {
-	return values(r.tree(typeURL), nil, "")
+	return wholeResources(r.rows(typeURL))
 }
 
 // ResourcesAfter is like Resources, but yields only those whose names follow the given one.
 func (r *Revision) ResourcesAfter(typeURL, name string) iter.Seq[*fsmpb.Resource] {
-	return values(r.tree(typeURL), nil, name)
+	return wholeResources(values(r.tree(typeURL), nil, name))
 }
 
 // Len returns how many resources of a type there are.
@@ -119,7 +130,7 @@ func Diff(from, to *Revision) []*fsmpb.Change {
 func diffType(url string, from, to *Revision) []*fsmpb.Change {
 	var out []*fsmpb.Change
 	for old, now := range differences(from.tree(url), to.tree(url)) {
-		if c := changeOf(old, now); c != nil {
+		if c := changeOf(old.getHead(), now.getHead()); c != nil {
 			out = append(out, c)
 		}
 	}
@@ -148,9 +159,9 @@ func compareChanges(a, b *fsmpb.Change) int {
 // NewRevision builds a revision that no state holds any more, from its description and
 // its resources in any order.
 func NewRevision(info *fsmpb.Revision, resources []*fsmpb.Resource) *Revision {
-	r := &revisionBuilder{txns: map[string]*tableTxn[*fsmpb.Resource]{}}
+	r := &revisionBuilder{txns: map[string]*tableTxn[*storedResource]{}}
 	for _, res := range resources {
-		r.txn(res.TypeUrl).Insert([]byte(res.Name), res)
+		r.txn(res.TypeUrl).Insert([]byte(res.Name), &storedResource{head: res})
 	}
 	return &Revision{Info: info, types: r.commitTypes()}
 }

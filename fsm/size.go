@@ -26,6 +26,11 @@ const (
 	itemBytes    = 40
 	pairItems    = 2
 	messageItems = 4
+	// chunkBytes is about what a chunk costs beside its content.
+	chunkBytes = 200
+	// sharedPart is the fraction of its size that an old resource costs even if it shares all its chunks.
+	// That pays for the list of chunks, and limits the work of reading a whole history.
+	sharedPart = 16
 )
 
 // rowSize returns what a row takes: its message, the items in its lists and maps, and its name, of
@@ -78,6 +83,36 @@ func sizesOf(r *fsmpb.Resource) sizes {
 	}
 }
 
+// sizes returns the size of the whole resource, however it is stored, or zero for nil.
+func (r *storedResource) sizes() sizes {
+	switch {
+	case r == nil:
+		return sizes{}
+	case r.large == nil:
+		return sizesOf(r.head)
+	}
+	return r.large.size
+}
+
+// sizesBeside returns the cost of keeping a resource beside its successor. Either may be nil. Revisions
+// are evicted oldest first, so each chunk is charged to the last one that has it.
+func (r *storedResource) sizesBeside(next *storedResource) sizes {
+	w := r.sizes()
+	if !r.isChunked() || !next.isChunked() {
+		return w
+	}
+	shared := newChunkEncoder(next.large.chunks).numbers
+	own := sizesOf(r.head).whole + w.whole/sharedPart
+	for _, c := range r.large.chunks {
+		if _, ok := shared[c]; !ok {
+			size := uint64(len(c.Value()))
+			own += chunkBytes + size + size/8
+		}
+	}
+	w.whole = min(w.whole, own)
+	return w
+}
+
 // infoSizes returns what the description of a revision takes.
 func infoSizes(info *fsmpb.Revision) sizes {
 	whole := uint64(revisionBytes + max(messageBytes, len(info.Message)+len(info.By)))
@@ -93,29 +128,25 @@ func infoSizes(info *fsmpb.Revision) sizes {
 func revisionSizes(r *Revision) sizes {
 	w := infoSizes(r.Info)
 	for _, t := range r.types {
-		for res := range r.Resources(t.url) {
-			w = w.plus(sizesOf(res))
+		for row := range r.rows(t.url) {
+			w = w.plus(row.sizes())
 		}
 	}
 	return w
 }
 
 // changeSizes returns what a revision replaces of the one before, which may be nil, and what it has
-// instead.
-func changeSizes(from, to *Revision) (old, now sizes) {
+// instead. history is the cost of keeping the one before.
+func changeSizes(from, to *Revision) (old, now, history sizes) {
 	if from != nil {
 		old = infoSizes(from.Info)
 	}
-	now = infoSizes(to.Info)
+	now, history = infoSizes(to.Info), old
 	for _, c := range to.Info.Changed {
-		if r, ok := from.Resource(c.TypeUrl, c.Name); ok {
-			old = old.plus(sizesOf(r))
-		}
-		if r, ok := to.Resource(c.TypeUrl, c.Name); ok {
-			now = now.plus(sizesOf(r))
-		}
+		was, is := from.row(c.TypeUrl, c.Name), to.row(c.TypeUrl, c.Name)
+		old, now, history = old.plus(was.sizes()), now.plus(is.sizes()), history.plus(was.sizesBeside(is))
 	}
-	return old, now
+	return old, now, history
 }
 
 func (s *State) rolloutBytes(r *fsmpb.Rollout) uint64 {

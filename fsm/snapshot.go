@@ -39,7 +39,7 @@ func (s *State) write(w io.Writer, by Signer) error {
 }
 
 func (s *State) writeSnapshot(out io.Writer, by Signer) error {
-	w := &recordWriter{out: out, sum: sha256.New()}
+	w := &recordWriter{out: out, sum: sha256.New(), chunks: newChunkEncoder(nil)}
 	w.raw([]byte(snapshotMagic))
 	w.put(&fsmpb.Record{Record: &fsmpb.Record_Header{Header: &fsmpb.Header{
 		Format: snapshotFormat, FeatureLevel: s.level, Index: s.index, Stamp: s.stamp, Seq: s.outbox.seq,
@@ -133,19 +133,19 @@ func (s *State) writeEnrolment(w *recordWriter) {
 // writeRevisions writes each resource once, where it first appears, and each
 // revision as the numbers of what it added.
 func (s *State) writeRevisions(w *recordWriter, f *fsmpb.Fleet) {
-	numbers := map[*fsmpb.Resource]uint32{}
-	number := func(res *fsmpb.Resource) uint32 {
+	numbers := map[*storedResource]uint32{}
+	number := func(res *storedResource) uint32 {
 		n, ok := numbers[res]
 		if !ok {
 			n = uint32(len(numbers))
 			numbers[res] = n
-			w.put(&fsmpb.Record{Record: &fsmpb.Record_Resource{Resource: res}})
+			w.put(&fsmpb.Record{Record: &fsmpb.Record_Resource{Resource: w.chunks.encode(res)}})
 		}
 		return n
 	}
 	all := func(r *Revision) (numbers []uint32) {
 		for _, url := range r.Types() {
-			for res := range r.Resources(url) {
+			for res := range r.rows(url) {
 				numbers = append(numbers, number(res))
 			}
 		}
@@ -161,7 +161,7 @@ func (s *State) writeRevisions(w *recordWriter, f *fsmpb.Fleet) {
 			record.Resources = all(r)
 		} else {
 			for _, c := range r.Info.Changed {
-				if res, ok := r.Resource(c.TypeUrl, c.Name); ok {
+				if res := r.row(c.TypeUrl, c.Name); res != nil {
 					record.Resources = append(record.Resources, number(res))
 				}
 			}
@@ -177,8 +177,8 @@ func (s *State) writeOutbox(w *recordWriter) {
 			TenantSeq: &fsmpb.TenantSeq{Tenant: string(tenant), Seq: seq},
 		}})
 	}
-	for ev := range s.Events(0) {
-		w.put(&fsmpb.Record{Record: &fsmpb.Record_Event{Event: ev}})
+	for k := range values(s.outbox.events, nil, "") {
+		w.put(&fsmpb.Record{Record: &fsmpb.Record_Event{Event: k.event(w.chunks.encode)}})
 	}
 	for k := range values(s.outbox.collapsed, nil, "") {
 		w.put(&fsmpb.Record{Record: &fsmpb.Record_Collapsed{Collapsed: k}})
@@ -214,6 +214,7 @@ func (c *counter) Write(p []byte) (int, error) {
 type recordWriter struct {
 	out     io.Writer
 	sum     hash.Hash
+	chunks  *chunkEncoder
 	buf     []byte
 	records uint64
 	err     error

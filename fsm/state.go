@@ -155,9 +155,9 @@ func (s *State) Content(tenant, fleet string, k *fsmpb.ResourceKey, version stri
 	}
 	hash, _, _ = strings.Cut(hash, variantSeparator)
 	for r := range s.Revisions(tenant, fleet, 0) {
-		res, ok := r.Resource(k.GetTypeUrl(), k.GetName())
-		if ok && VersionHash(res.Version) == hash {
-			return res.Body, true
+		row := r.row(k.GetTypeUrl(), k.GetName())
+		if row != nil && VersionHash(row.head.Version) == hash {
+			return row.whole().Body, true
 		}
 	}
 	return nil, false

@@ -49,8 +49,8 @@ func (t *transition) missingSecrets(r, before *fsmpb.Rollout, changed []*fsmpb.C
 // refers reports whether a resource of the revision names something of a kind. It looks at every one.
 func (r *Revision) refers(kind fsmpb.Reference_Kind, name string) bool {
 	for _, url := range r.Types() {
-		for res := range r.Resources(url) {
-			if Refers(res, kind, name) {
+		for row := range r.rows(url) {
+			if row.mayRefer(kind) && Refers(row.whole(), kind, name) {
 				return true
 			}
 		}

@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync"
 	"time"
 
@@ -30,6 +31,7 @@ var (
 type Hub struct {
 	cluster Cluster
 	encode  func(*fsmpb.Event) ([]byte, error)
+	events  func(st *fsm.State, after uint64) iter.Seq[*fsmpb.Event]
 	limit   int
 	cache   cache
 
@@ -51,7 +53,14 @@ type Hub struct {
 
 // New returns a hub for up to limit readers at a time. encode returns an event as JSON.
 func New(cluster Cluster, encode func(*fsmpb.Event) ([]byte, error), limit int) *Hub {
-	return &Hub{cluster: cluster, encode: encode, limit: limit, callers: map[string]int{}}
+	return &Hub{cluster: cluster, encode: encode, events: (*fsm.State).Events, limit: limit, callers: map[string]int{}}
+}
+
+// NewSummaries is like New, but its events are those of [fsm.State.EventSummaries], which saves memory.
+func NewSummaries(cluster Cluster, encode func(*fsmpb.Event) ([]byte, error), limit int) *Hub {
+	h := New(cluster, encode, limit)
+	h.events = (*fsm.State).EventSummaries
+	return h
 }
 
 // Readers returns how many readers there are.
@@ -157,13 +166,13 @@ func (h *Hub) takeIn(st *fsm.State) uint64 {
 		h.rebuild()
 		return st.Index()
 	}
-	for ev := range before.Events(before.FirstSeq() - 1) {
+	for ev := range before.EventSummaries(before.FirstSeq() - 1) {
 		if ev.Seq >= st.FirstSeq() {
 			break
 		}
 		h.feed(ev.Tenant).drop()
 	}
-	for ev := range st.Events(before.Seq()) {
+	for ev := range h.events(st, before.Seq()) {
 		f := h.feed(ev.Tenant)
 		f.add(ev)
 		h.waiting[f] = struct{}{}
@@ -185,7 +194,7 @@ func (h *Hub) rebuild() {
 	for _, f := range h.feeds {
 		f.reset(h.st)
 	}
-	for ev := range h.st.Events(0) {
+	for ev := range h.events(h.st, 0) {
 		h.feed(ev.Tenant).add(ev)
 	}
 	for _, f := range h.feeds {

@@ -101,7 +101,7 @@ func (r *Reader) SeekIndex(index uint64) error {
 
 // firstIndex returns a log index that no dropped event exceeds.
 func firstIndex(h *Hub) uint64 {
-	for ev := range h.st.Events(0) {
+	for ev := range h.st.EventSummaries(0) {
 		return ev.Index
 	}
 	return h.st.Index()

@@ -368,7 +368,7 @@ func (x Reference_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reference_Kind.Descriptor instead.
 func (Reference_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15, 0}
 }
 
 type Change_Op int32
@@ -420,7 +420,7 @@ func (x Change_Op) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_Op.Descriptor instead.
 func (Change_Op) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{16, 0}
 }
 
 type EndpointsPart_Place int32
@@ -470,7 +470,7 @@ func (x EndpointsPart_Place) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use EndpointsPart_Place.Descriptor instead.
 func (EndpointsPart_Place) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19, 0}
 }
 
 type SourceStatus_State int32
@@ -523,7 +523,7 @@ func (x SourceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SourceStatus_State.Descriptor instead.
 func (SourceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24, 0}
 }
 
 type SourceServiceStatus_State int32
@@ -576,7 +576,7 @@ func (x SourceServiceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SourceServiceStatus_State.Descriptor instead.
 func (SourceServiceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25, 0}
 }
 
 // A higher role includes the lower ones.
@@ -629,7 +629,7 @@ func (x Grant_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Grant_Role.Descriptor instead.
 func (Grant_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43, 0}
 }
 
 type Member_Role int32
@@ -678,7 +678,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51, 0}
 }
 
 // Refuse configuration writes (block) or leave an explicit gap when the
@@ -726,7 +726,7 @@ func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveSettings_Overflow.Descriptor instead.
 func (ArchiveSettings_Overflow) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53, 0}
 }
 
 // Tenant owns everything below it; nothing crosses tenants.
@@ -2090,7 +2090,10 @@ type Resource struct {
 	// Apply need not decode Envoy's messages.
 	References []*Reference `protobuf:"bytes,9,rep,name=references,proto3" json:"references,omitempty"`
 	// Addresses that a listener binds, "tcp/0.0.0.0:8080".
-	Binds         []string `protobuf:"bytes,10,rep,name=binds,proto3" json:"binds,omitempty"`
+	Binds []string `protobuf:"bytes,10,rep,name=binds,proto3" json:"binds,omitempty"`
+	// Replaces body and references in snapshots and log entries, from LevelChunks on. It is never set
+	// in the resources of a state or its events.
+	Chunks        *Chunks `protobuf:"bytes,11,opt,name=chunks,proto3" json:"chunks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2195,6 +2198,79 @@ func (x *Resource) GetBinds() []string {
 	return nil
 }
 
+func (x *Resource) GetChunks() *Chunks {
+	if x != nil {
+		return x.Chunks
+	}
+	return nil
+}
+
+// Chunks is an encoded Resource that has only a body and references, cut into pieces. The reader keeps
+// a list of known chunks. A snapshot has one list, which starts empty. In a command, each resource has
+// its own, which starts with the chunks of the resource that it replaces.
+type Chunks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Chunks to append to the list.
+	Added [][]byte `protobuf:"bytes,1,rep,name=added,proto3" json:"added,omitempty"`
+	// The positions in the list, from 0, of the chunks to concatenate.
+	Numbers []uint32 `protobuf:"varint,2,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	// CRC-32 (IEEE) of the result.
+	Checksum      uint32 `protobuf:"fixed32,3,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Chunks) Reset() {
+	*x = Chunks{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Chunks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Chunks) ProtoMessage() {}
+
+func (x *Chunks) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Chunks.ProtoReflect.Descriptor instead.
+func (*Chunks) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Chunks) GetAdded() [][]byte {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *Chunks) GetNumbers() []uint32 {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
+func (x *Chunks) GetChecksum() uint32 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
 // Reference is the name of another resource that a resource needs.
 type Reference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2212,7 +2288,7 @@ type Reference struct {
 
 func (x *Reference) Reset() {
 	*x = Reference{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2300,7 @@ func (x *Reference) String() string {
 func (*Reference) ProtoMessage() {}
 
 func (x *Reference) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2313,7 @@ func (x *Reference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reference.ProtoReflect.Descriptor instead.
 func (*Reference) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{14}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Reference) GetKind() Reference_Kind {
@@ -2289,7 +2365,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2377,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2390,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{15}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Change) GetOp() Change_Op {
@@ -2366,7 +2442,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2454,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2467,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{16}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Revision) GetTenant() string {
@@ -2481,7 +2557,7 @@ type Endpoints struct {
 
 func (x *Endpoints) Reset() {
 	*x = Endpoints{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2569,7 @@ func (x *Endpoints) String() string {
 func (*Endpoints) ProtoMessage() {}
 
 func (x *Endpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2582,7 @@ func (x *Endpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoints.ProtoReflect.Descriptor instead.
 func (*Endpoints) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{17}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Endpoints) GetTenant() string {
@@ -2599,7 +2675,7 @@ type EndpointsPart struct {
 
 func (x *EndpointsPart) Reset() {
 	*x = EndpointsPart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +2687,7 @@ func (x *EndpointsPart) String() string {
 func (*EndpointsPart) ProtoMessage() {}
 
 func (x *EndpointsPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +2700,7 @@ func (x *EndpointsPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsPart.ProtoReflect.Descriptor instead.
 func (*EndpointsPart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EndpointsPart) GetSource() string {
@@ -2696,7 +2772,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2708,7 +2784,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2721,7 +2797,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Source) GetTenant() string {
@@ -2822,7 +2898,7 @@ type SourceSpec struct {
 
 func (x *SourceSpec) Reset() {
 	*x = SourceSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +2910,7 @@ func (x *SourceSpec) String() string {
 func (*SourceSpec) ProtoMessage() {}
 
 func (x *SourceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +2923,7 @@ func (x *SourceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceSpec.ProtoReflect.Descriptor instead.
 func (*SourceSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SourceSpec) GetKind() string {
@@ -2980,7 +3056,7 @@ type SourceService struct {
 
 func (x *SourceService) Reset() {
 	*x = SourceService{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +3068,7 @@ func (x *SourceService) String() string {
 func (*SourceService) ProtoMessage() {}
 
 func (x *SourceService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3081,7 @@ func (x *SourceService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceService.ProtoReflect.Descriptor instead.
 func (*SourceService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SourceService) GetName() string {
@@ -3109,7 +3185,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3197,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3210,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Pair) GetKey() string {
@@ -3166,7 +3242,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3254,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3267,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SourceStatus) GetState() SourceStatus_State {
@@ -3234,7 +3310,7 @@ type SourceServiceStatus struct {
 
 func (x *SourceServiceStatus) Reset() {
 	*x = SourceServiceStatus{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3322,7 @@ func (x *SourceServiceStatus) String() string {
 func (*SourceServiceStatus) ProtoMessage() {}
 
 func (x *SourceServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3335,7 @@ func (x *SourceServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceServiceStatus.ProtoReflect.Descriptor instead.
 func (*SourceServiceStatus) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SourceServiceStatus) GetName() string {
@@ -3316,7 +3392,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3404,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3417,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Secret) GetTenant() string {
@@ -3438,7 +3514,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3450,7 +3526,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3463,7 +3539,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Account) GetTenant() string {
@@ -3523,7 +3599,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3611,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3624,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Issuer) GetTenant() string {
@@ -3615,7 +3691,7 @@ type IssuerSpec struct {
 
 func (x *IssuerSpec) Reset() {
 	*x = IssuerSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +3703,7 @@ func (x *IssuerSpec) String() string {
 func (*IssuerSpec) ProtoMessage() {}
 
 func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +3716,7 @@ func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSpec.ProtoReflect.Descriptor instead.
 func (*IssuerSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IssuerSpec) GetDirectory() string {
@@ -3718,7 +3794,7 @@ type DNSProof struct {
 
 func (x *DNSProof) Reset() {
 	*x = DNSProof{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3806,7 @@ func (x *DNSProof) String() string {
 func (*DNSProof) ProtoMessage() {}
 
 func (x *DNSProof) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3819,7 @@ func (x *DNSProof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProof.ProtoReflect.Descriptor instead.
 func (*DNSProof) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DNSProof) GetServer() string {
@@ -3832,7 +3908,7 @@ type ManagedCertificate struct {
 
 func (x *ManagedCertificate) Reset() {
 	*x = ManagedCertificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3920,7 @@ func (x *ManagedCertificate) String() string {
 func (*ManagedCertificate) ProtoMessage() {}
 
 func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +3933,7 @@ func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManagedCertificate.ProtoReflect.Descriptor instead.
 func (*ManagedCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ManagedCertificate) GetTenant() string {
@@ -3926,7 +4002,7 @@ type CertificateSpec struct {
 
 func (x *CertificateSpec) Reset() {
 	*x = CertificateSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4014,7 @@ func (x *CertificateSpec) String() string {
 func (*CertificateSpec) ProtoMessage() {}
 
 func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4027,7 @@ func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateSpec.ProtoReflect.Descriptor instead.
 func (*CertificateSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CertificateSpec) GetNames() []string {
@@ -4010,7 +4086,7 @@ type CertificateProgress struct {
 
 func (x *CertificateProgress) Reset() {
 	*x = CertificateProgress{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4098,7 @@ func (x *CertificateProgress) String() string {
 func (*CertificateProgress) ProtoMessage() {}
 
 func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4111,7 @@ func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateProgress.ProtoReflect.Descriptor instead.
 func (*CertificateProgress) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CertificateProgress) GetSealed() []byte {
@@ -4127,7 +4203,7 @@ type SecretInfo struct {
 
 func (x *SecretInfo) Reset() {
 	*x = SecretInfo{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4215,7 @@ func (x *SecretInfo) String() string {
 func (*SecretInfo) ProtoMessage() {}
 
 func (x *SecretInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4228,7 @@ func (x *SecretInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretInfo.ProtoReflect.Descriptor instead.
 func (*SecretInfo) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SecretInfo) GetKind() string {
@@ -4209,7 +4285,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4221,7 +4297,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4234,7 +4310,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Credential) GetCa() string {
@@ -4297,7 +4373,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4309,7 +4385,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4322,7 +4398,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Certificate) GetSubject() string {
@@ -4384,7 +4460,7 @@ type ProxyKey struct {
 
 func (x *ProxyKey) Reset() {
 	*x = ProxyKey{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +4472,7 @@ func (x *ProxyKey) String() string {
 func (*ProxyKey) ProtoMessage() {}
 
 func (x *ProxyKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +4485,7 @@ func (x *ProxyKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyKey.ProtoReflect.Descriptor instead.
 func (*ProxyKey) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProxyKey) GetTenant() string {
@@ -4476,7 +4552,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4488,7 +4564,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4501,7 +4577,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Proxy) GetTenant() string {
@@ -4683,7 +4759,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4695,7 +4771,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4708,7 +4784,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Locality) GetRegion() string {
@@ -4757,7 +4833,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4845,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4782,7 +4858,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Stream) GetNode() string {
@@ -4863,7 +4939,7 @@ type Beginning struct {
 
 func (x *Beginning) Reset() {
 	*x = Beginning{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +4951,7 @@ func (x *Beginning) String() string {
 func (*Beginning) ProtoMessage() {}
 
 func (x *Beginning) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +4964,7 @@ func (x *Beginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beginning.ProtoReflect.Descriptor instead.
 func (*Beginning) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Beginning) GetStream() *Stream {
@@ -4930,7 +5006,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4942,7 +5018,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4955,7 +5031,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Rejection) GetTypeUrl() string {
@@ -5019,7 +5095,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5107,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5120,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Grant) GetRole() Grant_Role {
@@ -5087,7 +5163,7 @@ type Binding struct {
 
 func (x *Binding) Reset() {
 	*x = Binding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5175,7 @@ func (x *Binding) String() string {
 func (*Binding) ProtoMessage() {}
 
 func (x *Binding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5188,7 @@ func (x *Binding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Binding.ProtoReflect.Descriptor instead.
 func (*Binding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Binding) GetName() string {
@@ -5189,7 +5265,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5201,7 +5277,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5214,7 +5290,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Token) GetName() string {
@@ -5286,7 +5362,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5298,7 +5374,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5311,7 +5387,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Revocation) GetFingerprint() string {
@@ -5378,7 +5454,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5390,7 +5466,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5403,7 +5479,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Origin) GetAddress() string {
@@ -5439,7 +5515,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +5527,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5540,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeStart) GetNode() string {
@@ -5503,7 +5579,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5591,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5604,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Identity) GetClusterId() string {
@@ -5581,7 +5657,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5593,7 +5669,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5606,7 +5682,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Membership) GetLeader() string {
@@ -5645,7 +5721,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5657,7 +5733,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5670,7 +5746,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Member) GetNode() string {
@@ -5716,7 +5792,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5804,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5817,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ReadOnly) GetIndex() uint64 {
@@ -5785,7 +5861,7 @@ type ArchiveSettings struct {
 
 func (x *ArchiveSettings) Reset() {
 	*x = ArchiveSettings{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5797,7 +5873,7 @@ func (x *ArchiveSettings) String() string {
 func (*ArchiveSettings) ProtoMessage() {}
 
 func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5810,7 +5886,7 @@ func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSettings.ProtoReflect.Descriptor instead.
 func (*ArchiveSettings) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ArchiveSettings) GetEnabled() bool {
@@ -5857,7 +5933,7 @@ type Remembered struct {
 
 func (x *Remembered) Reset() {
 	*x = Remembered{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +5945,7 @@ func (x *Remembered) String() string {
 func (*Remembered) ProtoMessage() {}
 
 func (x *Remembered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +5958,7 @@ func (x *Remembered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remembered.ProtoReflect.Descriptor instead.
 func (*Remembered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Remembered) GetTenant() string {
@@ -5958,7 +6034,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5970,7 +6046,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5983,7 +6059,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Result) GetIndex() uint64 {
@@ -6108,7 +6184,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +6196,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +6209,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FieldError) GetPath() string {
@@ -6182,7 +6258,7 @@ type Convergence struct {
 
 func (x *Convergence) Reset() {
 	*x = Convergence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6194,7 +6270,7 @@ func (x *Convergence) String() string {
 func (*Convergence) ProtoMessage() {}
 
 func (x *Convergence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6207,7 +6283,7 @@ func (x *Convergence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convergence.ProtoReflect.Descriptor instead.
 func (*Convergence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Convergence) GetTenant() string {
@@ -6311,7 +6387,7 @@ type Reached struct {
 
 func (x *Reached) Reset() {
 	*x = Reached{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6399,7 @@ func (x *Reached) String() string {
 func (*Reached) ProtoMessage() {}
 
 func (x *Reached) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6412,7 @@ func (x *Reached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reached.ProtoReflect.Descriptor instead.
 func (*Reached) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Reached) GetWithinMs() uint32 {
@@ -6363,7 +6439,7 @@ type SlowProxy struct {
 
 func (x *SlowProxy) Reset() {
 	*x = SlowProxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6375,7 +6451,7 @@ func (x *SlowProxy) String() string {
 func (*SlowProxy) ProtoMessage() {}
 
 func (x *SlowProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6388,7 +6464,7 @@ func (x *SlowProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowProxy.ProtoReflect.Descriptor instead.
 func (*SlowProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SlowProxy) GetProxy() string {
@@ -6418,7 +6494,7 @@ type SiteCheck_Finding struct {
 
 func (x *SiteCheck_Finding) Reset() {
 	*x = SiteCheck_Finding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6430,7 +6506,7 @@ func (x *SiteCheck_Finding) String() string {
 func (*SiteCheck_Finding) ProtoMessage() {}
 
 func (x *SiteCheck_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +6717,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\n" +
 	"\x06FAILED\x10\x01\x12\t\n" +
 	"\x05ERROR\x10\x02\x12\x10\n" +
-	"\fINCONCLUSIVE\x10\x03\"\x8f\x02\n" +
+	"\fINCONCLUSIVE\x10\x03\"\xbb\x02\n" +
 	"\bResource\x12\x19\n" +
 	"\btype_url\x18\x01 \x01(\tR\atypeUrl\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -6655,7 +6731,12 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"references\x18\t \x03(\v2\x15.ecp.fsm.v1.ReferenceR\n" +
 	"references\x12\x14\n" +
 	"\x05binds\x18\n" +
-	" \x03(\tR\x05binds\"\xa5\x02\n" +
+	" \x03(\tR\x05binds\x12*\n" +
+	"\x06chunks\x18\v \x01(\v2\x12.ecp.fsm.v1.ChunksR\x06chunks\"T\n" +
+	"\x06Chunks\x12\x14\n" +
+	"\x05added\x18\x01 \x03(\fR\x05added\x12\x18\n" +
+	"\anumbers\x18\x02 \x03(\rR\anumbers\x12\x1a\n" +
+	"\bchecksum\x18\x03 \x01(\aR\bchecksum\"\xa5\x02\n" +
 	"\tReference\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.ecp.fsm.v1.Reference.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7109,7 +7190,7 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
-var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(Rollout_State)(0),             // 0: ecp.fsm.v1.Rollout.State
 	(Rollout_Cause)(0),             // 1: ecp.fsm.v1.Rollout.Cause
@@ -7138,60 +7219,61 @@ var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(*Reach)(nil),                  // 24: ecp.fsm.v1.Reach
 	(*Gate)(nil),                   // 25: ecp.fsm.v1.Gate
 	(*Resource)(nil),               // 26: ecp.fsm.v1.Resource
-	(*Reference)(nil),              // 27: ecp.fsm.v1.Reference
-	(*Change)(nil),                 // 28: ecp.fsm.v1.Change
-	(*Revision)(nil),               // 29: ecp.fsm.v1.Revision
-	(*Endpoints)(nil),              // 30: ecp.fsm.v1.Endpoints
-	(*EndpointsPart)(nil),          // 31: ecp.fsm.v1.EndpointsPart
-	(*Source)(nil),                 // 32: ecp.fsm.v1.Source
-	(*SourceSpec)(nil),             // 33: ecp.fsm.v1.SourceSpec
-	(*SourceService)(nil),          // 34: ecp.fsm.v1.SourceService
-	(*Pair)(nil),                   // 35: ecp.fsm.v1.Pair
-	(*SourceStatus)(nil),           // 36: ecp.fsm.v1.SourceStatus
-	(*SourceServiceStatus)(nil),    // 37: ecp.fsm.v1.SourceServiceStatus
-	(*Secret)(nil),                 // 38: ecp.fsm.v1.Secret
-	(*Account)(nil),                // 39: ecp.fsm.v1.Account
-	(*Issuer)(nil),                 // 40: ecp.fsm.v1.Issuer
-	(*IssuerSpec)(nil),             // 41: ecp.fsm.v1.IssuerSpec
-	(*DNSProof)(nil),               // 42: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 43: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 44: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 45: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 46: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 47: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 48: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 49: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 50: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 51: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 52: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 53: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 54: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 55: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 56: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 57: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 58: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 59: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 60: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 61: ecp.fsm.v1.Identity
-	(*Membership)(nil),             // 62: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 63: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 64: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 65: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 66: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 67: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 68: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 69: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 70: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 71: ecp.fsm.v1.SlowProxy
-	nil,                            // 72: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 73: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 74: ecp.fsm.v1.SiteCheck.Finding
-	nil,                            // 75: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 76: ecp.fsm.v1.Agent
+	(*Chunks)(nil),                 // 27: ecp.fsm.v1.Chunks
+	(*Reference)(nil),              // 28: ecp.fsm.v1.Reference
+	(*Change)(nil),                 // 29: ecp.fsm.v1.Change
+	(*Revision)(nil),               // 30: ecp.fsm.v1.Revision
+	(*Endpoints)(nil),              // 31: ecp.fsm.v1.Endpoints
+	(*EndpointsPart)(nil),          // 32: ecp.fsm.v1.EndpointsPart
+	(*Source)(nil),                 // 33: ecp.fsm.v1.Source
+	(*SourceSpec)(nil),             // 34: ecp.fsm.v1.SourceSpec
+	(*SourceService)(nil),          // 35: ecp.fsm.v1.SourceService
+	(*Pair)(nil),                   // 36: ecp.fsm.v1.Pair
+	(*SourceStatus)(nil),           // 37: ecp.fsm.v1.SourceStatus
+	(*SourceServiceStatus)(nil),    // 38: ecp.fsm.v1.SourceServiceStatus
+	(*Secret)(nil),                 // 39: ecp.fsm.v1.Secret
+	(*Account)(nil),                // 40: ecp.fsm.v1.Account
+	(*Issuer)(nil),                 // 41: ecp.fsm.v1.Issuer
+	(*IssuerSpec)(nil),             // 42: ecp.fsm.v1.IssuerSpec
+	(*DNSProof)(nil),               // 43: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 44: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 45: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 46: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 47: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 48: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 49: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 50: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 51: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 52: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 53: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 54: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 55: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 56: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 57: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 58: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 59: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 60: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 61: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 62: ecp.fsm.v1.Identity
+	(*Membership)(nil),             // 63: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 64: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 65: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 66: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 67: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 68: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 69: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 70: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 71: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 72: ecp.fsm.v1.SlowProxy
+	nil,                            // 73: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 74: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 75: ecp.fsm.v1.SiteCheck.Finding
+	nil,                            // 76: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 77: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	72, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	73, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	73, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	74, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
 	16, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
 	15, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
 	17, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
@@ -7206,59 +7288,60 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	20, // 13: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
 	2,  // 14: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
 	3,  // 15: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	74, // 16: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	75, // 16: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
 	22, // 17: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
 	18, // 18: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
 	24, // 19: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
 	25, // 20: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
 	4,  // 21: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
-	27, // 22: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
-	5,  // 23: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
-	6,  // 24: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
-	28, // 25: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
-	31, // 26: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
-	7,  // 27: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	33, // 28: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
-	36, // 29: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
-	34, // 30: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
-	35, // 31: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
-	8,  // 32: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	37, // 33: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	9,  // 34: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	46, // 35: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
-	41, // 36: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	42, // 37: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	44, // 38: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	45, // 39: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	48, // 40: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	52, // 41: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	51, // 42: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	75, // 43: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	54, // 44: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	53, // 45: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	48, // 46: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	52, // 47: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	52, // 48: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	10, // 49: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	55, // 50: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	55, // 51: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	63, // 52: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	11, // 53: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	12, // 54: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	67, // 55: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	68, // 56: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	68, // 57: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	28, // 58: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	67, // 59: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	76, // 60: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	70, // 61: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	71, // 62: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	3,  // 63: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	28, // 22: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
+	27, // 23: ecp.fsm.v1.Resource.chunks:type_name -> ecp.fsm.v1.Chunks
+	5,  // 24: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
+	6,  // 25: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
+	29, // 26: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
+	32, // 27: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
+	7,  // 28: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	34, // 29: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
+	37, // 30: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
+	35, // 31: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
+	36, // 32: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
+	8,  // 33: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	38, // 34: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	9,  // 35: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
+	47, // 36: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	42, // 37: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	43, // 38: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	45, // 39: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	46, // 40: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	49, // 41: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	53, // 42: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	52, // 43: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	76, // 44: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	55, // 45: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	54, // 46: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	49, // 47: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	53, // 48: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	53, // 49: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	10, // 50: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	56, // 51: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	56, // 52: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	64, // 53: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	11, // 54: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	12, // 55: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	68, // 56: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	69, // 57: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	69, // 58: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	29, // 59: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	68, // 60: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	77, // 61: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	71, // 62: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	72, // 63: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	3,  // 64: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7267,14 +7350,14 @@ func file_fsm_fsmpb_state_proto_init() {
 		return
 	}
 	file_fsm_fsmpb_agent_proto_init()
-	file_fsm_fsmpb_state_proto_msgTypes[21].OneofWrappers = []any{}
+	file_fsm_fsmpb_state_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
 			NumEnums:      13,
-			NumMessages:   63,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

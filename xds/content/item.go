@@ -41,6 +41,9 @@ type Item struct {
 	sealed *fsmpb.Secret
 	// binds are the addresses of a listener.
 	binds []string
+	// source keeps the resource alive. If the state stores it in chunks, other readers then share this
+	// copy instead of assembling their own.
+	source *fsmpb.Resource
 }
 
 // ItemState says what is known about an item's name.
@@ -98,7 +101,7 @@ func (i *Item) Accepted() bool {
 func itemOf(r *fsmpb.Resource) *Item {
 	i := &Item{
 		Name: r.Name, Version: r.Version, hash: versionHash(r.Version), index: r.Index,
-		body: r.Body, aliases: r.Aliases, binds: r.Binds, references: r.References,
+		body: r.Body, aliases: r.Aliases, binds: r.Binds, references: r.References, source: r,
 	}
 	if r.TtlMs > 0 {
 		i.ttl = time.Duration(r.TtlMs) * time.Millisecond

@@ -39,10 +39,13 @@ func rolledBackRoutes(st *fsm.State, current *fsm.Revision, edits []edit) (out [
 	for _, b := range rollbacks(st, current) {
 		for _, change := range b.reverted.Info.GetChanged() {
 			key := resourceKey{change.GetTypeUrl(), change.GetName()}
+			if seen[key] || b.failed.IsGenerated(key.name) {
+				continue
+			}
 			res, _ := b.failed.Resource(key.typeURL, key.name)
 			missing := b.missingClusters(res)
 			i := slices.IndexFunc(missing, func(name string) bool { return added[name] != "" })
-			if i < 0 || seen[key] || b.failed.IsGenerated(key.name) {
+			if i < 0 {
 				continue
 			}
 			seen[key] = true
