@@ -24,6 +24,9 @@ const (
 	snapshotAfter = 64 << 20
 	// maxBehind of these is how far the log may outgrow the snapshots before writes wait.
 	maxBehind = 4
+	// maxReplay of these is how much a restart may have to rebuild. A small entry can change a large
+	// resource, so the size of the log does not limit that work.
+	maxReplay = 8
 )
 
 var errLogAhead = fsm.Refusal(fsm.CodeUnavailable, "the Raft log is growing faster than this node can take snapshots; nothing was written, so it is safe to retry")
@@ -71,5 +74,5 @@ func (n *Node) compactOnce(rt *runtime) (worth bool, err error) {
 	}
 	behind, enough := rt.stores.LogBytes(index), max(snapshotAfter, 2*size)
 	n.logAhead.Store(behind > maxBehind*enough)
-	return behind > enough, nil
+	return behind > enough || n.machine.replayBytes.Load() > maxReplay*enough, nil
 }

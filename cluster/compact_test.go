@@ -44,3 +44,23 @@ func TestLargeWritesKeepTheLogSmall(t *testing.T) {
 		}
 	})
 }
+
+func TestCostlyReplayCausesASnapshot(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		s := newSites(t, 1, nil)[0]
+		s.up()
+		awaitReady(t, s)
+		applied(t, s.node, &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: "edge"}}})
+		time.Sleep(time.Minute) // past any snapshot that the bootstrap causes
+		s.node.machine.replayBytes.Store(maxReplay * snapshotAfter)
+		res := &fsmpb.Resource{TypeUrl: fsm.TypeCluster, Name: "a", Body: []byte("a"), Hash: fsm.ResourceHash([]byte("a"), nil, 0)}
+		applied(t, s.node, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
+			Tenant: "default", Fleet: "edge", Upsert: []*fsmpb.Resource{res},
+		}}})
+		written := s.node.State().Index()
+		testkit.Until(t, "a snapshot has the change", func() bool {
+			index, _, err := s.node.rt.Load().stores.NewestSnapshot()
+			return err == nil && index >= written && s.node.machine.replayBytes.Load() == 0
+		})
+	})
+}

@@ -27,6 +27,8 @@ type machine struct {
 
 	state   atomic.Pointer[fsm.State]
 	waiters waiters
+	// replayBytes is the size of the resources that entries have stored since the last snapshot began.
+	replayBytes atomic.Uint64
 
 	// supports is the highest feature level that the binary knows.
 	supports uint32
@@ -105,6 +107,11 @@ func (k *machine) apply(logs []*raft.Log) []any {
 		answers[i] = results
 		events = append(events, more...)
 	}
+	for _, ev := range events {
+		for _, res := range ev.Resources {
+			k.replayBytes.Add(uint64(len(res.Body)))
+		}
+	}
 	if all {
 		events = nil
 	}
@@ -177,6 +184,7 @@ func (k *machine) publish(state *fsm.State, events []*fsmpb.Event) {
 // Snapshot implements raft.FSM: the state is immutable. There is no snapshot while the state is
 // ahead of Raft: Raft would give the snapshot its own index, which is too low for the content.
 func (k *machine) Snapshot() (raft.FSMSnapshot, error) {
+	k.replayBytes.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if why := k.stopped.Load(); why != nil {

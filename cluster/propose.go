@@ -39,13 +39,16 @@ func (n *Node) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, er
 	if err := refuseReserved(c); err != nil {
 		return nil, err
 	}
-	body, err := proto.Marshal(n.State().Compact(c))
+	short := n.State().Compact(c)
+	body, err := proto.Marshal(short)
 	if err != nil {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}
 	keyed := c.GetIdempotency().GetKey() != ""
 	propose := n.proposeUntil
-	if len(body) > n.deps.partBytes && fsm.Divisible(c) && n.State().FeatureLevel() >= fsm.LevelBounds {
+	// A compacted command is still costly to apply, so it takes its turn with the large ones.
+	large := len(body) > n.deps.partBytes || short != c && proto.Size(c) > n.deps.partBytes
+	if large && fsm.Divisible(c) && n.State().FeatureLevel() >= fsm.LevelBounds {
 		propose = func(ctx context.Context, body []byte, keyed bool) (*fsmpb.Result, error) {
 			return n.proposeInParts(ctx, c, body, keyed)
 		}
