@@ -340,6 +340,24 @@ fi
 if [ "$level" -ge 17 ]; then # Every rollout above has the result of a site check.
   ecpctl create fleet policies --site-check report
 fi
+if [ "$level" -ge 18 ]; then
+  ecpctl expose app.example.com --fleet policies --path /api=10.3.0.4:80 --public /webhooks --max-body 10GB --sticky-target
+fi
+if [ "$level" -ge 19 ]; then # The route configuration is large enough for chunks, which the second revision shares.
+  for hosts in 10 11; do
+    apply chunked -m "$hosts hostnames" <<END
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: web}, spec: {gatewayClassName: ecp, listeners: [{name: http, port: 80, protocol: HTTP}]}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: large}
+spec:
+  parentRefs: [{name: web}]
+  hostnames: [$(seq -f 'h%g.example.com' -s , "$hosts")]
+  rules: [{matches: [{headers: [{name: padding, value: "$(printf %04000d 0)"}]}], backendRefs: [{name: api, port: 80}]}]
+END
+  done
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
