@@ -41,7 +41,7 @@ type clusterOptions struct {
 
 func (o *clusterOptions) addFlags(f *pflag.FlagSet, rounds int) {
 	o.addCluster(f, rounds)
-	f.StringSliceVar(&o.servers, "servers", []string{threenodes.Etcd, threenodes.ECP}, "clusters to measure; ratios require etcd")
+	f.StringSliceVar(&o.servers, "servers", []string{threenodes.Etcd, threenodes.ECP}, "clusters to measure; ratios require etcd or etcd-json")
 	f.StringVar(&o.etcd, "etcd", "etcd", "path to the etcd binary")
 	f.StringVar(&o.release, "release", "", releaseUsage)
 	f.StringSliceVar(&o.ecpArgs, "serve-args", nil, "additional flags for envoy-control-plane serve")
@@ -69,7 +69,7 @@ func siblingProgram(name string) string {
 }
 
 func (o *clusterOptions) check() error {
-	if err := checkNames(o.servers, []string{threenodes.Etcd, threenodes.ECP}); err != nil {
+	if err := checkNames(o.servers, []string{threenodes.Etcd, threenodes.EtcdJSON, threenodes.ECP}); err != nil {
 		return err
 	}
 	if o.release != "" {
@@ -101,7 +101,7 @@ func (o *clusterOptions) check() error {
 func (o *clusterOptions) program(kind string) (string, error) {
 	name := o.ecp
 	switch kind {
-	case threenodes.Etcd:
+	case threenodes.Etcd, threenodes.EtcdJSON:
 		name = o.etcd
 	case release:
 		name = filepath.Join(o.release, "envoy-control-plane")
@@ -206,6 +206,7 @@ func (a *app) measureClusters(
 		}
 		return err
 	}
+	r.result.compare(threenodes.EtcdJSON) // the last baseline that was measured counts
 	r.result.compare(threenodes.Etcd)
 	r.result.compare(release)
 	return r.result.write(a.out, o.output)

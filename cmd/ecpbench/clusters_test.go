@@ -23,7 +23,7 @@ func measuredClusters(t *testing.T, args ...string) *result {
 	}
 	servers := threenodes.ECP
 	if _, err := exec.LookPath("etcd"); err == nil && args[0] == "write" {
-		servers = threenodes.Etcd + "," + servers
+		servers = threenodes.Etcd + "," + threenodes.EtcdJSON + "," + servers
 	} else {
 		t.Log("etcd is not measured")
 	}
@@ -162,6 +162,9 @@ func TestRoutes(t *testing.T) {
 	r := measured(t, "routes", "--hostnames", "3", "--changes", "2", "--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json")
 	if f := r.Servers[1].figure("3 hostnames: until Envoy serves a change, p50"); f == nil || f.Value <= 0 || f.Ratio == nil {
 		t.Errorf("%s: %+v", r.Servers[1].Server, f)
+	}
+	if f := r.Servers[1].figure("3 hostnames: revisions kept"); f == nil || f.Value != 3 {
+		t.Errorf("revisions kept: %+v", f)
 	}
 }
 

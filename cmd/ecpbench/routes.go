@@ -51,7 +51,8 @@ each. It then changes one route at a time, and measures the time from submitting
 Envoy serves it.
 
 Each change is sent as one HTTPRoute and, on another cluster, as a minimal raw route configuration
-with all hostnames. Ratios are relative to the raw change. All traffic stays on 127.0.0.1.
+with all hostnames. Ratios are relative to the raw change, or with --release to the same
+HTTPRoute on another version. All traffic stays on 127.0.0.1.
 
 With --kubernetes, it creates HTTPRoutes one by one through a real Kubernetes API server, each with
 its own hostname, and measures the time until each is served. Background requests go to the routes
@@ -72,12 +73,13 @@ servers, and root or user namespaces: all traffic stays in a new network namespa
 	f.IntVar(&o.changes, "changes", 20, "number of changes per round")
 	f.IntVar(&o.backends, "backends", 1, "number of addresses of the shared backend; with more than one, documents generate a retry policy")
 	f.BoolVar(&o.statistics, "route-metrics", true, "whether the documents generate route statistics")
+	f.StringVar(&o.release, "release", "", releaseUsage)
 	f.BoolVar(&o.kubernetes, "kubernetes", false, "create HTTPRoutes through a Kubernetes API server instead")
 	f.StringSliceVar(&o.gateways, "servers", []string{traefikName, threenodes.ECP}, "with --kubernetes: gateways to measure; ratios require traefik")
 	f.IntVar(&o.routes, "routes", 3000, "with --kubernetes: number of HTTPRoutes")
 	f.IntVar(&o.samples, "samples", 200, "with --kubernetes: number of routes that all gateways are compared on")
 	f.BoolVar(&o.onlySamples, "only-samples", false, "with --kubernetes: measure only the sample for ecp too")
-	for _, name := range []string{"hostnames", "changes", "backends", "route-metrics"} {
+	for _, name := range []string{"hostnames", "changes", "backends", "route-metrics", "release"} {
 		cmd.MarkFlagsMutuallyExclusive("kubernetes", name)
 	}
 	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
@@ -140,19 +142,25 @@ func (o *routesOptions) check() (err error) {
 
 // routeSample is the result of one round. CPU times are sums over all changes.
 type routeSample struct {
-	accepted, served   []time.Duration
-	nodeCPU, envoyCPU  time.Duration
-	initial            time.Duration
-	leaderResidentSize uint64
+	accepted, served  []time.Duration
+	nodeCPU, envoyCPU time.Duration
+	initial           time.Duration
+	leader, follower  memory
+	revisions         int
 }
 
 func (o *routesOptions) measure(ctx context.Context, r *clusterRun) error {
 	const raw, documents = "raw", "documents"
-	r.result.Servers = []outcome{{Server: raw}, {Server: documents}}
+	baseline := raw
+	if o.release != "" {
+		baseline = release
+	}
+	kinds := map[string]string{raw: threenodes.ECP, documents: threenodes.ECP, release: release}
+	r.result.Servers = []outcome{{Server: baseline}, {Server: documents}}
 	for _, n := range o.hostnames {
-		samples, err := runRounds(r.app, r.rounds, []string{raw, documents}, func(way string) (*routeSample, error) {
-			return withCluster(ctx, r, threenodes.ECP, false, func(ctx context.Context, c *threenodes.Cluster) (*routeSample, error) {
-				return o.measureSites(ctx, c, r.dir, &sites{count: n, documents: way == documents, statistics: o.statistics})
+		samples, err := runRounds(r.app, r.rounds, []string{baseline, documents}, func(way string) (*routeSample, error) {
+			return withCluster(ctx, r, kinds[way], false, func(ctx context.Context, c *threenodes.Cluster) (*routeSample, error) {
+				return o.measureSites(ctx, c, r.dir, &sites{count: n, documents: way != raw, statistics: o.statistics})
 			})
 		}, func(s *routeSample) string { return fmt.Sprintf("%d hostnames served after %s", n, seconds(s.initial)) })
 		if err != nil {
@@ -173,7 +181,10 @@ func (o *routesOptions) figures(prefix string, all []*routeSample) []figure {
 		quantiles(prefix+"until the API responds", "ms", time.Millisecond, all, func(s *routeSample) []time.Duration { return s.accepted })[0],
 		median(prefix+"CPU of all nodes per change", "ms", all, func(s *routeSample) float64 { return perChange(s.nodeCPU) }),
 		median(prefix+"CPU of Envoy per change", "ms", all, func(s *routeSample) float64 { return perChange(s.envoyCPU) }),
-		median(prefix+"memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leaderResidentSize) / (1 << 20) }),
+		median(prefix+"memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leader.resident) / (1 << 20) }),
+		median(prefix+"peak memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leader.peak) / (1 << 20) }),
+		median(prefix+"peak memory of a follower", "MiB", all, func(s *routeSample) float64 { return float64(s.follower.peak) / (1 << 20) }),
+		median(prefix+"revisions kept", "", all, func(s *routeSample) float64 { return float64(s.revisions) }),
 		median(prefix+"until Envoy serves all of them", "s", all, func(s *routeSample) float64 { return s.initial.Seconds() }))
 }
 
@@ -224,9 +235,22 @@ func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster,
 		}
 	}
 	envoyEnd, nodeEnd, errEnd := cpuOf(pids)
-	memory, errMemory := readMemory(c.PID(leader))
-	out.envoyCPU, out.nodeCPU, out.leaderResidentSize = envoyEnd-envoyStart, nodeEnd-nodeStart, memory.resident
-	return out, errors.Join(err, errStart, errEnd, errMemory)
+	out.envoyCPU, out.nodeCPU = envoyEnd-envoyStart, nodeEnd-nodeStart
+	return out, errors.Join(err, errStart, errEnd, out.readFootprint(ctx, api, c, leader))
+}
+
+// readFootprint records the nodes' memory, and the history that it holds. The leader is the node that translates.
+func (s *routeSample) readFootprint(ctx context.Context, api *client.Client, c *threenodes.Cluster, leader int) error {
+	var errLeader, errFollower error
+	s.leader, errLeader = readMemory(c.PID(leader))
+	s.follower, errFollower = readMemory(c.PID((leader + 1) % threenodes.Members))
+	for _, err := range api.Revisions(ctx, fleetName(0)) {
+		if err != nil {
+			return err
+		}
+		s.revisions++
+	}
+	return errors.Join(errLeader, errFollower)
 }
 
 func (o *routesOptions) startEnvoy(ctx context.Context, dir, fleet, xds string) (*launch.Envoy, error) {

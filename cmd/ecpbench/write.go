@@ -32,7 +32,7 @@ the REST API, or write a value of the same size through etcd's gRPC API. Each cl
 own key and a connection to one member. Every write changes the value, and a client sends
 its next write as soon as the previous one is acknowledged. With --rate, the clients write
 at a fixed total rate. --busy starts processes that compete for the CPU. Leader elections
-are counted.
+are counted. The server etcd-json is etcd with clients that use its JSON gateway.
 
 If strace is installed, an extra round counts fdatasync and fsync calls. That round is
 excluded from the other results.

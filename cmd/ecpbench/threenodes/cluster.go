@@ -27,11 +27,13 @@ const RequestTimeout = 30 * time.Second
 const (
 	ECP  = "ecp"
 	Etcd = "etcd"
+	// EtcdJSON is etcd with clients that use its JSON gateway.
+	EtcdJSON = "etcd-json"
 )
 
 // Options of a cluster.
 type Options struct {
-	// Kind is ECP or Etcd, Bin its program.
+	// Kind is ECP, Etcd or EtcdJSON, Bin its program.
 	Kind, Bin string
 	// Dir is for the members' data and logs.
 	Dir string
@@ -75,6 +77,8 @@ func New(o Options) (*Cluster, error) {
 		c.kind = ecp{}
 	case Etcd:
 		c.kind = etcd{}
+	case EtcdJSON:
+		c.kind = etcdJSON{}
 	default:
 		return nil, fmt.Errorf("there is no cluster of kind %q", o.Kind)
 	}

@@ -50,21 +50,26 @@ func (e ecp) ready(ctx context.Context, c *Cluster, i int) error {
 }
 
 func (ecp) writer(key string, addresses [Members]string) Writer {
+	return newRESTWriter(addresses, http.MethodPut, "/api/v1/tenants/default/endpoints/"+key)
+}
+
+func newRESTWriter(addresses [Members]string, method, path string) *restWriter {
 	return &restWriter{
 		client:    &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1, DisableCompression: true}},
-		addresses: addresses, path: "/api/v1/tenants/default/endpoints/" + key,
+		addresses: addresses, method: method, path: path,
 	}
 }
 
-// restWriter writes the endpoints of a service over REST.
+// restWriter sends JSON values to one path.
 type restWriter struct {
 	client    *http.Client
 	addresses [Members]string
+	method    string
 	path      string
 }
 
 func (w *restWriter) Put(ctx context.Context, member int, value []byte) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+w.addresses[member]+w.path, bytes.NewReader(value))
+	req, err := http.NewRequestWithContext(ctx, w.method, "http://"+w.addresses[member]+w.path, bytes.NewReader(value))
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,9 @@ package threenodes
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -51,6 +53,27 @@ func (etcd) writer(key string, addresses [Members]string) Writer {
 		}
 	}
 	return w
+}
+
+// etcdJSON parses HTTP and JSON as a node does, but then makes a gRPC call to itself.
+type etcdJSON struct{ etcd }
+
+func (etcdJSON) writer(key string, addresses [Members]string) Writer {
+	return gatewayWriter{newRESTWriter(addresses, http.MethodPost, "/v3/kv/put"), []byte(key)}
+}
+
+type gatewayWriter struct {
+	*restWriter
+
+	key []byte
+}
+
+func (w gatewayWriter) Put(ctx context.Context, member int, value []byte) error {
+	body, err := json.Marshal(map[string][]byte{"key": w.key, "value": value})
+	if err != nil {
+		return err
+	}
+	return w.restWriter.Put(ctx, member, body)
 }
 
 // kvWriter calls etcd's KV service. It encodes the only message itself, because
