@@ -9,7 +9,7 @@ import (
 // Limits of the newest entries that stay in memory, for the followers and for Apply.
 const (
 	cachedEntries = 512
-	cachedBytes   = 32 << 20
+	cachedBytes   = 4 << 20
 )
 
 // recent knows the size of every entry in the log, and keeps the newest entries in memory.

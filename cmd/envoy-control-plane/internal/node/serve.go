@@ -9,8 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
-	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,7 +43,11 @@ func Run(ctx context.Context, c *config.Config, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer holdHeap()()
+	var tuning sync.WaitGroup
+	defer tuning.Wait()
+	tuningCtx, stop := context.WithCancel(ctx)
+	defer stop()
+	tuning.Go(func() { tuneGC(tuningCtx) })
 	return s.run(ctx)
 }
 
@@ -282,20 +285,4 @@ func newLogger(c *config.Config, w io.Writer) *slog.Logger {
 		handler = slog.NewTextHandler(w, options)
 	}
 	return slog.New(handler).With("node", c.NodeID)
-}
-
-// heapFloor is the size in bytes of an allocation that is never used. It makes the
-// garbage collector run less often while the state is small: otherwise it runs
-// dozens of times a second under load and takes a tenth of the node's CPU. The
-// allocation itself uses no memory, but garbage may grow to this size.
-const heapFloor = 64 << 20
-
-// holdHeap keeps the allocation until release is called. It does nothing if the
-// operator has configured the garbage collector.
-func holdHeap() (release func()) {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
-		return func() {}
-	}
-	floor := make([]byte, heapFloor)
-	return func() { runtime.KeepAlive(&floor[0]) }
 }

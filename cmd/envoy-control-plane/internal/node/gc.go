@@ -1,0 +1,51 @@
+package node
+
+import (
+	"context"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+)
+
+const (
+	// minHeadroom is the garbage that a small heap may accumulate. With Go's default, a node under load
+	// would collect dozens of times a second, and spend a tenth of its CPU on that.
+	minHeadroom = 24 << 20
+	// maxSaving limits the memory that is saved compared with Go's default. A large heap usually
+	// holds many streams, whose updates would be delayed by more collections.
+	maxSaving = 64 << 20
+)
+
+// gcPercent returns the value for GOGC that lets a live heap grow by half, within the limits above. It
+// is a multiple of ten, because each change briefly stops the world.
+func gcPercent(live int64) int {
+	live = max(live, 4<<20) // the runtime's smallest heap
+	headroom := max(minHeadroom, live/2, live-maxSaving)
+	return int((10*headroom+live/2)/live) * 10
+}
+
+// tuneGC applies [gcPercent] after each collection until ctx ends, unless the operator has set GOGC.
+// GOMEMLIMIT still applies.
+func tuneGC(ctx context.Context) {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	percent := 100
+	defer debug.SetGCPercent(debug.SetGCPercent(percent))
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	for {
+		collected := make(chan struct{})
+		runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected) // pointers are never batched
+		metrics.Read(live)
+		if next := gcPercent(int64(live[0].Value.Uint64())); next != percent {
+			percent = next
+			debug.SetGCPercent(percent)
+		}
+		select {
+		case <-collected:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"runtime"
+	"runtime/metrics"
+	"sync"
+	"testing"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+func TestGCPercent(t *testing.T) {
+	for mib, want := range map[int64]int{0: 600, 12: 200, 48: 50, 128: 50, 320: 80, 4096: 100} {
+		if got := gcPercent(mib << 20); got != want {
+			t.Errorf("%d MiB get %d%%, want %d%%", mib, got, want)
+		}
+	}
+}
+
+func TestGCFollowsTheLiveHeap(t *testing.T) {
+	t.Setenv("GOGC", "100")
+	tuneGC(t.Context()) // it would block if it ignored the variable
+
+	t.Setenv("GOGC", "")
+	var running sync.WaitGroup
+	running.Go(func() { tuneGC(t.Context()) })
+	t.Cleanup(running.Wait)
+	now := []metrics.Sample{{Name: "/gc/gogc:percent"}, {Name: "/gc/heap/live:bytes"}}
+	for _, mib := range []int{64, 320, 0} {
+		held := make([]byte, mib<<20)
+		testkit.Until(t, "the percentage fits the heap", func() bool {
+			runtime.GC()
+			metrics.Read(now)
+			return int(now[0].Value.Uint64()) == gcPercent(int64(now[1].Value.Uint64()))
+		})
+		runtime.KeepAlive(held)
+	}
+}
