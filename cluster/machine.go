@@ -184,7 +184,6 @@ func (k *machine) publish(state *fsm.State, events []*fsmpb.Event) {
 // Snapshot implements raft.FSM: the state is immutable. There is no snapshot while the state is
 // ahead of Raft: Raft would give the snapshot its own index, which is too low for the content.
 func (k *machine) Snapshot() (raft.FSMSnapshot, error) {
-	k.replayBytes.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if why := k.stopped.Load(); why != nil {
@@ -193,6 +192,7 @@ func (k *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if k.ahead > 0 {
 		return nil, fmt.Errorf("cannot take a snapshot yet: the state is already at index %d, and Raft is still replaying the log up to that index", k.ahead)
 	}
+	k.replayBytes.Store(0)
 	return &snapshot{state: k.state.Load(), metrics: k.metrics}, nil
 }
 
