@@ -27,7 +27,7 @@ func (policies) CompressedResponses() []scenario {
 			}))
 		},
 		documents: httpGateway + trafficTo("files", "zstd", "compression: [{type: Zstd}, {type: Brotli}, {type: Gzip}]") +
-			trafficTo("files", "br", "compression: [{type: Brotli}, {type: Gzip}, {type: Brotli}]") +
+			trafficTo("files", "br", "compression: [{type: Brotli}, {type: Gzip}]") +
 			trafficTo("files", "gzip", "compression: [{type: Gzip}, {type: Zstd}]"),
 		calls: []call{
 			get("zstd", browser, "zstd"), get("zstd", "gzip, zstd;q=0.5", "gzip"), get("zstd", "br", "br"),
