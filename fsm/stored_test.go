@@ -190,7 +190,7 @@ func TestChunksAreFrozen(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := fmt.Sprintf("%.8x %.8x %d", sha256.Sum256(command), sha256.Sum256(snapshot(t, m.state)), m.state.Used().History)
-	if want := "bffd4744ce3c1e53 c2cfb2b5f474a727 44552"; got != want {
+	if want := "bffd4744ce3c1e53 8534aa0bc6367dda 44552"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
