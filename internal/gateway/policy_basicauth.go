@@ -9,8 +9,6 @@ import (
 	"strings"
 	"unicode"
 
-	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	basicauthv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/basic_auth/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
@@ -68,12 +66,9 @@ func (b *builder) basicAuth(p *policy, spec *policyapi.SecurityPolicySpec) *sett
 // passwordPrompt sets the realm in the refusals of Envoy's filter, and of the script that replaces it for
 // apr1. Unlike the filter's own field, it works before Envoy 1.40. It has no effect on a route without the metadata.
 func (g *generator) passwordPrompt() *hcmv3.ResponseMapper {
-	status := &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusUnauthorized}}
+	const refused = "response.code_details.endsWith('_for_basic_auth') || response.code_details == 'lua_response'"
 	return &hcmv3.ResponseMapper{
-		Filter: allOf(
-			&logFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: &accesslogv3.StatusCodeFilter{Comparison: status}}},
-			g.expressionFilter("response.code_details.endsWith('_for_basic_auth') || response.code_details == 'lua_response'"),
-		),
+		Filter:       g.replyFilter(http.StatusUnauthorized, refused),
 		HeadersToAdd: replaceHeader(promptHeader, "%METADATA(ROUTE:"+promptNamespace+":"+promptHeader+")%"),
 	}
 }

@@ -67,11 +67,17 @@ func refuseLongerThan(limit int64) proto.Message {
 
 // tooLargeReply gives the refusals of [refuseLongerThan] the body of Envoy's own, instead of "fault filter abort".
 func (g *generator) tooLargeReply() *hcmv3.LocalReplyConfig {
-	status := &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusRequestEntityTooLarge}}
-	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Body: inline("Payload Too Large"), Filter: allOf(
-		&logFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: &accesslogv3.StatusCodeFilter{Comparison: status}}},
-		g.expressionFilter("response.code_details == 'fault_filter_abort'"), // not an error page
-	)}}}
+	refused := g.replyFilter(http.StatusRequestEntityTooLarge, "response.code_details == 'fault_filter_abort'") // not an error page
+	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{Body: inline("Payload Too Large"), Filter: refused}}}
+}
+
+// replyFilter matches the local replies that have a status code and satisfy a CEL expression.
+func (g *generator) replyFilter(code uint32, expression string) *logFilter {
+	status := &accesslogv3.StatusCodeFilter{Comparison: &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: code}}}
+	return allOf(
+		&logFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: status}},
+		g.expressionFilter(expression),
+	)
 }
 
 func (g *generator) bodyLimitFilters() []*hcmv3.HttpFilter {
