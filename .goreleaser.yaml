@@ -38,21 +38,14 @@ archives:
     ids: [envoy-control-plane]
     name_template: "envoy-control-plane_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
     # A directory stands for everything in it. The pattern docs/**/* would match only its subdirectories.
-    files:
+    files: &manual
       - LICENSE
       - &notices {src: deploy/packages/THIRD_PARTY_NOTICES, strip_parent: true}
       - README.md
       - CHANGELOG.md
       - SECURITY.md
       - docs
-      - deploy/README.md
-      - deploy/sizing.md
-      - deploy/examples/*.yaml
-      - deploy/examples/gateway
-      - deploy/examples/grpc
-      - deploy/examples/https
-      - deploy/examples/quickstart
-      - deploy/examples/recipes
+      - deploy/examples
       - deploy/runbooks
       - deploy/scripts/*.sh
       - deploy/systemd
@@ -63,7 +56,7 @@ archives:
   - id: agent
     ids: [ecp-agent]
     name_template: "ecp-agent_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
-    files: [LICENSE, *notices, docs/agent.md, docs/reference/ecp-agent.md]
+    files: *manual
 
 nfpms:
   - id: packages
@@ -97,10 +90,12 @@ nfpms:
       - {src: deploy/scripts/*.sh, dst: /usr/share/envoy-control-plane/scripts/}
       # Keep the directory layout, so that links between the guides work.
       - {src: docs, dst: /usr/share/doc/envoy-control-plane/docs, type: tree}
+      - {src: deploy/examples, dst: /usr/share/doc/envoy-control-plane/deploy/examples, type: tree}
       - {src: deploy/runbooks, dst: /usr/share/doc/envoy-control-plane/deploy/runbooks, type: tree}
       - {src: deploy/systemd, dst: /usr/share/doc/envoy-control-plane/deploy/systemd, type: tree}
       - {src: README.md, dst: /usr/share/doc/envoy-control-plane/README.md}
       - {src: CHANGELOG.md, dst: /usr/share/doc/envoy-control-plane/CHANGELOG.md}
+      - {src: SECURITY.md, dst: /usr/share/doc/envoy-control-plane/SECURITY.md}
       - {src: LICENSE, dst: /usr/share/doc/envoy-control-plane/copyright}
       - {src: deploy/packages/THIRD_PARTY_NOTICES, dst: /usr/share/doc/envoy-control-plane/THIRD_PARTY_NOTICES}
       - {src: bin/packages/man/*.gz, dst: /usr/share/man/man1/}
@@ -133,7 +128,13 @@ nfpms:
       postremove: deploy/packages/agent/postremove.sh
     contents:
       - {src: deploy/packages/agent/ecp-agent.service, dst: /usr/lib/systemd/system/ecp-agent.service}
-      - {src: docs/agent.md, dst: /usr/share/doc/ecp-agent/agent.md}
+      - {src: docs, dst: /usr/share/doc/ecp-agent/docs, type: tree}
+      - {src: deploy/examples, dst: /usr/share/doc/ecp-agent/deploy/examples, type: tree}
+      - {src: deploy/runbooks, dst: /usr/share/doc/ecp-agent/deploy/runbooks, type: tree}
+      - {src: deploy/systemd, dst: /usr/share/doc/ecp-agent/deploy/systemd, type: tree}
+      - {src: README.md, dst: /usr/share/doc/ecp-agent/README.md}
+      - {src: CHANGELOG.md, dst: /usr/share/doc/ecp-agent/CHANGELOG.md}
+      - {src: SECURITY.md, dst: /usr/share/doc/ecp-agent/SECURITY.md}
       - {src: LICENSE, dst: /usr/share/doc/ecp-agent/copyright}
       - {src: deploy/packages/THIRD_PARTY_NOTICES, dst: /usr/share/doc/ecp-agent/THIRD_PARTY_NOTICES}
       - {src: bin/packages/agent/man/*.gz, dst: /usr/share/man/man1/}

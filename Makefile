@@ -81,9 +81,9 @@ $(CONSOLE_TYPES): api/openapi/openapi.yaml Makefile $(OPENAPI_TS)/node_modules/.
 	  --root-types --root-types-no-schema-prefix --default-non-nullable=false >/dev/null
 
 .PHONY: pictures
-pictures: console build envoy ## Update the console screenshots in docs/
+pictures: console build envoy ## Update the console screenshots in docs/start
 	ECP_PICTURES=$(CURDIR)/bin $(TEST) $(FULL) -run 'TestConsole(Traffic|Sites)?$$' ./internal/test/e2e
-	cp $(addprefix bin/console-,fleet.png mistake.png routes.png sites.png) docs
+	cp $(addprefix bin/console-,fleet.png mistake.png routes.png sites.png) docs/start
 	rm bin/console-*.png
 
 # Results are never cached, because the cache does not see the binaries that tests start. The

@@ -153,7 +153,7 @@ func requestLogHint(st *fsm.State, f *fsmpb.Fleet, log *wire.RequestLog, answers
 		return fmt.Sprintf(`the request log is turned off; turn it on with "ecpctl retranslate --fleet %s --enable requests", `+
 			`which drains the listeners, and remove any annotation ecp.internal/request-log: "false"`, f.GetName())
 	case !generated && !raw:
-		return "the request log is turned off; raw listeners need the resources that docs/logs.md describes"
+		return "the request log is turned off; raw listeners need the resources that docs/operate/logs.md describes"
 	case log.ConnectedProxies > 0 && log.ReportingProxies == 0:
 		return "none of the fleet's proxies may report; raise the nodes' --request-log-proxies"
 	case len(log.Missing) > 0:

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command ecp-agent connects a machine to a fleet and runs its Envoy. See docs/agent.md.
+// Command ecp-agent connects a machine to a fleet and runs its Envoy. See docs/proxies/agent.md.
 package main
 
 import (

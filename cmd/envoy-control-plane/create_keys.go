@@ -68,7 +68,7 @@ not exist yet. An existing Secret is never changed.
 
 If NAME-keys is missing but the volume claim data-NAME-0 exists, nothing is created,
 because a new key could not decrypt the data. The Helm chart runs this command if
-generateKeys is true; see deploy/README.md.`,
+generateKeys is true; see docs/deploy/helm.md.`,
 		Example: `  envoy-control-plane create-keys --namespace envoy-control --name envoy-control --secrets secrets,keys`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return k.run(cmd.Context(), cmd.OutOrStdout()) },

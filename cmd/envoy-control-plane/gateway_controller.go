@@ -58,7 +58,7 @@ within 30 days.
 
 Give it a tenant of its own, and a token with the operator role there. Replicas
 elect a leader. The Helm chart runs it if gatewayController.enabled is true; see
-docs/kubernetes.md.`,
+docs/kubernetes/quickstart.md.`,
 		Example: `  envoy-control-plane gateway-controller --server https://ecp.example.com:8080 --tenant kubernetes --token-file token`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), cmd.ErrOrStderr()) },

@@ -1,5 +1,5 @@
 # A Gateway with HTTPS, a route and a sample application, for a release that was installed with
-# values-gateway.yaml. The certificate is the TLS Secret "hello". See docs/kubernetes.md.
+# values-gateway.yaml. The certificate is the TLS Secret "hello". See docs/kubernetes/quickstart.md.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:

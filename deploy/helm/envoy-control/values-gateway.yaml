@@ -1,5 +1,5 @@
 # Runs Envoy proxies for every Gateway of the class "ecp", with generated keys and mTLS. Install the
-# Gateway API CRDs first. See docs/kubernetes.md, and SECURITY.md for the controller's permissions.
+# Gateway API CRDs first. See docs/kubernetes/quickstart.md, and SECURITY.md for the controller's permissions.
 generateKeys: true
 identity:
   enabled: true

@@ -27,7 +27,7 @@ existingSecret: ""
 
 # Run a Job before each installation and upgrade that creates the Secrets NAME-secrets,
 # NAME-keys, NAME-gossip, NAME-nodes and NAME-enrolment if they are needed and missing. It
-# never changes a Secret, and creates none that these values name. See deploy/README.md.
+# never changes a Secret, and creates none that these values name. See docs/deploy/helm.md.
 generateKeys: false
 
 # Number of Raft voters: 3 tolerate one failure, 5 tolerate two. The pods with the lowest ordinals
@@ -70,8 +70,8 @@ config: {}
 secretsKey:
   existingSecret: ""
 
-# Mutual TLS (mTLS) for nodes and proxies, with self-issued certificates (see deploy/README.md) or
-# those of cert-manager and its csi-driver (see deploy/cert-manager/README.md).
+# Mutual TLS (mTLS) for nodes and proxies, with self-issued certificates (see docs/deploy/helm.md) or
+# those of cert-manager and its csi-driver (see docs/deploy/cert-manager.md).
 identity:
   # If false, any client that the network policies admit can join the cluster, or impersonate a
   # proxy and read its private keys.
@@ -110,7 +110,7 @@ identity:
 
 # Lets machines outside Kubernetes enrol with "ecp-agent join". Requires identity.enabled, and an
 # identity.xdsTLS other than "off". Existing proxies and their certificates keep working. See
-# deploy/cert-manager/README.md for setup.
+# docs/deploy/cert-manager.md for setup.
 enrolment:
   enabled: false
   # Secret with the CA that signs the enrolled proxies' certificates (keys "proxies.crt" and
@@ -256,7 +256,7 @@ httpRoute:
   hostnames: []
 
 # Controller that turns this Kubernetes cluster's Gateway API objects into fleets. Install the
-# Gateway API CRDs first, and set secretsKey for certificates and logins. See docs/kubernetes.md.
+# Gateway API CRDs first, and set secretsKey for certificates and logins. See docs/kubernetes/quickstart.md.
 # Its pods share the nodes' image, nodeSelector, tolerations and priorityClassName.
 gatewayController:
   # Disabled by default because the controller can read the Secrets of all namespaces.
@@ -279,7 +279,7 @@ gatewayController:
   # a serviceType other than "none", and let the controller write Deployments and Secrets in all
   # namespaces. values-gateway.yaml sets "all" and everything that it requires.
   proxies: none
-  # The spec of an EnvoyProxy, for all Gateways that get proxies. See docs/envoyproxy.md.
+  # The spec of an EnvoyProxy, for all Gateways that get proxies. See docs/kubernetes/envoyproxy.md.
   proxyDefaults: {}
   # proxyDefaults:
   #   provider:

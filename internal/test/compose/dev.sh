@@ -29,12 +29,12 @@ dev() {
   [[ -z "$(podman ps --all --quiet)$(podman volume ls --quiet | grep envoy-control-plane_)" ]] || fail "something is left"
 }
 
-# quick_start runs the commands of docs/compose.md, and checks the output that the page shows.
+# quick_start runs the commands of docs/deploy/compose.md, and checks the output that the page shows.
 quick_start() {
-  step "docs/compose.md"
+  step "docs/deploy/compose.md"
   local lines line command=""
-  mapfile -t lines < <(awk '/^```/ {inside = !inside; next} inside' "$root/docs/compose.md")
-  (( ${#lines[@]} )) || fail "docs/compose.md has no commands"
+  mapfile -t lines < <(awk '/^```/ {inside = !inside; next} inside' "$root/docs/deploy/compose.md")
+  (( ${#lines[@]} )) || fail "docs/deploy/compose.md has no commands"
   pushd "$root" >/dev/null || exit
   for line in "${lines[@]}"; do
     case "$line" in

@@ -105,7 +105,7 @@ func TestEnrolment(t *testing.T) {
 }
 
 // enableEnrolment starts a cluster with manually issued certificates, and follows "Enable enrolment" in
-// docs/identity.md while it takes writes and an Envoy serves requests. It returns the new pki-dir.
+// docs/security/mtls.md while it takes writes and an Envoy serves requests. It returns the new pki-dir.
 func enableEnrolment(t *testing.T, c *cluster) string {
 	offline, dir, port := c.certify(), t.TempDir(), freePorts(t, 1)[0]
 	c.start()
@@ -116,7 +116,7 @@ func enableEnrolment(t *testing.T, c *cluster) string {
 	testkit.Eventually(t, "requests go through", func() error { return routed(port, "/", "up") })
 	outputHas(t, c.ecpctl(1, "", "join-tokens", "create", "early", "--fleet", "manual"), "enrolment_disabled", "--pki-dir")
 
-	_, section, _ := strings.Cut(readText(t, "../../../docs/identity.md"), "\n## Enable enrolment\n")
+	_, section, _ := strings.Cut(readText(t, "../../../docs/security/mtls.md"), "\n## Enable enrolment\n")
 	cmd := exec.CommandContext(t.Context(), "bash", "-euc", `ln -s "$0" pki; PATH="$1:$PATH"`+fence.Split(section, 3)[1], offline, bin)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

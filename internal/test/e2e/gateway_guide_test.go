@@ -20,7 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-const gatewayGuide = "../../../docs/gateway.md"
+const gatewayGuide = "../../../docs/sites/gateway.md"
 
 // TestPrintedCommandsOfGatewayGuide runs the code blocks of the guide, which need a new cluster, and
 // checks that each command prints the lines that the guide shows.

@@ -246,7 +246,7 @@ func TestInitInviteJoin(t *testing.T) {
 	}
 }
 
-// TestRotateCAs follows "Rotate keys manually" in docs/keys.md with an enrolled Envoy.
+// TestRotateCAs follows "Rotate keys manually" in docs/security/keys.md with an enrolled Envoy.
 func TestRotateCAs(t *testing.T) {
 	t.Parallel()
 	n, next, machine := newJoinedNode(t), newJoinedNode(t), t.TempDir()

@@ -169,7 +169,7 @@ func redeemOldInvitation(old, n *joinedNode) error {
 	return err
 }
 
-// TestKeyRotation follows docs/keys.md under load, with a crash in each step.
+// TestKeyRotation follows docs/security/keys.md under load, with a crash in each step.
 func TestKeyRotation(t *testing.T) {
 	t.Parallel()
 	ports, files := freePorts(t, 2), t.TempDir()

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
@@ -36,21 +37,12 @@ func TestPrintedCommands(t *testing.T) {
 	r := newReader(t, bin, bin)
 	r.tryAll(inText("dev", "", strings.Split(r.dev.said.String(), "\n"))) // before the guide replaces dev's source
 	r.followRegistries()
-	var all []printed
-	for _, pattern := range []string{readme, "../../../docs/*.md", "../../../deploy/*.md", "../../../deploy/*/*.md"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, file := range files {
-			all = append(all, inMarkdown(t, file)...)
-		}
-	}
+	all := slices.Concat(inMarkdown(t, readme), inGuides(t, "../../../docs"), inGuides(t, "../../../deploy"))
 	// The code blocks of these guides have their own tests: TestPrintedCommandsOf... in this package,
 	// TestQuickStart in internal/test/kubernetes, and internal/test/compose.
 	walkthroughs := []string{
 		readme, tutorial, installGuide, gatewayGuide, recipesGuide,
-		"../../../docs/kubernetes.md", "../../../docs/self-managed-proxies.md", "../../../docs/compose.md",
+		"../../../docs/kubernetes/quickstart.md", "../../../docs/kubernetes/self-managed-proxies.md", "../../../docs/deploy/compose.md",
 	}
 	all = slices.DeleteFunc(all, func(p printed) bool { return slices.Contains(walkthroughs, p.where) && !p.sentence })
 	// TestVMGuide runs the commands that need machines of their own.
@@ -236,6 +228,26 @@ var (
 	span    = regexp.MustCompile("`([^`]+)`")
 	quoted  = regexp.MustCompile(`"((?:ecpctl|envoy-control-plane) [^"]+)"`)
 )
+
+// inGuides returns the commands of all documents in a directory and its subdirectories, except the
+// generated ones, which repeat the help texts.
+func inGuides(t *testing.T, dir string) (all []printed) {
+	t.Helper()
+	generated := regexp.MustCompile(`/reference/(ecp-agent|ecpctl|errors|limits|metrics|settings)\.md$`)
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Name() == "node_modules" {
+			return filepath.SkipDir
+		}
+		if filepath.Ext(path) == ".md" && !generated.MatchString(path) {
+			all = append(all, inMarkdown(t, path)...)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
 
 // inMarkdown returns the commands of a document, in code blocks and in sentences. In a block with output, commands
 // begin with "$ ".

@@ -22,7 +22,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-const recipesGuide = "../../../docs/recipes.md"
+const recipesGuide = "../../../docs/sites/recipes.md"
 
 // TestPrintedCommandsOfRecipes saves the files of the recipes, runs their commands, and checks that
 // each prints the lines that the page shows. Only the provider's address is replaced.

@@ -51,7 +51,7 @@ func (r *reader) followRegistries() {
 		"https://10.1.0.10:6443", kubernetes.URL, "https://10.2.0.10:6443", kubernetes.URL, "https://inventory.example/targets", inventory,
 		"dns: {}", fmt.Sprintf("dns: {servers: [%q]}", dns.Address),
 	}
-	guide, err := os.ReadFile("../../../docs/sources.md")
+	guide, err := os.ReadFile("../../../docs/sites/sources.md")
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -142,7 +142,7 @@ func TestRequestLog(t *testing.T) {
 	} {
 		c.ecpctl(0, "", "expose", host, target, "--no-tls", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(front))
 	}
-	manual, err := os.ReadFile("../../../docs/logs.md")
+	manual, err := os.ReadFile("../../../docs/operate/logs.md")
 	if err != nil {
 		t.Fatal(err)
 	}

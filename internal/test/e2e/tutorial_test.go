@@ -22,8 +22,8 @@ import (
 
 const (
 	readme       = "../../../README.md"
-	tutorial     = "../../../docs/tutorial.md"
-	installGuide = "../../../docs/install.md"
+	tutorial     = "../../../docs/start/tutorial.md"
+	installGuide = "../../../docs/start/install.md"
 )
 
 // terminal is a newcomer's shell. It starts in an empty directory, and clones the last commit.

@@ -20,7 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-const vmGuide = "../../../deploy/systemd/README.md"
+const vmGuide = "../../../docs/deploy/virtual-machines.md"
 
 // onHost matches a command of the guide, with the comment that says where to run it.
 var onHost = regexp.MustCompile(`(?m)^(\S.*?) +# on (\S+)$`)

@@ -107,7 +107,7 @@ func TestArchiveHasTheGuides(t *testing.T) {
 		}
 		included = append(included, found...)
 	}
-	for _, want := range []string{"../docs", "../deploy/runbooks", "../deploy/systemd", "../deploy/examples/https"} {
+	for _, want := range []string{"../docs", "../deploy/runbooks", "../deploy/systemd", "../deploy/examples"} {
 		if !slices.Contains(included, want) {
 			t.Errorf("the archive lacks the directory %s", want)
 		}

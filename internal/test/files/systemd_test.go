@@ -98,7 +98,7 @@ func TestUnitsRunOnSystemd247(t *testing.T) {
 // TestGuideLetsEnvoysFailOver checks that the bootstrap in the guide lists every node.
 func TestGuideLetsEnvoysFailOver(t *testing.T) {
 	const want = "--xds cp-0.example.com:18000,cp-1.example.com:18000,cp-2.example.com:18000"
-	if !strings.Contains(section(t, "systemd/README.md", "## Run the cluster"), want) {
+	if !strings.Contains(section(t, "../docs/deploy/virtual-machines.md", "## Run the cluster"), want) {
 		t.Errorf("the guide lacks %s", want)
 	}
 }

@@ -95,7 +95,7 @@ func policyExamples(t *testing.T) map[string]map[string]object {
 		}
 	}
 	separator, start := regexp.MustCompile("(?m)^(---|```.*|EOF)$"), regexp.MustCompile("(?m)^apiVersion: "+envoyGatewayVersion)
-	for _, pattern := range []string{"../../../docs/*.md", "../../../deploy/examples/*/*.yaml"} {
+	for _, pattern := range []string{"../../../docs/*/*.md", "../../../deploy/examples/*/*.yaml"} {
 		for _, file := range must(filepath.Glob(pattern)) {
 			for _, part := range separator.Split(string(must(os.ReadFile(file))), -1) {
 				if at := start.FindStringIndex(part); at != nil {

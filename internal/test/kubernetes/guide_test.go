@@ -62,8 +62,8 @@ func newGuide(t *testing.T) *guide {
 	if err := errors.Join(err, os.Symlink(filepath.Join(root, "deploy"), filepath.Join(g.dir, "deploy"))); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"kubernetes.md", "self-managed-proxies.md"} {
-		text, err := os.ReadFile(filepath.Join(root, "docs", page))
+	for _, page := range []string{"quickstart.md", "self-managed-proxies.md"} {
+		text, err := os.ReadFile(filepath.Join(root, "docs", "kubernetes", page))
 		if err != nil {
 			t.Fatal(err)
 		}

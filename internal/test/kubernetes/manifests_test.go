@@ -47,14 +47,14 @@ func TestManifests(t *testing.T) {
 	t.Run("plain", installsPlain)
 }
 
-// installsAsTheReadmeSays runs the commands of deploy/README.md.
+// installsAsTheReadmeSays runs the commands of docs/deploy/helm.md.
 func installsAsTheReadmeSays(t *testing.T) {
 	cleared(t, plain)
-	text, err := os.ReadFile("../../../deploy/README.md")
+	text, err := os.ReadFile("../../../docs/deploy/helm.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n### Create the keys yourself\n")
+	_, section, _ := strings.Cut(string(text), "\n## Create the keys yourself\n")
 	parts := strings.SplitN(section, "```", 3)
 	if len(parts) != 3 || strings.Count(parts[1], "kubectl ") != 3 || strings.Count(parts[1], "helm ") != 2 {
 		t.Fatalf("the README has unexpected commands\n%s", section)

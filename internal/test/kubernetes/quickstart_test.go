@@ -26,7 +26,7 @@ const (
 	controller = release + "-gateway-controller"
 )
 
-// TestQuickStart follows docs/kubernetes.md from an empty cluster to HTTPS, and then operates the
+// TestQuickStart follows docs/kubernetes/quickstart.md from an empty cluster to HTTPS, and then operates the
 // Gateway under load.
 func TestQuickStart(t *testing.T) {
 	t.Parallel()

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the .deb packages under systemd, in a clean Debian container: a node without configuration,
-# an upgrade and a removal; the commands in deploy/systemd/manual.md and in "Enable enrolment" of
-# docs/identity.md; and the steps in the scripts beside it. The .rpm files are not tested.
+# an upgrade and a removal; the commands in docs/deploy/manual-certificates.md and in "Enable enrolment" of
+# docs/security/mtls.md; and the steps in the scripts beside it. The .rpm files are not tested.
 #
 #   try.sh [NODE.deb [AGENT.deb]]     default: build both from these sources
 #
@@ -11,7 +11,7 @@ set -euo pipefail
 
 self="$(realpath "${BASH_SOURCE[0]}")"
 root="$(realpath "$(dirname "$self")/../../..")"
-guide="$root/deploy/systemd/manual.md"
+guide="$root/docs/deploy/manual-certificates.md"
 suite=bookworm
 data=/var/lib/private/envoy-control-plane
 
@@ -248,7 +248,7 @@ first_of_three() {
 
 enable_enrolment() {
   step "that node enables enrolment"
-  local guide="$root/docs/identity.md"
+  local guide="$root/docs/security/mtls.md"
   ! in_debian ecpctl "${login[@]}" join-tokens create edge --fleet edge || fail "a node without a CA key has created a join token"
   on_workstation "$(printed "Enable enrolment" 1)"
   cp -r "$work/admin/agents" "$work/debian/root/"

@@ -134,7 +134,7 @@ func checkAdmin(b object) error {
 	}
 	if fixed {
 		return errors.New("admin.address is a fixed port or path, but the agent gives each Envoy its own admin socket. " +
-			"Remove admin.address; to scrape statistics, add the listener that docs/agent.md describes to the fleet")
+			"Remove admin.address; to scrape statistics, add the listener that docs/proxies/agent.md describes to the fleet")
 	}
 	return nil
 }

@@ -31,9 +31,9 @@ func TestMetricsReference(t *testing.T) {
 	controllerTable, controllerFacts := describeMetrics(t, registry)
 	testkit.Generated(t, "../../../../docs/reference/metrics.md", "# Metrics of a node\n\n"+
 		"Each node serves these metrics at `/metrics` on its `--metrics-port`, along with Go runtime (`go_*`) and process (`process_*`) metrics.\n"+
-		"[Monitoring](../../deploy/monitoring/README.md) has alerts and dashboards that use them.\n\n"+nodeTable+
+		"[Monitoring](../operate/monitoring.md) has alerts and dashboards that use them.\n\n"+nodeTable+
 		"\n## Metrics of the gateway controller\n\n"+
-		"The [controller](../kubernetes.md) serves these on its `--health-address`, along with `ecp_build_info` and the runtime metrics.\n\n"+
+		"The [controller](../kubernetes/quickstart.md) serves these on its `--health-address`, along with `ecp_build_info` and the runtime metrics.\n\n"+
 		controllerTable)
 	released.Check(t, "../../../../deploy/released/interfaces/metrics.txt", append(nodeFacts, controllerFacts...))
 }

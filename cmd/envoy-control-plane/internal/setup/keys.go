@@ -124,7 +124,7 @@ With --dir or --no-start, restart the node yourself after each step.`,
 
 // loadForRotation returns the settings of a node whose keys are all in its directory.
 func (m *machine) loadForRotation() (*config.Config, error) {
-	const manual = `; see "Rotate keys manually" in docs/keys.md`
+	const manual = `; see "Rotate keys manually" in docs/security/keys.md`
 	if err := m.locate(); err != nil {
 		return nil, err
 	}

@@ -246,7 +246,7 @@ If the old keys were stolen, also:
   4. Remove any API tokens, bindings, join tokens and agents that you do not know.
   5. Replace each tenant's ACME account key: ecpctl issuers rotate --force
   6. Replace the secrets, certificates and passwords, because the thief can read the old copies.
-See "After a theft" in docs/keys.md.`, r.dir, rotation.RetiredDir)
+See "After a theft" in docs/security/keys.md.`, r.dir, rotation.RetiredDir)
 	}
 	a, err := r.access(ctx, r.config)
 	if err != nil {

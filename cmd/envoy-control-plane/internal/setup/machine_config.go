@@ -60,7 +60,7 @@ func readMachineConfig(path string) (*machineConfig, error) {
 		return nil, err
 	case !f.existing:
 		return nil, fmt.Errorf("%s %w, so nothing was changed; move it away to start afresh, or keep it and enable "+
-			"enrolment with --pki-dir (see \"Enable enrolment\" in docs/identity.md)", path, errForeignConfig)
+			"enrolment with --pki-dir (see \"Enable enrolment\" in docs/security/mtls.md)", path, errForeignConfig)
 	}
 	if _, wrong := config.ParseFile(raw, config.ServeFlags(&config.Config{})); len(wrong) > 0 {
 		return nil, config.UsageError{Err: fmt.Errorf("%s: %w", path, errors.Join(wrong...))}

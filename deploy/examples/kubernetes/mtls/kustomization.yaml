@@ -1,4 +1,4 @@
-# The same Gateway for a release with identity.enabled. See deploy/cert-manager/README.md.
+# The same Gateway for a release with identity.enabled. See docs/deploy/cert-manager.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../gateway, policy.yaml]
