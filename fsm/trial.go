@@ -15,7 +15,7 @@ import (
 // A crash looks exactly like a pod that is deleted, so a single loss proves nothing. However, each
 // proxy that is tried next may die too. The number of victims is limited by two rules: a superseding
 // revision continues the trial of a first step instead of choosing new canaries (this file), and only
-// a verdict of the leader replaces a canary, once per step (replacement.go). docs/sites/rollouts.md states
+// a verdict of the leader replaces a canary, once per step (replacement.go). docs/reference/rollout-guarantees.md states
 // the resulting guarantee, and TestSimulation in cluster/rollout checks it.
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// TestSimulation checks the guarantee in docs/sites/rollouts.md under random changes and faults, and that
+// TestSimulation checks the guarantee in docs/reference/rollout-guarantees.md under random changes and faults, and that
 // every rollout ends once the faults stop.
 func TestSimulation(t *testing.T) {
 	t.Parallel()

@@ -4,7 +4,7 @@
 //
 // To add a kind, add a row to the table below. Tests then fail until the kind has a Go type and a
 // schema (internal/gateway/document), a processor (internal/gateway), permissions in the Helm chart
-// and a row in docs/sites/gateway.md.
+// and a row in docs/reference/gateway-api.md.
 package kinds
 
 import (

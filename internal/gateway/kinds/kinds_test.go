@@ -22,14 +22,14 @@ func TestTable(t *testing.T) {
 }
 
 func TestEverythingIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/sites/gateway.md")
+	page, err := os.ReadFile("../../../docs/reference/gateway-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, kind := range Names() {
 		for _, name := range append(Annotations(kind), kind) {
 			if !regexp.MustCompile(`(?m)^\|[^|]*\b` + strings.TrimPrefix(name, OwnPrefix) + `\b`).Match(page) {
-				t.Errorf("no table in docs/sites/gateway.md has a row for %s", name)
+				t.Errorf("no table in docs/reference/gateway-api.md has a row for %s", name)
 			}
 		}
 	}

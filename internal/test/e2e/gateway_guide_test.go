@@ -20,10 +20,13 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-const gatewayGuide = "../../../docs/sites/gateway.md"
+const (
+	exposeGuide  = "../../../docs/sites/expose.md"
+	gatewayGuide = "../../../docs/sites/gateway.md"
+)
 
-// TestPrintedCommandsOfGatewayGuide runs the code blocks of the guide, which need a new cluster, and
-// checks that each command prints the lines that the guide shows.
+// TestPrintedCommandsOfGatewayGuide runs the code blocks of both guides, which need a new cluster, and
+// checks that each command prints the lines that its guide shows.
 func TestPrintedCommandsOfGatewayGuide(t *testing.T) {
 	t.Parallel()
 	if _, err := local.FindDebian(t.Context(), "jq", "jq"); err != nil {
@@ -39,7 +42,7 @@ func TestPrintedCommandsOfGatewayGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	exports := ""
-	for _, step := range guideSteps(t, gatewayGuide) {
+	for _, step := range append(guideSteps(t, exposeGuide), guideSteps(t, gatewayGuide)...) {
 		switch {
 		case strings.HasPrefix(step.command, "export "):
 			exports += step.command + "\n"

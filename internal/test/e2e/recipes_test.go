@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -22,10 +21,13 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-const recipesGuide = "../../../docs/sites/recipes.md"
+const (
+	loginGuide   = "../../../docs/sites/login.md"
+	recipesGuide = "../../../docs/sites/recipes.md"
+)
 
 // TestPrintedCommandsOfRecipes saves the files of the recipes, runs their commands, and checks that
-// each prints the lines that the page shows. Only the provider's address is replaced.
+// each prints the lines that its page shows. Only the provider's address is replaced.
 func TestPrintedCommandsOfRecipes(t *testing.T) {
 	t.Parallel()
 	if !onDefaultPorts(t) {
@@ -33,11 +35,11 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 	}
 	s := &site{t: t, dir: t.TempDir(), dev: runDevAt(t, 0, exec.Command(filepath.Join(bin, "envoy-control-plane")))}
 	provider, exports := s.startRecipeServers()
-	page, err := os.ReadFile(recipesGuide)
-	if err = errors.Join(err, os.Symlink(bin, filepath.Join(s.dir, "bin"))); err != nil {
+	if err := os.Symlink(bin, filepath.Join(s.dir, "bin")); err != nil {
 		t.Fatal(err)
 	}
-	text := strings.ReplaceAll(provider.Replace(string(page)), "\\\n", "")
+	pages := readText(t, loginGuide) + "\n#" + readText(t, recipesGuide) // the second title starts a recipe too
+	text := strings.ReplaceAll(provider.Replace(pages), "\\\n", "")
 	text = strings.ReplaceAll(text, "...\n", "\n") // the rest of such a line varies
 	for _, file := range regexp.MustCompile("(?s)```yaml\n# (\\S+)\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		s.save(file[1], file[2])

@@ -41,11 +41,11 @@ filter_chains:
 // smallerReports returns the bootstrap settings that the manual recommends for large fleets.
 func smallerReports(t *testing.T) (own object) {
 	t.Helper()
-	_, section, _ := strings.Cut(string(must(os.ReadFile("../../../docs/proxies/resources.md"))), "### Smaller metrics reports")
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../../docs/reference/bootstrap.md"))), "## Smaller metrics reports")
 	_, section, _ = strings.Cut(section, "```yaml")
 	section, _, _ = strings.Cut(section, "```")
 	if err := yaml.Unmarshal([]byte(section), &own); err != nil || own["stats_config"] == nil {
-		t.Fatalf("docs/proxies/resources.md has no stats_config: %v", err)
+		t.Fatalf("docs/reference/bootstrap.md has no stats_config: %v", err)
 	}
 	return own
 }
