@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/cmd/internal/offline"
+	"github.com/org/envoy-control-plane/cmd/internal/printable"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
@@ -117,7 +117,7 @@ func (v *validation) run(cmd *cobra.Command) error {
 
 // dryRun collects the findings about a plan. Unlike ecpctl, it continues after a rejected request.
 func (v *validation) dryRun(ctx context.Context, plan *manifest.Plan) error {
-	c, err := offline.NewClient()
+	c, err := offline.NewClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -239,12 +239,7 @@ func (v *validation) assume(flag string, listed []string, needed map[string]bool
 // printFindings prints one line for each finding, without any control characters from the files.
 func printFindings(w io.Writer, severity string, findings []wire.FieldError) {
 	for _, f := range findings {
-		fmt.Fprintf(w, "%s: %s\n", severity, strings.Map(func(r rune) rune {
-			if unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
-				return ' '
-			}
-			return r
-		}, manifest.Describe(f)))
+		fmt.Fprintf(w, "%s: %s\n", severity, printable.Line(manifest.Describe(f)))
 	}
 }
 

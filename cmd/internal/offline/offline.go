@@ -23,8 +23,12 @@ import (
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 
+// unlimited stands for no time limit, which the API's configuration cannot express.
+const unlimited = 365 * 24 * time.Hour
+
 // NewClient returns a client of an empty cluster. The cluster rejects all writes except dry runs.
-func NewClient() (*client.Client, error) {
+// Requests have no time limit, since they hold up nobody else. They end when ctx does.
+func NewClient(ctx context.Context) (*client.Client, error) {
 	start := &fsmpb.InitCluster{Identity: &fsmpb.Identity{ClusterId: "offline", Epoch: "offline"}, FeatureLevel: fsm.SupportedLevel}
 	state, results, _ := fsm.New().Apply(1, &fsmpb.Entry{
 		Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{{Op: &fsmpb.Command_InitCluster{InitCluster: start}}},
@@ -38,14 +42,16 @@ func NewClient() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	server, err := api.New(api.Config{}, api.Deps{
+	server, err := api.New(api.Config{RequestLimit: unlimited}, api.Deps{
 		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		Cluster: emptyCluster{state: state}, Resources: resource.New(), Secrets: keys,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return client.New(client.Options{Servers: []string{"http://localhost"}, Transport: transport{server.Handler()}})
+	// The context of each request has the client's own time limit.
+	handler := func(w http.ResponseWriter, req *http.Request) { server.Handler().ServeHTTP(w, req.WithContext(ctx)) }
+	return client.New(client.Options{Servers: []string{"http://localhost"}, Transport: transport{http.HandlerFunc(handler)}})
 }
 
 // emptyCluster implements the methods of api.Cluster that reads and dry runs use.

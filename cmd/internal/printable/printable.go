@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"sigs.k8s.io/yaml"
@@ -35,6 +37,16 @@ func escape(text []byte) []byte {
 		return text // most output, and the pattern is slow
 	}
 	return unsafeInJSON.ReplaceAllFunc(text, escapeLast)
+}
+
+// Line replaces the control characters in a line of text with spaces.
+func Line(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control) {
+			return ' '
+		}
+		return r
+	}, text)
 }
 
 // escaper relies on an encoder writing each value in one call.
