@@ -15,6 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/migration"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/setup"
 )
 
@@ -65,7 +66,7 @@ func commands() []*cobra.Command {
 	return []*cobra.Command{
 		setup.InitCommand(), setup.InviteCommand(), setup.JoinCommand(), setup.KeysCommand(), serveCommand(), config.Command(), validateCommand(), devCommand(),
 		migrateCommand(), doctorCommand(), recoverCommand(), caCommand(), healthCommand(), gatewayControllerCommand(),
-		createKeysCommand(), versionCommand(),
+		createKeysCommand(), migration.Command(), versionCommand(),
 	}
 }
 

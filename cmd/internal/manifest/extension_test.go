@@ -27,7 +27,8 @@ func TestLoadEnvoyGatewayKinds(t *testing.T) {
 			files: files{"a.yaml": login + users("stringData: {.htpasswd: hunter2}\nsops: {version: '3'}")},
 			sent:  "HTTPRoute/shop SecurityPolicy/login", messages: []string{"notice: ...secrets put users --from-file .htpasswd=FILE"},
 		},
-		"missing key": {files: files{"a.yaml": users("stringData: {auth: hunter2}") + login}, messages: []string{"error: a.yaml:1...has no .htpasswd"}},
+		"missing key":          {files: files{"a.yaml": users("stringData: {auth: hunter2}") + login}, messages: []string{"error: a.yaml:1...has no .htpasswd"}},
+		"key of ingress-nginx": {files: files{"a.yaml": users("stringData: {auth: 'ann:hash'}") + login}, sent: "HTTPRoute/shop SecurityPolicy/login secret:users"},
 		"skipped login": {
 			in: Input{SkipKinds: []string{"SecurityPolicy"}}, files: files{"a.yaml": login},
 			sent: "HTTPRoute/shop", messages: []string{"notice: a.yaml:6...may control access"},

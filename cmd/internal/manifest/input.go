@@ -76,6 +76,29 @@ func (in Input) Load() (*Plan, error) {
 	return p, errors.Join(l.errs...)
 }
 
+// Objects returns all Kubernetes objects in the input, including the items of lists. It skips other
+// documents, and uses only Paths, Stdin and Recursive.
+func (in Input) Objects() ([]Document, error) {
+	var expand func(Document) ([]Document, error)
+	expand = func(d Document) ([]Document, error) {
+		if field, items := listItems(d.Raw); items != nil {
+			return expandList(d, field, items, expand)
+		}
+		if filepath.Base(d.Origin.file) == "Chart.yaml" {
+			return nil, errHelmChart(d)
+		}
+		if !isKubernetes(d.Raw) {
+			return nil, nil
+		}
+		return []Document{{d.Raw, d.Origin.mapPaths(quoteKey)}}, nil
+	}
+	return Reader{Stdin: in.Stdin, Recursive: in.Recursive, Expand: expand, isKubernetes: isKubernetes, anySize: true}.Read(in.Paths)
+}
+
+func errHelmChart(d Document) error {
+	return d.Origin.Errorf(`this is a Helm chart: use the output of "helm template %s" with -f -`, wire.ShellWord(filepath.Dir(d.Origin.file)))
+}
+
 // loader holds the state of [Input.Load].
 type loader struct {
 	Input
@@ -121,8 +144,7 @@ func (l *loader) expand(d Document) ([]Document, error) {
 	case kind != "":
 		o.kind, o.companion = kind, true
 	case filepath.Base(d.Origin.file) == "Chart.yaml":
-		return nil, d.Origin.Errorf(`this is a Helm chart: use the output of "helm template %s" with -f -`,
-			wire.ShellWord(filepath.Dir(d.Origin.file)))
+		return nil, errHelmChart(d)
 	case o.kind == "" && o.text("apiVersion") != "":
 		return nil, d.Origin.Errorf("the Kubernetes object has no kind")
 	case err != nil:

@@ -38,6 +38,8 @@ type Reader struct {
 
 	// isKubernetes, if set, selects the YAML documents to parse by Kubernetes' rules.
 	isKubernetes func(raw []byte) bool
+	// anySize lifts the API's limit from YAML documents that are never sent. Aliases remain limited.
+	anySize bool
 }
 
 // Read reads files, directories and standard input. Finding no document at all is an error.
@@ -169,7 +171,11 @@ func (r Reader) parseYAML(name string, text []byte) ([]Document, error) {
 	var docs []Document
 	var errs []error
 	index := sync.OnceValue(func() *envoyfile.LineIndex { return envoyfile.IndexYAML(context.Background(), text) })
-	for d, err := range envoyfile.Manifests(context.Background(), text, wire.MaxBodyBytes, r.isKubernetes) {
+	limit := wire.MaxBodyBytes
+	if r.anySize {
+		limit += 2 * len(text)
+	}
+	for d, err := range envoyfile.Manifests(context.Background(), text, limit, r.isKubernetes) {
 		origin := documentOrigin(name, d.Number, index)
 		if err != nil {
 			errs = append(errs, origin.syntaxError(err.Error()))

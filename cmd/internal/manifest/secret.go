@@ -93,6 +93,18 @@ func neededKeys(documents []*object) map[string][]string {
 	return keys
 }
 
+// keyInFile returns the key of a Secret that has the value for a key in the secret store.
+func (o *object) keyInFile(key string) string {
+	if key != credentials.PasswordsKey || o.child("data")[key] != nil || o.child("stringData")[key] != nil {
+		return key
+	}
+	// The name is generic, so the key counts only if it has USER:HASH.
+	if value, _, _ := o.secretValue(credentials.NginxPasswordsKey); strings.Contains(value, ":") {
+		return credentials.NginxPasswordsKey
+	}
+	return key
+}
+
 // keyedSecret converts some keys of an Opaque Secret as "ecpctl secrets put --from-file" would.
 func (o *object) keyedSecret(keys []string) (Document, error) {
 	if slices.Contains(keys, "") {
@@ -100,7 +112,7 @@ func (o *object) keyedSecret(keys []string) (Document, error) {
 	}
 	values, paths := map[string][]byte{}, map[string]string{}
 	for _, key := range slices.Sorted(slices.Values(keys)) {
-		value, path, err := o.secretValue(key)
+		value, path, err := o.secretValue(o.keyInFile(key))
 		if err != nil {
 			return Document{}, err
 		}

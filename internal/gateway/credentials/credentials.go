@@ -23,6 +23,10 @@ const (
 	ClientIDKey = "client-id"
 )
 
+// NginxPasswordsKey has the passwords in a Kubernetes Secret for ingress-nginx. "ecpctl apply" stores it
+// as [PasswordsKey] if the Secret lacks that.
+const NginxPasswordsKey = "auth"
+
 // Secret returns a keyed secret as an Envoy Secret in JSON.
 func Secret(name string, values map[string][]byte) json.RawMessage {
 	sources := make(map[string]any, len(values))

@@ -118,6 +118,7 @@ var exceptions = []struct {
 }{
 	{is: regexp.MustCompile(`^(helm|kubectl|envoy-control-plane create-keys) `), elsewhere: "it needs a Kubernetes cluster, see internal/test/kubernetes"},
 	{is: regexp.MustCompile(`^sudo |\bssh \S+ sudo envoy-control-plane keys `), elsewhere: "it changes the machine, see deploy/packages"},
+	{is: regexp.MustCompile(`ingress check .*--old `), elsewhere: "it needs nginx, see TestIngressComparison in internal/test/gateway"},
 	{is: regexp.MustCompile(`^ecpctl login\b`), elsewhere: "it needs an identity provider, see TestSingleSignOn"},
 	{is: regexp.MustCompile(`--server https:`), elsewhere: "dev's nodes have no --http-cert, see TestEncryptedREST"},
 	{is: regexp.MustCompile(`shop-key\.pem|deploy/examples/https|shop\.example\.com:`), elsewhere: "it needs the rest of its walkthrough, see TestSite"},

@@ -1,0 +1,235 @@
+package migration
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/ingress"
+)
+
+// validator compiles the schemas once for all tests.
+var validator = document.NewValidator()
+
+// run runs a command with some text as its standard input. The error is at the end of stderr.
+func run(t *testing.T, input, args string) (stdout, stderr string, failed bool) {
+	t.Helper()
+	var out, errs strings.Builder
+	cmd := newCommand(validator)
+	cmd.SilenceUsage = true
+	cmd.SetArgs(strings.Fields(args + " -f -"))
+	cmd.SetIn(strings.NewReader(input))
+	cmd.SetOut(&out)
+	cmd.SetErr(&errs)
+	err := cmd.ExecuteContext(t.Context())
+	return out.String(), errs.String(), err != nil
+}
+
+// app returns an Ingress for a path of x.test. "~" in the annotations stands for their prefix.
+func app(name, path, annotations string) string {
+	namespace, name, _ := strings.Cut(name, "/")
+	return fmt.Sprintf(`---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  namespace: %s
+  name: %s
+  annotations: {%s}
+spec:
+  rules:
+  - host: x.test
+    http: {paths: [{path: %q, pathType: Prefix, backend: {service: {name: app, port: {number: 80}}}}]}
+`, namespace, name, strings.ReplaceAll(annotations, "~", "nginx.ingress.kubernetes.io/"), path)
+}
+
+func one(annotations string) string { return app("a/app", "/", annotations) }
+
+func configMap(data string) string {
+	return "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: c, labels: {app.kubernetes.io/name: ingress-nginx}}, data: {" + data + "}}\n"
+}
+
+func secret(data string) string {
+	return "---\n{apiVersion: v1, kind: Secret, metadata: {namespace: a, name: users}, stringData: {" + data + "}}\n"
+}
+
+func service(spec string) string {
+	return "---\n{apiVersion: v1, kind: Service, metadata: {namespace: a, name: app}, spec: {" + spec + "}}\n"
+}
+
+func TestVerdicts(t *testing.T) {
+	const basic, allow = "~auth-type: basic, ~auth-secret: users", "~whitelist-source-range: 10.0.0.0/8"
+	edit := func(text string, pairs ...string) string { return strings.NewReplacer(pairs...).Replace(text) }
+	older := func(text string) string {
+		return edit(text, "metadata:\n", "metadata:\n  creationTimestamp: 2020-01-01T00:00:00Z\n")
+	}
+	for name, c := range map[string]struct{ input, verdicts, detail string }{
+		"unquoted values":        {one("~ssl-redirect: false, ~proxy-body-size: 0, ~proxy-read-timeout: 600000, ~enable-cors: yes"), "ready", "Credentials"},
+		"invalid timeout":        {one("~proxy-read-timeout: 60s"), "ready", "without a unit"},
+		"unknown name":           {one("~rewrite-targte: /"), "ready", "no such annotation"},
+		"unknown login":          {one("~auth-uri: x"), "blocked", "may control access"},
+		"feature turned off":     {one("~enable-modsecurity: false, ~proxy-ssl-verify: off"), "ready", "turned off"},
+		"verified backend":       {one("~proxy-ssl-verify: on"), "blocked", "BackendTLSPolicy"},
+		"dropped feature":        {one("~limit-connections: 5"), "partial", "not limited"},
+		"other controller":       {one("traefik.ingress.kubernetes.io/router.middlewares: x"), "blocked", "another controller"},
+		"old prefix":             {one("ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/8"), "blocked", "another controller"},
+		"ignored":                {one("~satisfy: any, konghq.com/plugins: x, ecp.internal/ignore: 'satisfy, plugins'"), "ready", "ecp.internal/ignore lists"},
+		"invalid range":          {one("~denylist-source-range: '10.0.0.0/8 10.0.0.1'"), "blocked", "separated by commas"},
+		"empty allow list":       {one("~allowlist-source-range: "), "blocked", "must list"},
+		"two allow lists":        {one(allow + ", ~allowlist-source-range: 10.0.0.1"), "blocked", "Keep one"},
+		"missing passwords":      {one(basic), "ready", "assumed to have apr1"},
+		"bcrypt":                 {one(basic) + secret("auth: 'ann:$2y$05$CONFIDENTIAL'"), "blocked", "htpasswd FILE USER"},
+		"wrong key":              {one(basic) + secret("users: CONFIDENTIAL"), "blocked", "in the key auth"},
+		"digest":                 {one(edit(basic, "basic", "digest")), "blocked", "Only basic"},
+		"foreign passwords":      {one(edit(basic, "users", "b/users")), "blocked", "another namespace"},
+		"password in a URL":      {one("~auth-url: 'http://a:CONFIDENTIAL@b/'"), "blocked", "no user name"},
+		"variable in a URL":      {one("~auth-url: 'http://b/?u=$cookie_u'"), "blocked", "only supported variable"},
+		"protected server":       {one("~auth-url: https://$host/auth"), "blocked", "no Ingress forwards this path"},
+		"other method":           {one("~auth-url: http://b.a.svc/, ~auth-method: POST"), "blocked", "GET"},
+		"query in a rewrite":     {one("~rewrite-target: '/a?b'"), "blocked", "without a query"},
+		"variable in a redirect": {one("~permanent-redirect: https://$host/a"), "blocked", "only supported variable"},
+		"snippet":                {one(`~configuration-snippet: 'proxy_set_header A "CONFIDENTIAL $b";'`), "blocked", "proxy_set_header is not supported"},
+		"harmless snippet":       {one("~configuration-snippet: 'expires 1d;'"), "partial", "expires is dropped"},
+		"translator's error":     {one("~enable-cors: true, ~cors-allow-origin: $http_origin"), "blocked", "SecurityPolicy is invalid: spec.cors.allowOrigins"},
+
+		"server snippet":      {one("~server-snippet: 'allow 10.0.0.1;'") + app("a/b", "/b", ""), "blocked blocked", "a/app blocks all paths"},
+		"client certificates": {one("") + app("a/b", "/b", "~auth-tls-secret: a/ca"), "blocked blocked", "a/b blocks all paths"},
+		"lookahead":           {one("") + app("a/b", "/(?!x)", "~use-regex: true"), "blocked blocked", "lookaround"},
+		"alternatives":        {app("a/b", "/a|/b", "~use-regex: true"), "blocked", "top-level |"},
+		"long path":           {app("a/b", strings.Repeat("/@", 500), ""), "blocked", "too long"},
+		"neighbor":            {app("a/a", "/a", "") + app("a/b", "/b", "~rewrite-target: /"), "ready ready", "a/b makes this path"},
+		"foreign regex":       {app("a/a", "/a", "") + app("b/b", "/b", "~use-regex: true"), "ready blocked", "in another namespace"},
+		"foreign snippet":     {one("") + app("b/b", "/b", "~server-snippet: 'location / { deny all; }'"), "ready blocked", "in another namespace"},
+		"foreign canary":      {one("") + app("b/b", "/", "~canary: true"), "ready blocked", "Move the canary"},
+		"age decides":         {app("a/a", "/a", "~use-regex: true") + older(app("b/b", "/b", "")), "blocked ready", "older Ingress b/b"},
+		"same path":           {older(one("")) + app("a/b", "/", allow), "ready ready", "gets no requests"},
+		"same path and age":   {one("") + app("a/b", "/", allow), "ready blocked", "which is older"},
+		"sticky canary":       {one("~affinity: cookie") + app("a/b", "/", "~canary: true, "+allow), "ready partial", "no effect on a canary"},
+
+		"named port":      {edit(one(""), "number: 80", "name: web"), "partial", "Add the Service"},
+		"missing port":    {one("") + service("ports: [{port: 81}]"), "partial", "no such port"},
+		"two ports":       {one("") + edit(app("a/b", "/b", ""), "80", "81") + service("ports: [{port: 80}, {port: 81}]"), "ready ready", ""},
+		"resource":        {edit(one(""), "service: {name: app, port: {number: 80}}", "resource: {name: x}"), "blocked", "Only Services"},
+		"appProtocol":     {one("") + service("ports: [{port: 80, appProtocol: https}]"), "blocked", "backend-protocol"},
+		"headless TLS":    {one("~backend-protocol: HTTPS") + service("clusterIP: None, ports: [{port: 80, targetPort: 81}]"), "blocked", "headless"},
+		"invalid host":    {edit(one(""), "x.test", "X.test:80"), "blocked", "DNS name"},
+		"invalid default": {one("") + app("a/b", "/b", allow) + configMap("whitelist-source-range: x"), "blocked ready settings:blocked", "inherits this default"},
+		"blocked setting": {one("") + configMap("block-cidrs: 10.0.0.0/8"), "ready settings:blocked", "may control access"},
+		"other settings":  {one("") + configMap("use-gzip: true, allow-snippet-annotations: true, http-snippet: ''"), "ready settings:partial", "not converted"},
+		"PROXY protocol":  {one("") + configMap("use-proxy-protocol: true, proxy-real-ip-cidr: 10.0.0.0/8"), "ready settings:blocked", "any address"},
+		"ignored setting": {one("") + edit(configMap("http-snippet: x"), "name: c,", "name: c, annotations: {ecp.internal/ignore: http-snippet},"), "ready", "dropped"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			stdout, stderr, failed := run(t, c.input, "check -o json")
+			var report struct {
+				Ingresses []struct{ Verdict string }
+				Settings  ingress.Findings
+			}
+			if err := json.Unmarshal([]byte(stdout), &report); err != nil {
+				t.Fatalf("%v: %s", err, stderr)
+			}
+			var verdicts []string
+			for _, r := range report.Ingresses {
+				verdicts = append(verdicts, r.Verdict)
+			}
+			if verdict := report.Settings.Verdict(); verdict != ingress.Ready {
+				verdicts = append(verdicts, "settings:"+verdict)
+			}
+			blocked := strings.Contains(c.verdicts, "blocked")
+			if strings.Join(verdicts, " ") != c.verdicts || !strings.Contains(stdout, c.detail) || failed != blocked {
+				t.Errorf("want %s with %q, got:\n%s%s", c.verdicts, c.detail, stdout, stderr)
+			}
+			documents, warnings, failed := run(t, c.input, "convert")
+			if failed != blocked || (documents == "") != blocked {
+				t.Errorf("convert has failed: %t\n%s%s", failed, documents, warnings)
+			}
+			if strings.Contains(stdout+stderr+documents+warnings, "CONFIDENTIAL") {
+				t.Errorf("a secret is printed:\n%s%s%s", stdout, stderr, warnings)
+			}
+		})
+	}
+}
+
+func TestInputAndFlags(t *testing.T) {
+	plain := one("")
+	list := "kind: List\napiVersion: v1\nitems:\n- " + strings.ReplaceAll(strings.TrimPrefix(plain, "---\n"), "\n", "\n  ")
+	class := strings.Replace(plain, "spec:", "spec:\n  ingressClassName: other", 1)
+	for name, c := range map[string]struct {
+		input, args string
+		fails       bool
+		want        string
+	}{
+		"list":            {list, "check", false, "1 ready, 0 partial, 0 blocked"},
+		"helm on Windows": {"\ufeff---\r\n# Source: a.yaml\r\n---\r\n{apiVersion: apps/v1, kind: Deployment}\r\n" + strings.ReplaceAll(plain, "\n", "\r\n"), "check", false, "1 ready"},
+		"position":        {one("~limit-rate: 1"), "check", false, "partial: stdin:7: metadata.annotations.nginx.ingress.kubernetes.io/limit-rate: "},
+		"control codes":   {one(`"x\e[2Jy": z`), "check", false, "x [2Jy"},
+		"external hosts":  {one("~auth-url: https://login.test/"), "check", false, "externalHosts: login.test"},
+		"no ConfigMap":    {plain, "check", false, "no ConfigMap"},
+		"TCP services":    {plain + configMap("") + strings.Replace(configMap("'22': a/ssh:22"), "name: c", "name: nginx-tcp", 1), "check", false, "not converted"},
+		"two ConfigMaps":  {plain + configMap("") + configMap(""), "check", true, "keep only that"},
+		"strict":          {one("~limit-rate: 1"), "check --strict", true, "1 Ingress is partial"},
+		"other class":     {class, "check", true, "--class can select: other"},
+		"selected class":  {class, "check --class other", false, "1 ready"},
+		"repeated":        {plain + plain, "check", true, "already defines the Ingress a/app"},
+		"template":        {strings.Replace(plain, "x.test", "{{ .Values.host }}", 1), "check", true, "helm template"},
+		"quoted template": {strings.Replace(plain, "x.test", `"{{ .Values.host }}"`, 1), "check", true, "helm template"},
+		"v1beta1":         {strings.Replace(plain, "networking.k8s.io/v1", "extensions/v1beta1", 1), "check", true, "kubectl convert"},
+		"old fields":      {strings.Replace(plain, "service:", "serviceName:", 1), "check", true, "kubectl convert"},
+		"nested value":    {one("~whitelist-source-range: [10.0.0.0/8]"), "check", true, "put it in quotes"},
+		"format":          {plain, "check -o xml", true, "text or json"},
+		"only one proxy":  {plain, "check --old http://127.0.0.1:1", true, "must both be URLs"},
+		"no proxies":      {plain, "check --old http://127.0.0.1:1 --new http://127.0.0.1:1", true, "old: no response"},
+		"gateway only":    {one("~satisfy: any"), "convert --gateway-only", false, "kind: Gateway"},
+		"closed gateway": {
+			plain + `---
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: g, annotations: {ecp.internal/ingress-classes: _}}, spec: {gatewayClassName: x,
+ listeners: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: c}]}}]}}`,
+			"check", true, "allowedRoutes",
+		},
+	} {
+		if stdout, stderr, failed := run(t, c.input, c.args); failed != c.fails || !strings.Contains(stdout+stderr, c.want) {
+			t.Errorf("%s: want %q, and failure: %t; got:\n%s%s", name, c.want, c.fails, stdout, stderr)
+		}
+	}
+}
+
+func TestOrderOfInputDoesNotMatter(t *testing.T) {
+	files := []string{one("~app-root: /a"), app("a/b", "/b/", "~auth-url: http://b/"), app("c/c", "/c", "~affinity: cookie"), configMap("hsts: false")}
+	first, stderr, failed := run(t, strings.Join(files, ""), "convert")
+	slices.Reverse(files)
+	if second, _, _ := run(t, strings.Join(files, ""), "convert"); failed || first != second {
+		t.Errorf("%s\n%s\ndiffers from\n%s", stderr, first, second)
+	}
+}
+
+func TestCompare(t *testing.T) {
+	proxy := func(status int, location string) string {
+		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Host != "x.test" || r.TLS.ServerName != "x.test" {
+				t.Errorf("the request has the host %s and the SNI %s", r.Host, r.TLS.ServerName)
+			}
+			if r.URL.Path == "/api" {
+				w.Header().Set("Location", location)
+				w.WriteHeader(status)
+			}
+		}))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	old := proxy(http.StatusFound, "/a")
+	for address, want := range map[string]string{
+		proxy(http.StatusFound, "https://x.test/a"): "agree on all requests (2)",
+		proxy(http.StatusFound, "/b"):               "new: status 302, Location https://x.test/b, certificate ",
+		proxy(http.StatusOK, "/a"):                  "differs: https://x.test/api: old: status 302",
+	} {
+		stdout, stderr, failed := run(t, app("a/app", "/api(/|$)(.*)", "~rewrite-target: /$2"), "check --old "+old+" --new "+address)
+		if !strings.Contains(stdout, want) || failed == strings.HasPrefix(want, "agree") {
+			t.Errorf("want %q, got:\n%s%s", want, stdout, stderr)
+		}
+	}
+}

@@ -1,0 +1,253 @@
+package migration
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+	kjson "sigs.k8s.io/json"
+
+	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/ingress"
+)
+
+// input has the objects in the files that a conversion needs.
+type input struct {
+	ingress.Input
+
+	// origins has the position of each Ingress, the ConfigMap and the Gateway.
+	origins  map[any]manifest.Origin
+	warnings []string
+}
+
+// object has the fields that need no knowledge of the kind. Decoding them leniently accepts files that
+// kubectl would refuse for a missing pair of quotes.
+type object struct {
+	APIVersion string `json:"apiVersion"`
+	Kind       string `json:"kind"`
+	Metadata   struct {
+		Namespace         scalar      `json:"namespace"`
+		Name              scalar      `json:"name"`
+		CreationTimestamp metav1.Time `json:"creationTimestamp"`
+		Labels            scalars     `json:"labels"`
+		Annotations       scalars     `json:"annotations"`
+	} `json:"metadata"`
+	Spec       json.RawMessage `json:"spec"`
+	Data       scalars         `json:"data"`
+	StringData scalars         `json:"stringData"`
+}
+
+// scalar is a string, or the text of a number or boolean.
+type scalar string
+
+func (s *scalar) UnmarshalJSON(raw []byte) error {
+	switch raw[0] {
+	case '{', '[':
+		return errors.New("a name, a label, an annotation or a value in data is not a string: put it in quotes")
+	case '"', 'n':
+		return json.Unmarshal(raw, (*string)(s))
+	}
+	*s = scalar(raw)
+	return nil
+}
+
+type scalars map[string]scalar
+
+func (s scalars) strings() map[string]string {
+	out := make(map[string]string, len(s))
+	for key, value := range s {
+		out[key] = string(value)
+	}
+	return out
+}
+
+func (o *object) meta() metav1.ObjectMeta {
+	m := o.Metadata
+	return metav1.ObjectMeta{
+		Namespace: cmp.Or(string(m.Namespace), metav1.NamespaceDefault), Name: string(m.Name), CreationTimestamp: m.CreationTimestamp,
+		Labels: m.Labels.strings(), Annotations: m.Annotations.strings(),
+	}
+}
+
+func read(files manifest.Input) (*input, error) {
+	in := &input{origins: map[any]manifest.Origin{}}
+	in.Services, in.Secrets = map[string]*corev1.ServiceSpec{}, map[string]*ingress.Secret{}
+	documents, err := files.Objects()
+	errs, seen := []error{err}, map[string]manifest.Origin{}
+	for _, d := range documents {
+		var o object
+		err := kjson.UnmarshalCaseSensitivePreserveInts(d.Raw, &o)
+		if err != nil { // the decoder may have stopped before the kind
+			_ = json.Unmarshal(d.Raw, &struct{ APIVersion, Kind *string }{&o.APIVersion, &o.Kind})
+		}
+		add := in.readerFor(&o)
+		if add == nil {
+			continue
+		}
+		if err == nil {
+			err = add(&o, d.Origin)
+		}
+		id := o.Kind + " " + o.meta().Namespace + "/" + o.meta().Name
+		if first, repeated := seen[id]; repeated && o.Kind == "Ingress" && err == nil {
+			err = fmt.Errorf("%s already defines the %s; rename or remove one of them", first.Position(), id)
+		}
+		if seen[id] = d.Origin; err != nil {
+			errs = append(errs, d.Origin.Errorf("%w", err))
+		}
+	}
+	return in, errors.Join(errs...)
+}
+
+// readerFor returns the method for an object's kind, or nil if the kind is irrelevant.
+func (in *input) readerFor(o *object) func(*object, manifest.Origin) error {
+	switch group, _, _ := strings.Cut(o.APIVersion, "/"); {
+	case strings.EqualFold(o.Kind, "Ingress") && (!strings.Contains(group, ".") || group == "networking.k8s.io"):
+		return in.addIngress
+	case o.Kind == "Gateway" && group == gatewayv1.GroupName:
+		return in.addGateway
+	case o.APIVersion != "v1":
+	case o.Kind == "Service":
+		return in.addService
+	case o.Kind == "Secret":
+		return in.addSecret
+	case o.Kind == "ConfigMap":
+		return in.addConfigMap
+	}
+	return nil
+}
+
+// template matches an action of Go's templates. In quotes, it is valid YAML.
+var template = regexp.MustCompile(`\{\{-?\s*[.$a-z]`)
+
+func (in *input) addIngress(o *object, at manifest.Origin) error {
+	const version = "networking.k8s.io/v1"
+	out := &ingress.Ingress{ObjectMeta: o.meta()}
+	text := out.Namespace + out.Name + string(o.Spec)
+	for key, value := range out.Annotations {
+		if strings.Contains(key, "ingress.") {
+			text += value
+		}
+	}
+	switch {
+	case template.MatchString(text):
+		return errors.New(`the Ingress is an unrendered template: use the output of "helm template" with -f -`)
+	case o.APIVersion != version || o.Kind != "Ingress":
+		return fmt.Errorf(`the kind must be Ingress and the apiVersion %s, not %q: convert it with "kubectl convert", `+
+			`or export it from the cluster with "kubectl get ingress -o yaml"`, version, o.APIVersion)
+	case out.Name == "" || o.Spec == nil:
+		return errors.New("the Ingress needs metadata.name and a spec")
+	}
+	unknown, err := kjson.UnmarshalStrict(o.Spec, &out.Spec)
+	if err == nil && len(unknown) > 0 {
+		err = fmt.Errorf(`%w; if the Ingress was written for v1beta1, convert it with "kubectl convert"`, unknown[0])
+	}
+	if err != nil {
+		return fmt.Errorf("spec: %w", err)
+	}
+	in.Ingresses, in.origins[out] = append(in.Ingresses, out), at
+	return nil
+}
+
+func (in *input) addGateway(o *object, at manifest.Origin) error {
+	if _, serves := o.Metadata.Annotations[ingress.ClassesAnnotation]; !serves {
+		return nil
+	}
+	if in.Gateway != nil {
+		return fmt.Errorf("the Gateway at %s has %s too; convert the Ingresses of one Gateway at a time", in.origins[in.Gateway].Position(), ingress.ClassesAnnotation)
+	}
+	in.Gateway = &gatewayv1.Gateway{ObjectMeta: o.meta()}
+	in.origins[in.Gateway] = at
+	unknown, err := kjson.UnmarshalStrict(o.Spec, &in.Gateway.Spec)
+	return errors.Join(append(unknown, err)...)
+}
+
+func (in *input) addService(o *object, _ manifest.Origin) error {
+	spec := &corev1.ServiceSpec{}
+	in.Services[o.meta().Namespace+"/"+o.meta().Name] = spec
+	if o.Spec == nil {
+		return nil
+	}
+	// Only the fields that the converter reads can make the Service invalid.
+	return json.Unmarshal(o.Spec, &struct{ Type, ClusterIP, ExternalName, Ports any }{&spec.Type, &spec.ClusterIP, &spec.ExternalName, &spec.Ports})
+}
+
+func (in *input) addSecret(o *object, _ manifest.Origin) error {
+	value := func(key string) []byte {
+		if text := o.StringData[key]; text != "" {
+			return []byte(text)
+		}
+		decoded, _ := base64.StdEncoding.DecodeString(string(o.Data[key])) // what is not base64 is unusable
+		return decoded
+	}
+	secret := &ingress.Secret{}
+	if block, _ := pem.Decode(value("tls.crt")); block != nil {
+		secret.Certificate = len(value("tls.key")) > 0
+		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
+			secret.Hosts = leaf.DNSNames
+		}
+	}
+	if users, err := credentials.ParseUsers(value(credentials.NginxPasswordsKey)); err != nil {
+		secret.PasswordError = err.Error()
+	} else if len(users) == 0 {
+		secret.PasswordError = "it needs an htpasswd file with at least one user in the key " + credentials.NginxPasswordsKey
+	}
+	in.Secrets[o.meta().Namespace+"/"+o.meta().Name] = secret
+	return nil
+}
+
+// auxiliary matches the names of ingress-nginx's other ConfigMaps, which have the same label.
+var auxiliary = regexp.MustCompile(`(^|-)(tcp|udp)(-services)?$|-custom-(add|proxy)-headers$`)
+
+func (in *input) addConfigMap(o *object, at manifest.Origin) error {
+	switch {
+	case o.Metadata.Labels["app.kubernetes.io/name"] != "ingress-nginx":
+	case auxiliary.MatchString(o.meta().Name):
+		if len(o.Data) > 0 {
+			in.warnings = append(in.warnings, at.Position()+": the ports or headers in the ConfigMap "+o.meta().Name+" are not converted")
+		}
+	case in.ConfigMap != nil:
+		return fmt.Errorf("%s has a ConfigMap of ingress-nginx too; keep only that of the controller that you replace", in.origins[in.ConfigMap].Position())
+	default:
+		in.ConfigMap = &corev1.ConfigMap{ObjectMeta: o.meta(), Data: o.Data.strings()}
+		in.origins[in.ConfigMap] = at
+	}
+	return nil
+}
+
+// selectClasses drops the Ingresses of other classes, and assumes what the input lacks. The classes of
+// a Gateway in the input replace the default ones.
+func (in *input) selectClasses(classes []string, explicit bool) {
+	if in.Gateway == nil {
+		in.Gateway = ingress.DefaultGateway()
+		in.warnings = append(in.warnings, fmt.Sprintf("no Gateway in the input has the annotation %s, so the Gateway %s/%s is assumed; "+
+			"it needs the TLS Secret %s", ingress.ClassesAnnotation, in.Gateway.Namespace, in.Gateway.Name, ingress.DefaultCertificate))
+	} else if !explicit {
+		classes = strings.Fields(strings.ReplaceAll(in.Gateway.Annotations[ingress.ClassesAnnotation], ",", " "))
+	}
+	if in.ConfigMap == nil {
+		in.warnings = append(in.warnings, "the input has no ConfigMap with the label app.kubernetes.io/name: ingress-nginx; "+
+			"add it, because it can have an allow list or a login for all Ingresses")
+	}
+	skipped := map[string]bool{}
+	in.Ingresses = slices.DeleteFunc(in.Ingresses, func(x *ingress.Ingress) bool {
+		if !slices.Contains(classes, x.Class()) {
+			skipped[x.Class()] = true
+		}
+		return skipped[x.Class()]
+	})
+	if len(skipped) > 0 {
+		in.warnings = append(in.warnings, "skipped the Ingresses of these classes, which --class can select: "+strings.Join(slices.Sorted(maps.Keys(skipped)), ", "))
+	}
+}

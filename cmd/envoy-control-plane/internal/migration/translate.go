@@ -1,0 +1,119 @@
+package migration
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway"
+	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/ingress"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+)
+
+// translate validates and translates the documents as a node would. Each error blocks its Ingress.
+func translate(ctx context.Context, validator *document.Validator, result *ingress.Result) error {
+	block := func(findings *ingress.Findings, kind, path, detail string) {
+		f := ingress.Finding{Field: "spec", Effect: ingress.Blocked, Detail: fmt.Sprintf("The generated %s is invalid: %s: %s", kind, path, detail)}
+		if !slices.Contains(*findings, f) {
+			*findings = append(*findings, f)
+		}
+	}
+	var documents []*document.Document
+	owners := map[string]*ingress.Findings{}
+	size := 0
+	for _, d := range result.Documents {
+		findings := &result.Settings
+		if d.Source != nil {
+			findings = &d.Source.Findings
+		}
+		raw, err := json.Marshal(d.Object)
+		if err != nil {
+			return err
+		}
+		size += len(raw) + len(",")
+		doc, errs := validator.Admit(ctx, raw)
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		for _, e := range errs {
+			block(findings, fmt.Sprint(d.Object["kind"]), e.Path, e.Detail)
+		}
+		if doc != nil {
+			documents, owners[doc.ID] = append(documents, doc), findings
+		}
+	}
+	if size > wire.MaxBodyBytes {
+		result.Settings = append(result.Settings, ingress.Finding{Field: "spec", Effect: ingress.Note, Detail: fmt.Sprintf(
+			"The documents have %d bytes, but one change can have %d. Split the hosts among several fleets.", size, wire.MaxBodyBytes)})
+	}
+	services, err := assumeServices(documents)
+	if err != nil {
+		return err
+	}
+	translated, err := new(gateway.Translator).Translate(ctx, gateway.Input{
+		Documents: append(documents, services...), Environment: assumedSecrets{}, Features: []string{wire.FeaturePolicies, wire.FeatureRequests},
+	})
+	if errors.Is(err, gateway.ErrTooLarge) {
+		result.Settings = append(result.Settings, ingress.Finding{Field: "spec", Effect: ingress.Blocked, Detail: "The Ingresses do not fit one fleet: " + err.Error()})
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, p := range translated.Problems {
+		if findings := owners[p.Document]; findings != nil && (p.Severity == gateway.Error || p.Severity == gateway.Refusal) {
+			kind, _, _ := strings.Cut(p.Document, "/")
+			block(findings, kind, p.Path, p.Detail)
+		}
+	}
+	return nil
+}
+
+// assumeServices returns a Service with separate endpoints for each port that the routes use, as the
+// Kubernetes controller would send it.
+func assumeServices(documents []*document.Document) (services []*document.Document, _ error) {
+	ports := map[string][]string{}
+	for _, doc := range documents {
+		route, _ := doc.Object.(*gatewayv1.HTTPRoute)
+		for i := 0; route != nil && i < len(route.Spec.Rules); i++ {
+			for _, ref := range route.Spec.Rules[i].BackendRefs {
+				if id := "Service/" + route.Namespace + "/" + string(ref.Name); ref.Port != nil {
+					ports[id] = append(ports[id], fmt.Sprintf("%d=assumed", *ref.Port))
+				}
+			}
+		}
+	}
+	for id, list := range ports {
+		slices.Sort(list)
+		parts := strings.SplitN(id, "/", 3)
+		raw, _ := json.Marshal(map[string]any{"metadata": map[string]any{ // only maps and strings
+			"namespace": parts[1], "name": parts[2], "annotations": map[string]string{kinds.AnnotationEndpoints: strings.Join(slices.Compact(list), ",")},
+		}})
+		doc, err := document.Load(id, raw)
+		if err != nil {
+			return nil, err
+		}
+		services = append(services, doc)
+	}
+	return services, nil
+}
+
+// assumedSecrets is a fleet that has every secret, and nothing else. The converter checks the Secrets
+// in the input.
+type assumedSecrets struct{}
+
+func (assumedSecrets) HasSecret(string) bool          { return true }
+func (assumedSecrets) ChallengeNames(string) []string { return nil }
+func (assumedSecrets) Thumbprint() string             { return "" }
+func (assumedSecrets) HasCluster(string) bool         { return false }
+func (assumedSecrets) FilterType(string) string       { return "" }
+
+func (assumedSecrets) KeyedSecret(name string) *gateway.KeyedSecret {
+	return gateway.AssumeKeyedSecret(name)
+}

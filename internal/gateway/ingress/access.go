@@ -1,0 +1,263 @@
+package ingress
+
+import (
+	"cmp"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// passwords is the basic authentication of an Ingress.
+type passwords struct{ secret, realm string }
+
+// authURL is the forward authentication of an Ingress. Its URLs may have [ownHost] as their host.
+type authURL struct {
+	url     *url.URL
+	signIn  string
+	headers []string
+}
+
+// ownHost stands for the request's host, so that a URL with $host can be parsed.
+const ownHost = "own-host.invalid"
+
+var (
+	hostVariable = regexp.MustCompile(`\$(host|http_host|best_http_host)\b`)
+	// returnParameter matches a final parameter rd that is built from the request's URL.
+	returnParameter = regexp.MustCompile(`[?&]rd=[^&]*\$(escaped_)?request_uri$`)
+)
+
+func isAllowList(name string) bool {
+	return name == "allowlist-source-range" || name == "whitelist-source-range"
+}
+
+func isForwardAuth(name string) bool {
+	return strings.HasPrefix(name, "auth-") && !strings.HasPrefix(name, "auth-tls-") &&
+		!slices.Contains([]string{"auth-type", "auth-secret", "auth-secret-type", "auth-realm"}, name)
+}
+
+// protected reports whether the Ingress refuses some clients.
+func (s *source) protected() bool {
+	return s.addresses != nil || s.passwords != nil || s.authURL != nil || s.blocked
+}
+
+func (c *converter) parseAccess(s *source) {
+	s.parseAddresses()
+	s.parsePasswords(c.Secrets)
+	s.parseAuthURL()
+	s.parseCORS()
+	if mode := strings.ToLower(s.text("satisfy")); mode != "" && mode != "all" {
+		s.report(Blocked, "satisfy", "A request must pass all checks, not any of them. Use separate hosts for the two groups of clients.")
+	}
+}
+
+func (s *source) parseAddresses() {
+	allowed, older := s.ranges("allowlist-source-range"), s.ranges("whitelist-source-range")
+	if allowed == nil {
+		allowed = older
+	} else if older != nil && !slices.Equal(allowed, older) {
+		s.report(Blocked, "whitelist-source-range", "It differs from allowlist-source-range, and versions of ingress-nginx disagree on the winner. Keep one.")
+	}
+	rules := &policyapi.Authorization{DefaultAction: "Allow"}
+	if denied := s.ranges("denylist-source-range"); denied != nil {
+		rules.Rules = append(rules.Rules, policyapi.AuthorizationRule{Action: "Deny", Principal: policyapi.Principal{ClientCIDRs: denied}})
+	}
+	if allowed != nil {
+		rules.DefaultAction = "Deny"
+		rules.Rules = append(rules.Rules, policyapi.AuthorizationRule{Action: "Allow", Principal: policyapi.Principal{ClientCIDRs: allowed}})
+	}
+	if rules.Rules != nil {
+		s.addresses = rules
+	}
+}
+
+func (s *source) ranges(name string) []string {
+	ranges, valid := parseRanges(s.text(name))
+	if s.values[name] != nil && !valid {
+		s.report(Blocked, name, "The value must list IP addresses or ranges such as 10.0.0.0/8, separated by commas.")
+	}
+	return ranges
+}
+
+// parseRanges returns the CIDRs for a list of addresses and ranges, which is invalid if it is empty.
+func parseRanges(text string) (ranges []string, valid bool) {
+	for _, item := range splitList(text) {
+		if address, err := netip.ParseAddr(item); err == nil {
+			item += "/" + strconv.Itoa(address.BitLen())
+		}
+		network, err := netip.ParsePrefix(item)
+		if err != nil || network.Addr().Is4In6() { // Envoy would never match a mapped address
+			return nil, false
+		}
+		ranges = append(ranges, network.Masked().String())
+	}
+	return ranges, ranges != nil
+}
+
+func (s *source) parsePasswords(secrets map[string]*Secret) {
+	if s.values["auth-type"] == nil {
+		if s.values["auth-secret"] != nil {
+			s.report(Blocked, "auth-secret", "Without auth-type, ingress-nginx asks for no password. Add auth-type: basic, or remove this.")
+			s.text("auth-secret")
+		}
+		return
+	}
+	name := strings.TrimPrefix(s.text("auth-secret"), s.Ingress.Namespace+"/")
+	s.passwords = &passwords{secret: name, realm: s.text("auth-realm")}
+	kind, format := s.text("auth-type"), s.text("auth-secret-type")
+	switch secret := secrets[s.Ingress.Namespace+"/"+name]; {
+	case kind != "basic":
+		s.report(Blocked, "auth-type", "Only basic authentication is supported.")
+	case name == "":
+		s.report(Blocked, "auth-type", "The annotation auth-secret is missing.")
+	case strings.Contains(name, "/"):
+		s.report(Blocked, "auth-secret", "The Secret is in another namespace. Copy it to that of the Ingress.")
+	case format != "" && format != "auth-file":
+		s.report(Blocked, "auth-secret-type", "Only auth-file is supported. Put the users into an htpasswd file with the key auth.")
+	case secret == nil:
+		s.report(Note, "auth-secret", "The Secret is not in the input. It is assumed to have apr1 or {SHA} hashes; bcrypt is not supported.")
+	case secret.PasswordError != "":
+		s.report(Blocked, "auth-secret", "The Secret is unusable: %s.", secret.PasswordError)
+	}
+	if !s.blocked {
+		s.report(Note, "auth-type", "The Kubernetes controller reads the passwords from the key .htpasswd, so copy auth to it; ecpctl apply reads either.")
+	}
+}
+
+func (s *source) parseAuthURL() {
+	text := s.text("auth-url")
+	if text == "" {
+		return
+	}
+	if rest, found := strings.CutPrefix(hostVariable.ReplaceAllString(text, ownHost), "$scheme://"+ownHost); found {
+		text = "https://" + ownHost + rest // the check goes directly to a Service, so the scheme does not matter
+	}
+	u, err := policyapi.ParseAuthURL(hostVariable.ReplaceAllString(text, ownHost))
+	switch {
+	case err != nil:
+		s.report(Blocked, "auth-url", "The value %v.", err)
+		return
+	case strings.Contains(u.RequestURI(), "$") || u.Host != ownHost && strings.Contains(u.Host, ownHost):
+		s.report(Blocked, "auth-url", "The only supported variable is $host. The server gets the request's URL in X-Original-URL.")
+		return
+	}
+	s.authURL = &authURL{url: u, headers: splitList(s.text("auth-response-headers"))}
+	s.report(Note, "auth-url", "The server gets X-Original-URL, X-Original-Method and X-Forwarded-*, but not X-Original-URI or "+
+		"X-Auth-Request-Redirect. Its responses from 300 to 499 go to the client.")
+	if method := s.text("auth-method"); method != "" && method != "GET" {
+		s.report(Blocked, "auth-method", "Each check is a GET request. Remove this if the server accepts that.")
+	}
+	s.parseSignIn()
+}
+
+func (s *source) parseSignIn() {
+	text := s.text("auth-signin")
+	if text == "" {
+		return
+	}
+	if name := s.text("auth-signin-redirect-param"); name != "" && name != "rd" {
+		s.report(Partial, "auth-signin-redirect-param", "The requested URL is always in the parameter rd.")
+	}
+	if returnParameter.MatchString(text) {
+		s.report(Note, "auth-signin", "The parameter rd has the whole requested URL, so the server must allow redirects to this host. "+
+			"For oauth2-proxy, set --whitelist-domain.")
+	}
+	text = hostVariable.ReplaceAllString(returnParameter.ReplaceAllString(text, ""), ownHost)
+	s.authURL.signIn = strings.TrimPrefix(text, "$scheme://"+ownHost)
+	if _, err := policyapi.ParseSignIn(s.authURL.signIn); err != nil || strings.Contains(s.authURL.signIn, "$") {
+		s.report(Blocked, "auth-signin", "The value must be a URL or a path, with variables only for its scheme, its host and a final parameter rd.")
+	}
+}
+
+func (s *source) parseCORS() {
+	if !s.flag("enable-cors", false) {
+		return
+	}
+	list := func(name, otherwise string) []string { return splitList(cmp.Or(s.text(name), otherwise)) }
+	s.cors = &policyapi.CORS{
+		AllowOrigins: list("cors-allow-origin", "*"), AllowMethods: list("cors-allow-methods", "GET,PUT,POST,DELETE,PATCH,OPTIONS"),
+		AllowHeaders: list("cors-allow-headers",
+			"DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"),
+		ExposeHeaders: list("cors-expose-headers", ""), MaxAge: seconds(s.number("cors-max-age", 20*24*60*60)),
+		AllowCredentials: s.flag("cors-allow-credentials", true),
+	}
+	// Browsers refuse credentials with nginx's literal "*". Envoy repeats the origin, which they accept.
+	if slices.Contains(s.cors.AllowOrigins, "*") && s.cors.AllowCredentials {
+		s.cors.AllowOrigins, s.cors.AllowCredentials = []string{"*"}, false
+		s.report(Note, "enable-cors", "Credentials are not allowed with the origin *; browsers refuse them with ingress-nginx too.")
+	}
+}
+
+// resolveAuthServer returns the location that serves an authentication URL with $host, or nil.
+func (h *host) resolveAuthServer(s *source) *location {
+	if !strings.Contains(s.authURL.url.String()+s.authURL.signIn, ownHost) {
+		return nil
+	}
+	if !h.isLiteral() {
+		s.report(Blocked, "auth-url", "The variable $host needs a rule with a host that is not a wildcard.")
+		return nil
+	}
+	if s.authURL.url.Host != ownHost {
+		return nil
+	}
+	l := h.locate(s.authURL.url.EscapedPath())
+	if l == nil || l.backend == nil || l.source.protected() || l.rewrites() || l.source.redirect != nil {
+		s.report(Blocked, "auth-url", "On %s, no Ingress forwards this path unchanged and without access control. "+
+			"Add the one for the authentication server to the input, or use the URL of its Service.", h.name)
+		return nil
+	}
+	return l
+}
+
+// securityPolicy returns the spec and settings for the routes of an Ingress on a host. The spec is nil
+// if they need no policy.
+func (c *converter) securityPolicy(s *source, h *host, hostname string, login bool) (*policyapi.SecurityPolicySpec, policyapi.SecuritySettings) {
+	spec, settings := &policyapi.SecurityPolicySpec{Authorization: s.addresses, CORS: s.cors}, policyapi.SecuritySettings{}
+	if s.passwords != nil && login {
+		spec.BasicAuth = &policyapi.BasicAuth{Users: policyapi.SecretRef{Name: s.passwords.secret}}
+		settings.BasicAuth = policyapi.BasicAuthSettings{Realm: s.passwords.realm, HideCredentials: true}
+	}
+	if auth := s.authURL; auth != nil && login {
+		marker := policyapi.BackendRef{Group: kinds.EnvoyGatewayGroup, Kind: policyapi.KindBackend, Name: policyapi.SettingsMarker}
+		spec.ExtAuth = &policyapi.ExtAuth{HTTP: &policyapi.HTTPExtAuth{
+			BackendRefs: []policyapi.BackendRef{marker, c.authServer(s, h.authServers[s])}, HeadersToBackend: auth.headers,
+		}}
+		settings.ExtAuth = &policyapi.ExtAuthSettings{
+			URL: strings.ReplaceAll(auth.url.String(), ownHost, hostname), SignIn: strings.ReplaceAll(auth.signIn, ownHost, hostname),
+		}
+	}
+	if spec.Authorization == nil && spec.CORS == nil && spec.BasicAuth == nil && spec.ExtAuth == nil {
+		return nil, settings
+	}
+	return spec, settings
+}
+
+// authServer returns the reference to the authentication server, which is at a location or at the URL.
+func (c *converter) authServer(s *source, at *location) policyapi.BackendRef {
+	if at == nil {
+		u, port := s.authURL.url, 80
+		var tls *policyapi.BackendTLS
+		if u.Scheme == "https" {
+			tls, port = &policyapi.BackendTLS{WellKnownCACertificates: "System"}, 443
+		}
+		if n, err := strconv.Atoi(u.Port()); err == nil {
+			port = n
+		}
+		return c.emitBackend(s, strings.ToLower(strings.TrimSuffix(u.Hostname(), ".")), port, tls)
+	}
+	ref := c.backendRef(at.source, at.backend)
+	if namespace := s.Ingress.Namespace; namespace != at.source.Ingress.Namespace {
+		// The grant exposes nothing: the same host serves this backend to everyone.
+		ref.Namespace = at.source.Ingress.Namespace
+		c.emit(at.source, "ReferenceGrant", documentName(ref.Name, ref.Kind, namespace), nil, object{
+			"from": []object{{"group": kinds.EnvoyGatewayGroup, "kind": policyapi.KindSecurityPolicy, "namespace": namespace}},
+			"to":   []object{{"group": ref.Group, "kind": cmp.Or(ref.Kind, "Service"), "name": ref.Name}},
+		})
+	}
+	return ref
+}

@@ -1,0 +1,187 @@
+package ingress
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// prefix starts the names of ingress-nginx's annotations.
+const prefix = "nginx.ingress.kubernetes.io/"
+
+// ignoreAnnotation lists the annotations, or the keys of the ConfigMap, that the user has chosen to drop.
+const ignoreAnnotation = "ecp.internal/ignore"
+
+// converted is the effect of an annotation that the converter applies. Its value can still cause a finding.
+const converted Effect = ""
+
+// annotation classifies related annotations.
+type annotation struct {
+	// names are separated by spaces, and have no prefix.
+	names  string
+	effect Effect
+	// text is the entry in the manual, and the finding unless the annotation is converted.
+	text string
+}
+
+// hostWide are the annotations that can protect the paths of other Ingresses on the same host.
+var hostWide = []string{"server-snippet", "auth-tls-secret", "ssl-passthrough"}
+
+// annotations has every annotation of ingress-nginx. It also generates the manual's page.
+var annotations = []annotation{
+	{"use-regex rewrite-target", converted, "Every path of the host becomes a case-insensitive regular expression that matches a prefix. " +
+		"The target replaces the whole path, and a missing group is empty. A URL without variables is a 302 redirect. " +
+		"A query or another variable in the target blocks. Lookaround, back references and a top-level `|` block the whole host."},
+	{"ssl-redirect force-ssl-redirect", converted, "HTTP requests get 308."},
+	{"app-root", converted, "A request for `/` gets 302."},
+	{
+		"permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code", converted,
+		"A redirect with the status 301, 302, 303, 307 or 308. Variables block, except `$request_uri` directly after the host.",
+	},
+	{"from-to-www-redirect", converted, "The host with or without `www.` redirects with 308, unless an Ingress has that name."},
+	{"server-alias", converted, "Further names for the host, unless an Ingress has them. A regular expression or a wildcard blocks."},
+	{"upstream-vhost", converted, "Replaces `Host`. A port is dropped, which is partial. Variables block, except those for the client's `Host`."},
+	{"x-forwarded-prefix", converted, "Sets `X-Forwarded-Prefix` on rewritten requests. A variable is partial."},
+	{"backend-protocol", converted, "`GRPC` uses the client's HTTP version. `HTTPS` and `GRPCS` connect to the Service's DNS name, " +
+		"and do not verify its certificate, as in nginx. Other protocols block."},
+	{"proxy-body-size", converted, "Larger bodies get 413. Bodies are streamed."},
+	{
+		"proxy-connect-timeout proxy-read-timeout proxy-send-timeout", converted,
+		"The connect timeout, and the larger of the other two as the idle timeout of a request.",
+	},
+	{
+		"allowlist-source-range whitelist-source-range denylist-source-range", converted,
+		"Other clients, or the listed ones, get 403. The deny list comes first. An invalid entry blocks.",
+	},
+	{"auth-type auth-secret auth-secret-type auth-realm", converted, "Basic authentication with apr1 or `{SHA}` hashes. The backend " +
+		"does not get `Authorization`. Digest authentication, bcrypt, `auth-map` and a Secret in another namespace block."},
+	{"auth-url auth-method auth-response-headers enable-global-auth", converted, "Forward authentication with GET. " +
+		"`$host` as the server means the Service that serves that path. Other variables and methods block."},
+	{"auth-signin auth-signin-redirect-param", converted, "A 401 redirects there, with the whole requested URL in `rd`. " +
+		"Another parameter name is partial. Variables block, except for the scheme, the host and the value of `rd`."},
+	{
+		"enable-cors cors-allow-origin cors-allow-methods cors-allow-headers cors-expose-headers cors-allow-credentials cors-max-age",
+		converted, "CORS with the defaults of ingress-nginx. The origin `*` never allows credentials.",
+	},
+	{
+		"canary canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie canary-weight canary-weight-total",
+		converted, "The header decides first, then the cookie, then the weight. The annotations of the main Ingress apply. " +
+			"A canary is partial with session affinity, and blocked in another namespace.",
+	},
+	{"affinity session-cookie-name session-cookie-max-age session-cookie-expires session-cookie-samesite session-cookie-secure " +
+		"session-cookie-domain", converted, "Consistent hashing of a cookie. Sessions move once at the cutover, and some when endpoints change."},
+	{"upstream-hash-by", converted, "Consistent hashing of the client's address. Other keys are partial."},
+	{"limit-rps limit-rpm limit-burst-multiplier", converted, "A limit for each client address, path and proxy. " +
+		"The burst equals the limit, so it is partial unless the multiplier is 1."},
+	{"configuration-snippet", converted, "`add_header`, `more_set_headers` and `proxy_set_header` with literal values, or with those that " +
+		"the proxy sends anyway. `expires`, `sub_filter*`, `server_tokens` and `chunked_transfer_encoding` are partial. Anything else blocks."},
+	{"server-snippet", converted, "A `location` with only `deny all`, `return 403` or `return 404`, which outranks all paths. " +
+		"The same directives as above are partial, as are response headers. Anything else blocks the whole host."},
+	{"auth-snippet", converted, "`proxy_set_header` with a value that each check has anyway. Anything else blocks."},
+	{"satisfy", converted, "`all` is the default. Other values block."},
+
+	{"client-body-buffer-size proxy-buffer-size proxy-buffering proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size " +
+		"proxy-request-buffering", Note, "Envoy streams requests and responses, and needs no buffer settings."},
+	{"proxy-http-version connection-proxy-header", Note, "Envoy uses HTTP/1.1 with persistent connections, and supports WebSockets."},
+	{"proxy-next-upstream proxy-next-upstream-timeout proxy-next-upstream-tries", Note, "Envoy retries twice, and only if the connection fails."},
+	{"service-upstream load-balance", Note, "Envoy balances requests over the endpoints with round robin."},
+	{"auth-cache-key auth-cache-duration", Note, "Every request is checked; responses are not cached."},
+	{
+		"auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout", Note,
+		"Envoy reuses its connections to the authentication server.",
+	},
+	{"auth-always-set-cookie", Note, "The client always gets the cookies of the authentication server."},
+	{"auth-tls-verify-depth proxy-ssl-verify-depth modsecurity-transaction-id", Note, "This only adjusts a feature that is not converted."},
+	{"preserve-trailing-slash", Note, "The redirect to HTTPS always keeps a trailing slash."},
+	{
+		"affinity-mode affinity-canary-behavior session-cookie-change-on-failure", Note,
+		"A session moves to another endpoint when its own is removed, and may move when one is added.",
+	},
+	{"session-cookie-path", Note, "The cookie always has the path `/`."},
+	{"http2-push-preload", Note, "Envoy has no HTTP/2 server push, which current browsers do not use."},
+	{"enable-rewrite-log", Note, "Use `ecpctl explain` to see how a request is rewritten."},
+
+	{"auth-tls-error-page", Partial, "There is no error page for client certificates."},
+	{
+		"custom-http-errors enable-custom-http-errors disable-proxy-intercept-errors default-backend", Partial,
+		"Errors are not sent to another backend. Use `responseOverride` in a BackendTrafficPolicy for error pages.",
+	},
+	{"custom-headers", Partial, "The headers are not added. Use `more_set_headers` in `configuration-snippet`."},
+	{"limit-connections limit-rate limit-rate-after", Partial, "Connections and bandwidth are not limited for each client."},
+	{"limit-allowlist limit-whitelist", Partial, "Rate limits apply to these addresses too."},
+	{
+		"global-rate-limit global-rate-limit-window global-rate-limit-key global-rate-limit-ignored-cidrs", Partial,
+		"Proxies share no rate limit. Use `limit-rps` for a limit on each proxy.",
+	},
+	{"mirror-target mirror-host mirror-request-body mirror-uri", Partial, "Requests are not mirrored. Add a `RequestMirror` filter to the route."},
+	{
+		"proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to", Partial,
+		"The backend's `Set-Cookie` and `Location` are not rewritten. Configure the application with its public URL.",
+	},
+	{"relative-redirects use-port-in-redirects", Partial, "Redirects are absolute, and have the listener's port unless it is the default."},
+	{
+		"proxy-ssl-ciphers proxy-ssl-protocols proxy-ssl-name proxy-ssl-server-name", Partial,
+		"Connections to the backend use Envoy's TLS defaults, and the Service's DNS name for SNI.",
+	},
+	{"ssl-ciphers ssl-prefer-server-ciphers", Partial, "Listeners use Envoy's ciphers."},
+	{"session-cookie-conditional-samesite-none", Partial, "All browsers get the same `SameSite` attribute."},
+	{"upstream-hash-by-subset upstream-hash-by-subset-size", Partial, "A key selects one endpoint, not a subset."},
+	{
+		"enable-access-log enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span enable-opentracing " +
+			"opentracing-trust-incoming-span enable-influxdb influxdb-host influxdb-port influxdb-measurement influxdb-server-name", Partial,
+		"Logs and traces are configured for the whole Gateway, with `ecp.internal/access-log` and `ecp.internal/tracing`.",
+	},
+
+	{
+		"auth-tls-secret auth-tls-verify-client auth-tls-match-cn auth-tls-pass-certificate-to-upstream", Blocked,
+		"Client certificates for one host are not converted. Serve the host from a Gateway with `spec.tls.frontend`.",
+	},
+	{"ssl-passthrough", Blocked, "TLS passthrough is not converted. Serve the host with a TLSRoute."},
+	{"auth-proxy-set-headers auth-request-redirect", Blocked, "The authentication server would not get these headers. Move their values to its configuration."},
+	{
+		"proxy-ssl-secret proxy-ssl-verify secure-verify-ca-secret", Blocked,
+		"The backend would not be verified, or get a client certificate. Write an HTTPRoute with a BackendTLSPolicy.",
+	},
+	{"enable-modsecurity enable-owasp-core-rules modsecurity-snippet", Blocked, "Envoy has no ModSecurity. Put a web application firewall in front of it."},
+	{"fastcgi-index fastcgi-params-configmap", Blocked, "Envoy has no FastCGI. Put a web server in front of the application."},
+	{"stream-snippet", Blocked, "Stream snippets are not converted. Use a TCPRoute or a UDPRoute."},
+}
+
+// classify returns the entry for a name without the prefix.
+func classify(name string) annotation {
+	for _, a := range annotations {
+		for known := range strings.FieldsSeq(a.names) {
+			if known == name {
+				return a
+			}
+		}
+	}
+	if strings.HasPrefix(name, "auth-") {
+		return annotation{effect: Blocked, text: "This unknown annotation may control access. Correct its name, or remove it."}
+	}
+	return annotation{effect: Note, text: "ingress-nginx has no such annotation, so it has no effect."}
+}
+
+var (
+	otherController = regexp.MustCompile(`(?i)ingress\.|nginx|haproxy|konghq|traefik|projectcontour|apisix|citrix|pomerium|zalando|higress|cilium`)
+	controlsAccess  = regexp.MustCompile(`(?i)auth|allow-?list|white-?list|deny|black-?list|block|cidr|source-range|middleware|plugin|` +
+		`snippet|jwt|oidc|waf|polic|filter|security-group|client-c`)
+)
+
+// bookkeeping are the annotations that say nothing about traffic, or that the converter reads elsewhere.
+var bookkeeping = []string{
+	classAnnotation, ignoreAnnotation, "kubectl.kubernetes.io/last-applied-configuration",
+	"meta.helm.sh/release-name", "meta.helm.sh/release-namespace",
+}
+
+// classifyForeign returns the entry for a key without the prefix of ingress-nginx, if it needs a finding.
+func classifyForeign(key string) (annotation, bool) {
+	switch domain, name, _ := strings.Cut(key, "/"); {
+	case otherController.MatchString(domain) && controlsAccess.MatchString(name):
+		return annotation{effect: Blocked, text: "This annotation of another controller may control access, and is not converted."}, true
+	case strings.HasSuffix(domain, "cert-manager.io") || key == "kubernetes.io/tls-acme":
+		return annotation{effect: Note, text: "cert-manager renews the certificate only while this Ingress exists, and its HTTP-01 " +
+			"Ingresses are not served. Create a Certificate whose issuer uses the solver `gatewayHTTPRoute` or DNS."}, true
+	}
+	return annotation{effect: Note, text: "This is not an annotation of ingress-nginx, and is not copied to the documents."}, !slices.Contains(bookkeeping, key)
+}

@@ -1,0 +1,140 @@
+package ingress
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// ClassesAnnotation marks the Gateway that serves Ingresses, and lists their classes. Nodes do not know
+// it, so the Gateway's document omits it.
+const ClassesAnnotation = kinds.OwnPrefix + "ingress-classes"
+
+// DefaultCertificate is the Secret for the hosts without a certificate on the [DefaultGateway].
+const DefaultCertificate = "default-certificate"
+
+// DefaultGateway returns a Gateway that accepts the Ingresses of all namespaces on the ports 80 and 443.
+func DefaultGateway() *gatewayv1.Gateway {
+	all := new(gatewayv1.NamespacesFromAll)
+	routes := &gatewayv1.AllowedRoutes{Namespaces: &gatewayv1.RouteNamespaces{From: all}}
+	tls := &gatewayv1.ListenerTLSConfig{CertificateRefs: []gatewayv1.SecretObjectReference{{Name: DefaultCertificate}}}
+	return &gatewayv1.Gateway{
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "ingress"},
+		Spec: gatewayv1.GatewaySpec{
+			GatewayClassName: "ecp",
+			AllowedListeners: &gatewayv1.AllowedListeners{Namespaces: &gatewayv1.ListenerNamespaces{From: all}},
+			Listeners: []gatewayv1.Listener{
+				{Name: "http", Protocol: gatewayv1.HTTPProtocolType, Port: 80, AllowedRoutes: routes},
+				{Name: "https", Protocol: gatewayv1.HTTPSProtocolType, Port: 443, AllowedRoutes: routes, TLS: tls},
+			},
+		},
+	}
+}
+
+func fromAllNamespaces() object { return object{"namespaces": object{"from": "All"}} }
+
+func (c *converter) findListeners() error {
+	for _, l := range slices.Backward(c.Gateway.Spec.Listeners) {
+		switch {
+		case l.Hostname != nil:
+		case l.Protocol == gatewayv1.HTTPProtocolType:
+			c.http = l
+		case l.Protocol == gatewayv1.HTTPSProtocolType:
+			c.https = l
+		}
+	}
+	if c.http.Name == "" || c.https.Name == "" {
+		return fmt.Errorf("the Gateway %s/%s needs an HTTP listener and an HTTPS listener without a hostname", c.Gateway.Namespace, c.Gateway.Name)
+	}
+	return nil
+}
+
+func (c *converter) gatewayRef() object {
+	return object{"namespace": c.Gateway.Namespace, "name": c.Gateway.Name}
+}
+
+func (c *converter) listenerRef(l gatewayv1.Listener) object {
+	return object{"namespace": c.Gateway.Namespace, "name": c.Gateway.Name, "sectionName": l.Name}
+}
+
+// emitGateway emits the Gateway and its policies. The defaults are in the policies of each Ingress, so
+// the Gateway omits them: they would seem to protect other routes too.
+func (c *converter) emitGateway() {
+	metadata, labels := c.gatewayRef(), map[string]string{kinds.LabelPassThrough: "true", convertedLabel: "true"}
+	maps.Copy(labels, c.Gateway.Labels)
+	metadata["labels"] = labels
+	kept := maps.Clone(c.Gateway.Annotations)
+	maps.DeleteFunc(kept, func(key, _ string) bool {
+		return key == ClassesAnnotation || strings.HasPrefix(key, prefix) || slices.Contains(bookkeeping, key)
+	})
+	if len(kept) > 0 {
+		metadata["annotations"] = kept
+	}
+	c.documents = append(c.documents, Document{Object: newObject("Gateway", metadata, c.Gateway.Spec)})
+	// ListenerSets inherit the policy of the whole Gateway, so that one is for HTTPS.
+	c.emitClientPolicy("https", "", c.https.Port)
+	c.emitClientPolicy("http", string(c.http.Name), c.http.Port)
+}
+
+// emitClientPolicy emits the policy that replaces the headers with which a client could lie to a backend.
+func (c *converter) emitClientPolicy(scheme, listener string, port int32) {
+	early := &policyapi.HeaderChanges{Remove: []string{
+		"Proxy", "X-Real-IP", "X-Original-Forwarded-For",
+		"Ssl-Client-Cert", "Ssl-Client-Verify", "Ssl-Client-Subject-Dn", "Ssl-Client-Issuer-Dn",
+	}}
+	if c.trustedProxies == nil {
+		early.Remove = append(early.Remove, "X-Forwarded-For") // Envoy then adds the client's address
+	}
+	if c.trustsScheme {
+		early.Remove = append(early.Remove, "X-Forwarded-Scheme", "X-Scheme")
+	} else {
+		early.Set = []policyapi.Header{
+			{Name: "X-Forwarded-Host", Value: "%REQ(:authority)%"},
+			{Name: "X-Forwarded-Port", Value: fmt.Sprint(port)},
+			{Name: "X-Forwarded-Proto", Value: scheme},
+			{Name: "X-Forwarded-Scheme", Value: scheme},
+			{Name: "X-Scheme", Value: scheme},
+		}
+	}
+	spec := policyapi.ClientTrafficPolicySpec{
+		Targets: targetOf("Gateway", c.Gateway.Name, listener),
+		Headers: &policyapi.HeaderSettings{WithUnderscoresAction: "DropHeader", EarlyRequestHeaders: early},
+	}
+	if c.underscores {
+		spec.Headers.WithUnderscoresAction = "Allow"
+	}
+	if c.hsts != "" && scheme == "https" {
+		spec.Headers.LateResponseHeaders = &policyapi.HeaderChanges{Set: []policyapi.Header{{Name: "Strict-Transport-Security", Value: c.hsts}}}
+	}
+	if c.proxyProtocol {
+		spec.ProxyProtocol = &policyapi.ProxyProtocol{}
+	}
+	if c.trustedProxies != nil {
+		spec.ClientIPDetection = &policyapi.ClientIPDetection{XForwardedFor: &policyapi.XForwardedFor{TrustedCIDRs: c.trustedProxies}}
+	}
+	metadata := object{"namespace": c.Gateway.Namespace, "name": c.Gateway.Name + "-" + scheme, "labels": object{convertedLabel: "true"}}
+	c.documents = append(c.documents, Document{Object: newObject(policyapi.KindClientTrafficPolicy, metadata, spec)})
+}
+
+// Differences returns the differences from ingress-nginx that apply to all Ingresses.
+func Differences() []string {
+	return []string{
+		"Backends do not get X-Real-IP or X-Original-Forwarded-For. An application that checks the client's address must read X-Forwarded-For.",
+		"Request bodies have no limit unless proxy-body-size is set, and neither requests nor responses are buffered.",
+		"Repeated slashes are not merged, and %2F is not a separator. On a host that lacks the path /, or whose paths differ in " +
+			"access control, rewrites, redirects or limits, paths with //, %2F or %5C get 400. With access control, so do paths with a semicolon. " +
+			"The paths of a wildcard host, and those without a host, count for every host that they cover.",
+		"Backends get the path without dot segments. Rewrites keep percent-encoding, and redirects keep the query.",
+		"A host with its own certificate needs SNI. Requests for it on other TLS connections get 421.",
+		"A rate limit responds with 429 instead of 503.",
+		"A failed connection to a backend is retried twice; other failures are not. A request may be idle for 5 minutes instead of 1.",
+		"Error responses have Envoy's bodies, and the command-line flags of ingress-nginx, such as --default-backend-service, are not read.",
+	}
+}

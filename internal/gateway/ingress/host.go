@@ -1,0 +1,264 @@
+package ingress
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// host is what nginx calls a server: the paths of all Ingresses with the same host.
+type host struct {
+	// name is empty for the requests that match no other host.
+	name    string
+	aliases []string
+	// sources are the Ingresses without canaries, oldest first.
+	sources []*source
+	// paths are those that the Ingresses declare, and claims has the winner of each.
+	paths  []*location
+	claims map[claim]*location
+	// redirectsTo is set for a host that exists only for from-to-www-redirect.
+	redirectsTo *host
+
+	// locations are in order of precedence.
+	locations []*location
+	// hasTLS means that an Ingress has a tls section. certificate is nil if it names no usable Secret.
+	hasTLS      bool
+	certificate *certificate
+	authServers map[*source]*location
+}
+
+// certificate is a Secret in the namespace of an Ingress.
+type certificate struct {
+	source *source
+	secret string
+}
+
+func (h *host) isLiteral() bool { return h.name != "" && h.name[0] != '*' }
+
+func (h *host) String() string { return cmp.Or(h.name, "the default host") }
+
+// mergeHosts returns the hosts of some Ingresses, which are ordered by age.
+func (c *converter) mergeHosts(sources []*source) []*host {
+	var canaries []func()
+	for _, s := range sources {
+		spec := s.Ingress.Spec
+		if len(spec.Rules) == 0 && spec.DefaultBackend == nil {
+			s.add(Blocked, "spec", "An Ingress needs rules or a defaultBackend.")
+		} else if len(spec.Rules) == 0 && s.canary != nil {
+			s.add(Blocked, "spec.defaultBackend", "A canary for a default backend is not supported. Use a rule with the path /.")
+		} else if len(spec.Rules) == 0 {
+			c.join("", s)
+		}
+		for i, r := range spec.Rules {
+			field := itemAt("spec.rules", i)
+			if r.Host != "" && validation.IsDNS1123Subdomain(strings.TrimPrefix(r.Host, "*.")) != nil {
+				s.add(Blocked, field+".host", "The host must be a DNS name in lower case, without a port, and may start with *.")
+				continue
+			}
+			if s.canary == nil {
+				c.join(r.Host, s)
+			}
+			for j, p := range r.HTTP.Paths {
+				if l := c.newLocation(s, itemAt(field+".http.paths", j), p); s.canary == nil {
+					c.hosts[r.Host].addPath(l)
+				} else {
+					canaries = append(canaries, func() { c.hosts[r.Host].attachCanary(l) })
+				}
+			}
+		}
+	}
+	for _, attach := range canaries {
+		attach()
+	}
+	return c.addOtherNames(slices.SortedFunc(maps.Values(c.hosts), func(a, b *host) int { return cmp.Compare(a.name, b.name) }))
+}
+
+func (c *converter) join(name string, s *source) *host {
+	h := c.hosts[name]
+	if h == nil {
+		h = &host{name: name, claims: map[claim]*location{}, authServers: map[*source]*location{}}
+		c.hosts[name] = h
+	}
+	if len(h.sources) == 0 || h.sources[len(h.sources)-1] != s {
+		h.sources = append(h.sources, s)
+	}
+	return h
+}
+
+// addOtherNames adds the aliases of some hosts, and returns them with the hosts that redirect to them.
+func (c *converter) addOtherNames(hosts []*host) []*host {
+	for _, h := range hosts { // without those that are appended
+		for _, s := range h.sources {
+			available := func(annotation, name string) bool {
+				if other := c.hosts[name]; !h.isLiteral() || other != nil {
+					if other != h && (other == nil || other.redirectsTo != h) {
+						s.report(Note, annotation, "This has no effect on %s, which is a wildcard, or whose other name is already a host.", h)
+					}
+					return false
+				}
+				return h.mayChange(s, s.values[annotation].field)
+			}
+			for _, alias := range s.aliases {
+				if available("server-alias", alias) {
+					c.hosts[alias], h.aliases = h, append(h.aliases, alias)
+				}
+			}
+			other, hasWWW := strings.CutPrefix(h.name, "www.")
+			if !hasWWW {
+				other = "www." + h.name
+			}
+			if s.wwwRedirect && available("from-to-www-redirect", other) {
+				from := c.join(other, s)
+				from.redirectsTo, hosts = h, append(hosts, from)
+			}
+		}
+	}
+	return hosts
+}
+
+// mayChange reports whether an Ingress may change the whole host, and blocks it otherwise.
+func (h *host) mayChange(s *source, field string) bool {
+	owner := h.sources[0]
+	if s.Ingress.Namespace != owner.Ingress.Namespace {
+		s.add(Blocked, field, "This would change all paths of %s, which belongs to the older Ingress %s in another namespace. "+
+			"Move the setting or this Ingress there.", h, owner.id())
+	}
+	return s.Ingress.Namespace == owner.Ingress.Namespace
+}
+
+// addPath adds a path unless an older Ingress has it.
+func (h *host) addPath(l *location) {
+	if winner := h.claims[l.claim()]; winner != nil {
+		l.loseTo(winner)
+		return
+	}
+	h.claims[l.claim()], h.paths = l, append(h.paths, l)
+}
+
+// resolveHost decides how a host responds to each request.
+func (c *converter) resolveHost(h *host) {
+	c.findCertificate(h)
+	if to := h.redirectsTo; to != nil {
+		redirect := object{"statusCode": http.StatusPermanentRedirect, "hostname": to.name}
+		h.locations = []*location{{source: h.sources[0], match: pathPrefix("/"), redirect: redirect}}
+		return
+	}
+	last := c.addFallback(h)
+	h.locations = slices.Concat(h.serverLocations(), h.pathLocations(), last)
+	for _, s := range h.sources {
+		if s.authURL != nil {
+			h.authServers[s] = h.resolveAuthServer(s)
+		}
+	}
+	h.setMatches()
+	for _, s := range h.sources {
+		if s.closesHost != "" && h.mayChange(s, s.closesHost) {
+			h.close(s)
+			return
+		}
+	}
+}
+
+// close replaces all paths with an error, because of an Ingress that may protect any of them.
+func (h *host) close(cause *source) {
+	h.locations = []*location{{source: cause, match: pathPrefix("/")}}
+	for _, s := range h.sources {
+		if s.closesHost == "" {
+			s.add(Blocked, "spec.rules", "The Ingress %s blocks all paths of %s.", cause.id(), h)
+		}
+	}
+}
+
+// addFallback adds the location for unmatched paths, which has the annotations of the oldest Ingress.
+// Without it, Envoy would try the rules of wildcard hosts. On the default host, only an Ingress without
+// rules counts; if there is none, addFallback returns a location without annotations instead.
+func (c *converter) addFallback(h *host) []*location {
+	i := 0
+	if h.name == "" {
+		i = slices.IndexFunc(h.sources, func(s *source) bool { return len(s.Ingress.Spec.Rules) == 0 })
+	}
+	taken := slices.ContainsFunc(h.paths, func(l *location) bool { return l.declared == "/" && l.pathType != exact })
+	for j, s := range h.sources {
+		if s.Ingress.Spec.DefaultBackend != nil && (taken || j != i) {
+			s.add(Note, "spec.defaultBackend", "It gets no requests for %s, because a path or another Ingress takes them.", h)
+		}
+	}
+	if taken {
+		return nil
+	}
+	if i < 0 {
+		return []*location{{source: h.sources[0], pattern: literalPattern("/", anyRest), status: http.StatusNotFound}}
+	}
+	s := h.sources[i]
+	l := &location{source: s, declared: "/", pathType: segmentPrefix, status: http.StatusNotFound, fallback: true}
+	if backend := s.Ingress.Spec.DefaultBackend; backend != nil {
+		l.status, l.backend = 0, c.resolveBackend(s, "spec.defaultBackend", *backend)
+	}
+	h.paths = append(h.paths, l)
+	return nil
+}
+
+// serverLocations returns the locations that precede all paths.
+func (h *host) serverLocations() (locations []*location) {
+	var root *location
+	for _, s := range h.sources {
+		switch {
+		case s.appRoot == nil:
+		case root != nil:
+			s.report(Note, "app-root", "The annotation of the older Ingress %s applies to %s.", root.source.id(), h)
+		case h.mayChange(s, s.values["app-root"].field):
+			root = &location{source: s, declared: "/", pathType: exact, pattern: literalPattern("/", ""), redirect: s.appRoot}
+			locations = slices.Insert(locations, 0, root)
+		}
+		for _, l := range s.denials {
+			if h.mayChange(s, l.field) {
+				locations = append(locations, &l)
+			}
+		}
+	}
+	return locations
+}
+
+// findCertificate takes the certificate from the oldest Ingress that has one for the host.
+func (c *converter) findCertificate(h *host) {
+	for _, s := range h.sources {
+		field, name := c.secretFor(s, h.name)
+		switch secret := c.Secrets[s.Ingress.Namespace+"/"+name]; {
+		case len(s.Ingress.Spec.TLS) == 0:
+		case h.certificate != nil:
+			if winner := h.certificate; name != "" && (name != winner.secret || s.Ingress.Namespace != winner.source.Ingress.Namespace) {
+				s.add(Note, field, "The certificate of the older Ingress %s applies to %s.", winner.source.id(), h)
+			}
+		case (name != "" || !h.hasTLS) && !h.mayChange(s, field):
+		case name == "" || secret != nil && !secret.Certificate:
+			h.hasTLS = true
+			s.add(Note, field, "No Secret here has a certificate for %s, so it gets the default one.", h)
+		default:
+			h.hasTLS, h.certificate = true, &certificate{s, name}
+			if secret == nil {
+				s.add(Note, field, "The Secret is not in the input, and is assumed to exist.")
+			}
+		}
+	}
+}
+
+// secretFor returns the Secret that lists a host in an Ingress, or else one whose certificate covers it.
+func (c *converter) secretFor(s *source, hostname string) (field, name string) {
+	_, parent, _ := strings.Cut(hostname, ".")
+	for _, wanted := range []string{hostname, "*." + parent} {
+		for i, tls := range s.Ingress.Spec.TLS {
+			names := tls.Hosts
+			if secret := c.Secrets[s.Ingress.Namespace+"/"+tls.SecretName]; secret != nil && wanted != hostname {
+				names = slices.Concat(names, secret.Hosts)
+			}
+			if hostname != "" && slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, hostname) || strings.EqualFold(n, wanted) }) {
+				return itemAt("spec.tls", i), tls.SecretName
+			}
+		}
+	}
+	return "spec.tls", ""
+}

@@ -1,0 +1,254 @@
+package ingress
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// The path types of an Ingress.
+const (
+	exact         = "Exact"
+	segmentPrefix = "Prefix"
+	stringPrefix  = "ImplementationSpecific"
+)
+
+// location is a set of paths on a host, and the response to them. Without a status, a redirect or a
+// backend, that is 500.
+type location struct {
+	source *source
+	field  string
+	// declared and pathType are as in the Ingress. They are empty if no annotations apply to it.
+	declared, pathType string
+	// fallback means that it takes the requests that match no path.
+	fallback bool
+
+	pattern pattern
+	// match is the path of an HTTPRoute's match.
+	match object
+
+	status   int
+	redirect object
+	backend  *backend
+	canary   *location
+}
+
+// claim identifies the paths that conflict with each other.
+type claim struct {
+	path  string
+	exact bool
+}
+
+func (l *location) claim() claim { return claim{l.declared, l.pathType == exact} }
+
+func (c *converter) newLocation(s *source, field string, p Path) *location {
+	l := &location{source: s, field: field + ".path", declared: cmp.Or(p.Path, "/"), pathType: cmp.Or(p.PathType, stringPrefix)}
+	if !slices.Contains([]string{exact, segmentPrefix, stringPrefix}, l.pathType) {
+		s.add(Blocked, field+".pathType", "The type must be Exact, Prefix or ImplementationSpecific.")
+	}
+	if l.declared[0] != '/' {
+		s.add(Blocked, l.field, "The path must start with a slash.")
+	}
+	if len(l.declared) > maxPathBytes {
+		l.declared = l.declared[:maxPathBytes]
+		l.closeHost("it is too long")
+	}
+	l.backend = c.resolveBackend(s, field+".backend", p.Backend)
+	return l
+}
+
+func (l *location) closeHost(reason any) {
+	l.source.closesHost = l.field
+	l.source.add(Blocked, l.field, "The path is unusable: %v.", reason)
+}
+
+func (l *location) loseTo(winner *location) {
+	if s := l.source; s != winner.source && s.protected() && compareAges(s, winner.source) == 0 {
+		s.add(Blocked, l.field, "The Ingress %s has the same path, and the input does not say which is older, "+
+			"so the path could lose its protection. Remove one of them.", winner.source.id())
+	} else {
+		s.add(Note, l.field, "The path gets no requests, because an earlier one of the Ingress %s takes them.", winner.source.id())
+	}
+}
+
+// isChallenge reports whether an Ingress declares the location for ACME, which exempts it from logins
+// and from the redirect to HTTPS.
+func (l *location) isChallenge() bool {
+	return strings.HasPrefix(l.declared, "/.well-known/acme-challenge/")
+}
+
+func (l *location) needsRegex() bool { return l.source.useRegex || l.rewrites() }
+
+// pathLocations returns the locations for the host's paths in nginx's order, with their patterns.
+func (h *host) pathLocations() []*location {
+	var cause *source
+	for _, l := range h.paths {
+		if cause == nil && l.needsRegex() && l.source.Ingress.Namespace == h.sources[0].Ingress.Namespace {
+			cause = l.source
+		}
+	}
+	if cause == nil {
+		return h.literalLocations()
+	}
+	locations := slices.Clone(h.paths)
+	slices.SortStableFunc(locations, func(a, b *location) int {
+		return cmp.Or(cmp.Compare(len(b.declared), len(a.declared)), cmp.Compare(b.declared, a.declared))
+	})
+	seen := map[string]*location{}
+	return slices.DeleteFunc(locations, func(l *location) bool {
+		text := l.declared
+		if !l.needsRegex() && !l.fallback {
+			l.source.add(Note, l.field, "The Ingress %s makes this path a case-insensitive regular expression that matches a prefix, "+
+				"as in ingress-nginx.", cause.id())
+			// An Exact path takes the bare path from a Prefix, which keeps the rest only if it is older.
+			if l.pathType == segmentPrefix && h.claims[claim{text, true}] != nil && seen[text] == nil && !strings.HasSuffix(text, "/") {
+				text += "/"
+			}
+		}
+		if winner := seen[text]; winner != nil {
+			if !l.fallback && text == l.declared {
+				l.loseTo(winner)
+			}
+			return true
+		}
+		var err error
+		if l.pattern, err = prefixPattern(text); err != nil {
+			l.pattern = closedPattern(text)
+			l.closeHost(err)
+		}
+		seen[text] = l
+		return false
+	})
+}
+
+// literalLocations is pathLocations for a host without regular expressions: exact paths come first,
+// and then the longest prefix.
+func (h *host) literalLocations() []*location {
+	var exacts, prefixes []*location
+	for _, l := range h.paths {
+		switch path := l.declared; {
+		case l.needsRegex():
+			h.mayChange(l.source, l.field)
+			l.pattern = closedPattern(path)
+		case l.pathType == exact:
+			l.pattern, exacts = literalPattern(path, ""), append(exacts, l)
+			continue
+		case strings.HasSuffix(path, "/") || l.pathType == stringPrefix && !h.isInProtectedPrefix(l):
+			l.pattern = literalPattern(path, anyRest)
+		default:
+			l.pattern = literalPattern(path, anySubpath)
+		}
+		prefixes = append(prefixes, l)
+	}
+	// To nginx, the Prefix /a is an exact path and the prefix /a/, so an older path /a/ leaves it only the former.
+	age := map[*location]int{}
+	for i, l := range prefixes {
+		age[l] = i
+	}
+	prefixes = slices.DeleteFunc(prefixes, func(l *location) bool {
+		bare := h.claims[claim{strings.TrimSuffix(l.declared, "/"), false}]
+		lost := bare != nil && bare != l && strings.HasSuffix(bare.pattern.regex, anySubpath) && age[bare] < age[l]
+		if lost {
+			l.loseTo(bare)
+		}
+		return lost
+	})
+	slices.SortStableFunc(prefixes, func(a, b *location) int { return cmp.Compare(len(b.declared), len(a.declared)) })
+	return slices.Concat(exacts, h.slashRedirects(), prefixes)
+}
+
+// isInProtectedPrefix reports whether a shorter path of a protected Ingress covers an ImplementationSpecific
+// path. Whether /api then takes /apix from it is up to the implementation, so the protection wins.
+func (h *host) isInProtectedPrefix(l *location) bool {
+	for i := 1; i < len(l.declared); i++ {
+		if outer := h.claims[claim{l.declared[:i], false}]; outer != nil && outer.source != l.source && outer.source.protected() {
+			l.source.add(Note, l.field, "The path matches only whole segments, so that it takes no others from the protected Ingress %s.", outer.source.id())
+			return true
+		}
+	}
+	return false
+}
+
+// slashRedirects returns nginx's redirects from /a to /a/, for the hosts that have only the latter.
+func (h *host) slashRedirects() (redirects []*location) {
+	added := map[string]bool{"": true}
+	for _, l := range h.paths {
+		bare, found := strings.CutSuffix(l.declared, "/")
+		if found && !added[bare] && h.claims[claim{bare, true}] == nil && h.claims[claim{bare, false}] == nil {
+			added[bare] = true
+			redirects = append(redirects, &location{
+				source: l.source, field: l.field, declared: bare, pathType: exact, pattern: literalPattern(bare, ""),
+				redirect: object{"statusCode": http.StatusMovedPermanently, "path": fullPath(escapePath(l.declared))},
+			})
+		}
+	}
+	return redirects
+}
+
+// locate returns the location that serves a path, or nil.
+func (h *host) locate(path string) *location {
+	for _, l := range h.locations {
+		if start := l.pattern.start; len(start) <= len(path) && strings.EqualFold(start, path[:len(start)]) {
+			if re, err := regexp.Compile("^(?:" + l.pattern.regex + ")$"); err == nil && re.MatchString(path) {
+				return l
+			}
+		}
+	}
+	return nil
+}
+
+// plainPath matches the paths that have one spelling, and that the Gateway API allows as a prefix.
+var plainPath = regexp.MustCompile(`^(/\.?[-\w~][-\w~.]*)*/?$`)
+
+func pathPrefix(path string) object { return object{"type": "PathPrefix", "value": path} }
+
+// plainMatch returns the match of a location that needs no regular expression, or nil.
+func (l *location) plainMatch() object {
+	switch quoted := regexp.QuoteMeta(l.declared); {
+	case l.declared == "" || !plainPath.MatchString(l.declared):
+	case l.pattern.regex == quoted:
+		return object{"type": exact, "value": l.declared}
+	case l.pattern.regex == quoted+anySubpath || l.declared == "/":
+		return pathPrefix(l.declared)
+	}
+	return nil
+}
+
+// setMatches converts the patterns. A regular expression outranks every PathPrefix, so either all
+// locations but the last have one, or none has.
+func (h *host) setMatches() {
+	// The translator lets a plain match take further spellings, such as /public;x, from a shorter path.
+	// That is unsafe if the shorter one is protected.
+	var guarded, regex, readsEscapes bool
+	for _, l := range h.locations {
+		guarded = guarded || l.declared == "" || l.source.protected() && l.status == 0 && len(h.sources) > 1
+		regex, readsEscapes = regex || l.plainMatch() == nil, readsEscapes || l.pattern.readsEscapes
+	}
+	if guarded && readsEscapes {
+		refusal := &location{source: h.sources[0], field: "spec.rules", pattern: pattern{regex: malformedEscape}, status: http.StatusBadRequest}
+		h.locations = slices.Insert(h.locations, 0, refusal)
+	}
+	for i, l := range h.locations {
+		if !guarded && !regex || i == len(h.locations)-1 && l.declared == "/" {
+			l.match = l.plainMatch()
+		}
+	}
+	// A backend that is exposed only below /a could resolve /a/..%2Fb to /b. Unless "/" forwards, the
+	// translator refuses such paths. Otherwise they go there, since a rule that refuses them would make
+	// the translator refuse every escaped slash.
+	if n := len(h.locations); n > 1 && h.locations[n-1].declared == "/" && h.locations[n-1].backend != nil {
+		root := *h.locations[n-1]
+		root.match, root.pattern = nil, pattern{regex: escapedParent}
+		if !guarded && !root.rewrites() {
+			h.locations = slices.Insert(h.locations, 0, &root)
+		}
+	}
+	orderPatterns(h.locations)
+	for _, l := range h.locations {
+		if value, _ := l.match["value"].(string); len(value) > maxPathBytes {
+			l.closeHost("its regular expression for Envoy is too long")
+		}
+	}
+}

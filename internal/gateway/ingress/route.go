@@ -1,0 +1,272 @@
+package ingress
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// maxRules is the Gateway API's limit for the rules of a route.
+const maxRules = 16
+
+// The annotation names the Ingress that a document was generated from, and the label lets kubectl prune
+// such documents. Nodes reject unknown annotations in ecp.internal, so they have another domain.
+const sourceAnnotation, convertedLabel = "ingress.ecp.internal/source", "ingress.ecp.internal/converted"
+
+// rule is a rule of an HTTPRoute without its path.
+type rule struct {
+	headers  []object
+	filters  []object
+	backends []weighted
+}
+
+// group identifies the rules of a host that can share routes and policies.
+type group struct {
+	source      *source
+	http, https bool
+	// guarded means that the policies apply. In nginx, redirects come before access control.
+	guarded, login bool
+}
+
+// site collects the routes for one name of a host.
+type site struct {
+	*host
+
+	hostname string
+	groups   []group
+	// routes has the rules of each route of a group.
+	routes map[group][][]object
+}
+
+func (c *converter) emitHost(h *host) {
+	for _, hostname := range append([]string{h.name}, h.aliases...) {
+		if cert := h.certificate; cert != nil {
+			c.emit(cert.source, "ListenerSet", documentName(hostname), nil, object{"parentRef": c.gatewayRef(), "listeners": []object{{
+				"name": "https", "protocol": "HTTPS", "port": c.https.Port, "hostname": hostname,
+				"tls": object{"certificateRefs": []object{{"name": cert.secret}}}, "allowedRoutes": fromAllNamespaces(),
+			}}})
+		}
+		at := &site{host: h, hostname: hostname, routes: map[group][][]object{}}
+		for _, l := range h.locations {
+			c.addLocation(at, l)
+			if l.status != http.StatusBadRequest {
+				c.probes[strings.Replace(hostname, "*", "ingress-check", 1)+escapePath(cmp.Or(l.pattern.start, "/"))] = true
+			}
+		}
+		for _, g := range at.groups {
+			c.emitGroup(at, g)
+		}
+	}
+}
+
+func (c *converter) addLocation(at *site, l *location) {
+	s := l.source
+	g, rules := group{source: s, http: true, https: true}, []rule{{}}
+	redirect := l.redirect
+	if redirect == nil && l.declared != "" {
+		redirect = s.redirect
+	}
+	switch {
+	case s.blocked:
+		at.add(g, l, rules)
+		return
+	case redirect != nil:
+		rules[0].filters = []object{redirectFilter(redirect)}
+	case l.status != 0:
+		g.guarded, g.login = l.fallback, l.fallback
+		response := policyapi.HTTPRouteFilterSpec{DirectResponse: &policyapi.CustomResponse{StatusCode: uint32(l.status)}}
+		rules[0].filters = []object{c.emitFilter(s, response)}
+	case l.backend != nil:
+		g.guarded, g.login, rules = true, !l.isChallenge(), c.forwardingRules(l)
+		for i := range rules {
+			rules[i].filters = c.forwardingFilters(l)
+		}
+	}
+	if c.redirectsToHTTPS(at, l) {
+		toHTTPS := object{"statusCode": http.StatusPermanentRedirect, "scheme": "https"}
+		if c.https.Port != 443 {
+			toHTTPS["port"] = c.https.Port
+		}
+		redirects := []rule{{filters: []object{redirectFilter(toHTTPS)}}}
+		if g.http = c.trustsScheme; c.trustsScheme {
+			// With one more header, each redirect outranks the rule that it is copied from.
+			redirects[0].headers = []object{{"name": "X-Forwarded-Proto", "value": "http"}}
+			for _, r := range rules {
+				if r.headers != nil {
+					redirects = append(redirects, rule{headers: slices.Concat(r.headers, redirects[0].headers), filters: redirects[0].filters})
+				}
+			}
+		}
+		at.add(group{source: s, http: true}, l, redirects)
+	}
+	at.add(g, l, rules)
+}
+
+func (c *converter) redirectsToHTTPS(at *site, l *location) bool {
+	_, parent, _ := strings.Cut(at.hostname, ".")
+	wildcard := c.hosts["*."+parent]
+	hasTLS := at.hasTLS || wildcard != nil && wildcard.certificate != nil
+	return l.declared != "" && l.redirect == nil && !l.isChallenge() && (l.source.forceSSLRedirect || l.source.sslRedirect && hasTLS)
+}
+
+func redirectFilter(redirect object) object {
+	return object{"type": "RequestRedirect", "requestRedirect": redirect}
+}
+
+func (c *converter) forwardingFilters(l *location) (filters []object) {
+	s, request := l.source, l.source.request
+	if l.rewrites() {
+		path := &policyapi.PathRewrite{Type: "ReplaceRegexMatch", ReplaceRegexMatch: l.rewrite()}
+		filters = append(filters, c.emitFilter(s, policyapi.HTTPRouteFilterSpec{URLRewrite: &policyapi.URLRewrite{Path: path}}))
+		if s.forwardedPrefix != "" {
+			request.Set = append(slices.Clip(request.Set), policyapi.Header{Name: "X-Forwarded-Prefix", Value: s.forwardedPrefix})
+		}
+	}
+	if s.vhost != "" {
+		filters = append(filters, object{"type": "URLRewrite", "urlRewrite": object{"hostname": s.vhost}})
+	}
+	if !reflect.ValueOf(request).IsZero() {
+		filters = append(filters, object{"type": "RequestHeaderModifier", "requestHeaderModifier": request})
+	}
+	if !reflect.ValueOf(s.response).IsZero() {
+		filters = append(filters, object{"type": "ResponseHeaderModifier", "responseHeaderModifier": s.response})
+	}
+	return filters
+}
+
+// emitFilter returns the reference to a new HTTPRouteFilter.
+func (c *converter) emitFilter(s *source, spec policyapi.HTTPRouteFilterSpec) object {
+	name := documentName(s.Ingress.Name, toJSON(spec))
+	c.emit(s, policyapi.KindHTTPRouteFilter, name, nil, spec)
+	return object{"type": "ExtensionRef", "extensionRef": object{"group": kinds.EnvoyGatewayGroup, "kind": policyapi.KindHTTPRouteFilter, "name": name}}
+}
+
+// add appends the rules of a location to one route, where ties between them keep their order.
+func (at *site) add(g group, l *location, rules []rule) {
+	routes := at.routes[g]
+	switch {
+	case routes == nil:
+		at.groups, routes = append(at.groups, g), [][]object{nil}
+	case len(routes[len(routes)-1])+len(rules) > maxRules:
+		routes = append(routes, nil)
+	}
+	for _, r := range rules {
+		if parent, wildcard := strings.CutPrefix(at.hostname, "*"); wildcard { // it covers only one label
+			oneLabel := object{"name": "Host", "type": "RegularExpression", "value": "(?i)[^.]+" + regexp.QuoteMeta(parent) + `\.?(?::.*)?`}
+			r.headers = append(slices.Clip(r.headers), oneLabel)
+		}
+		match := object{"path": l.match}
+		out := object{"matches": []object{match}}
+		setList(match, "headers", r.headers)
+		setList(out, "filters", r.filters)
+		setList(out, "backendRefs", r.backends)
+		routes[len(routes)-1] = append(routes[len(routes)-1], out)
+	}
+	at.routes[g] = routes
+}
+
+func setList[T any](in object, key string, items []T) {
+	if len(items) > 0 {
+		in[key] = items
+	}
+}
+
+// emitGroup emits the routes of a group, each with its policies.
+func (c *converter) emitGroup(at *site, g group) {
+	s, parents := g.source, []object{}
+	if g.http {
+		parents = append(parents, c.listenerRef(c.http))
+	}
+	if g.https {
+		parents = append(parents, c.httpsParent(at))
+	}
+	for i, rules := range at.routes[g] {
+		name := documentName(s.Ingress.Name, at.hostname, fmt.Sprint(g.http, g.https, g.guarded, g.login), strconv.Itoa(i))
+		route := object{"parentRefs": parents, "rules": rules}
+		if at.hostname != "" {
+			route["hostnames"] = []string{at.hostname}
+		}
+		if g.guarded { // kubectl creates objects in their order, and the route must never lack its policies
+			c.emitPolicies(at, g, name)
+		}
+		c.emit(s, "HTTPRoute", name, nil, route)
+	}
+}
+
+func (c *converter) emitPolicies(at *site, g group, route string) {
+	// With a merge type, the policies that users attach to the Gateway still apply.
+	const merge = "StrategicMerge"
+	s, targets := g.source, targetOf("HTTPRoute", route, "")
+	if spec, settings := c.securityPolicy(s, at.host, at.hostname, g.login); spec != nil {
+		spec.Targets, spec.MergeType = targets, merge
+		c.emit(s, policyapi.KindSecurityPolicy, route, settings, spec)
+	}
+	if spec := s.traffic; !reflect.ValueOf(spec).IsZero() || s.trafficSettings.BodyLimit != nil {
+		spec.Targets, spec.MergeType = targets, merge
+		c.emit(s, policyapi.KindBackendTrafficPolicy, route, s.trafficSettings, spec)
+	}
+}
+
+// httpsParent returns the listener that gets the TLS connections for a hostname.
+func (c *converter) httpsParent(at *site) object {
+	ref := func(cert *certificate, hostname string) object {
+		return object{"kind": "ListenerSet", "namespace": cert.source.Ingress.Namespace, "name": documentName(hostname)}
+	}
+	if at.certificate != nil {
+		return ref(at.certificate, at.hostname)
+	}
+	for rest := strings.TrimPrefix(at.hostname, "*."); rest != ""; {
+		_, rest, _ = strings.Cut(rest, ".")
+		if h := c.hosts["*."+rest]; h != nil && h.certificate != nil {
+			return ref(h.certificate, h.name)
+		}
+	}
+	return c.listenerRef(c.https)
+}
+
+func targetOf(kind, name, section string) policyapi.Targets {
+	return policyapi.Targets{TargetRefs: []policyapi.TargetRef{{Group: kinds.GatewayGroup, Kind: kind, Name: name, SectionName: section}}}
+}
+
+// documentName returns a stable name that starts with the first part, and differs if any part does.
+func documentName(parts ...string) string {
+	const readable = 200
+	start := strings.Replace(parts[0], "*", "wildcard", 1)
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(start[:min(len(start), readable)], ".-"), sum[:5])
+}
+
+// emit adds a document in the namespace of an Ingress, unless it exists. settings may be nil.
+func (c *converter) emit(s *source, kind, name string, settings, spec any) {
+	id := kind + "/" + s.Ingress.Namespace + "/" + name
+	if c.emitted[id] {
+		return
+	}
+	c.emitted[id] = true
+	notes := map[string]string{sourceAnnotation: s.Ingress.Name}
+	if text := toJSON(settings); settings != nil && text != "{}" {
+		notes[policyapi.AnnotationSettings] = text
+	}
+	metadata := object{"namespace": s.Ingress.Namespace, "name": name, "annotations": notes, "labels": object{convertedLabel: "true"}}
+	c.documents = append(c.documents, Document{newObject(kind, metadata, spec), s.Report})
+}
+
+func newObject(kind string, metadata object, spec any) object {
+	k, _ := kinds.Lookup(kind)
+	return object{"apiVersion": k.APIVersion(), "kind": kind, "metadata": metadata, "spec": spec}
+}
+
+func toJSON(plainData any) string {
+	text, _ := json.Marshal(plainData) // it has no value that JSON lacks
+	return string(text)
+}

@@ -1,0 +1,114 @@
+package ingress
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// settings apply to the whole Gateway.
+type settings struct {
+	// defaults are the annotations that every Ingress inherits.
+	defaults map[string]*value
+	// hsts is the value of Strict-Transport-Security, or empty.
+	hsts                       string
+	underscores, proxyProtocol bool
+	// trustedProxies may name the client in X-Forwarded-For.
+	trustedProxies []string
+	// trustsScheme means that X-Forwarded-Proto says whether the client uses HTTPS.
+	trustsScheme bool
+}
+
+// Classes of the keys of the ConfigMap.
+var (
+	// defaultKey matches the keys that are defaults for the annotation with the same name.
+	defaultKey = regexp.MustCompile(`^((white|allow|deny)list-source-range|(force-)?ssl-redirect|proxy-(body-size|(connect|read|send)-timeout)|` +
+		`upstream-hash-by|app-root|global-auth-.*)$`)
+	blockingKey = regexp.MustCompile(`^block-|-snippet$|^enable-(owasp-)?modsecurity|^(plugins|bind-address|no-auth-locations)$`)
+	tuningKey   = regexp.MustCompile(`^(allow-snippet-annotations|allow-cross-namespace-resources|annotations?-.*|strict-validate-path-type|` +
+		`(max-)?worker-.*|.*-hash-(max|bucket)-size|.*buffer.*|.*keep-?alive.*|error-log-level|lua-shared-dicts|reuse-port|server-tokens)$`)
+)
+
+// readSettings reads the ConfigMap and the Gateway's defaults, and returns the findings about them.
+func (c *converter) readSettings() Findings {
+	report := &Report{Ingress: &Ingress{}}
+	keys := &source{Report: report, values: map[string]*value{}, reported: map[Finding]bool{}}
+	c.defaults = map[string]*value{}
+	if c.ConfigMap != nil {
+		ignored := splitList(c.ConfigMap.Annotations[ignoreAnnotation])
+		for _, key := range slices.Sorted(maps.Keys(c.ConfigMap.Data)) {
+			switch v := (&value{text: strings.TrimSpace(c.ConfigMap.Data[key]), field: "data." + key}); {
+			case slices.Contains(ignored, key):
+				keys.add(Note, v.field, "This is dropped, because %s lists it.", ignoreAnnotation)
+			case v.text == "" && key != "no-auth-locations": // the same as no value
+			case defaultKey.MatchString(key):
+				c.defaults[strings.TrimPrefix(key, "global-")] = v
+			default:
+				keys.values[key] = v
+			}
+		}
+	}
+	c.readClientSettings(keys)
+	for _, key := range slices.Sorted(maps.Keys(keys.values)) {
+		switch v := keys.values[key]; {
+		case v.read:
+		case blockingKey.MatchString(key) && v.text != "false":
+			keys.report(Blocked, key, "This setting may control access, and is not converted. Replace it, and then remove it.")
+		case blockingKey.MatchString(key) || tuningKey.MatchString(key):
+			keys.report(Note, key, "Envoy does not need this setting.")
+		default:
+			keys.report(Partial, key, "This setting is not converted. Check whether you need a policy for it.")
+		}
+	}
+	for key, text := range c.Gateway.Annotations {
+		if name, ours := strings.CutPrefix(key, prefix); ours {
+			c.defaults[name] = &value{text: strings.TrimSpace(text), field: annotationAt(key)}
+		}
+	}
+	c.parse(&source{Report: report, values: c.defaults, reported: keys.reported})
+	return report.Findings
+}
+
+func (c *converter) readClientSettings(keys *source) {
+	if keys.flag("hsts", true) {
+		c.hsts = "max-age=" + strconv.Itoa(keys.number("hsts-max-age", 365*24*60*60))
+		if keys.flag("hsts-include-subdomains", true) {
+			c.hsts += "; includeSubDomains"
+		}
+		if keys.flag("hsts-preload", false) {
+			c.hsts += "; preload"
+		}
+	}
+	c.underscores, c.proxyProtocol = keys.flag("enable-underscores-in-headers", false), keys.flag("use-proxy-protocol", false)
+	forwarded, realIP := keys.flag("use-forwarded-headers", false), keys.flag("enable-real-ip", false)
+	if !c.proxyProtocol && !forwarded && !realIP {
+		return
+	}
+	trusted := keys.ranges("proxy-real-ip-cidr")
+	if trusted == nil {
+		trusted = []string{"0.0.0.0/0"}
+	}
+	if c.proxyProtocol {
+		if !slices.Contains(trusted, "0.0.0.0/0") {
+			keys.report(Blocked, "proxy-real-ip-cidr", "Envoy accepts a PROXY header from any address. "+
+				"Let only the load balancer reach the proxies, and then remove this.")
+		}
+		if forwarded {
+			keys.report(Partial, "use-forwarded-headers", "With the PROXY protocol, X-Forwarded-Proto and X-Forwarded-Host are not trusted. "+
+				"If the load balancer terminates TLS, redirects to HTTPS loop.")
+		}
+		return
+	}
+	c.trustedProxies, c.trustsScheme = trusted, forwarded
+	if header := keys.text("forwarded-for-header"); header != "" && !strings.EqualFold(header, "X-Forwarded-For") {
+		keys.report(Blocked, "forwarded-for-header", "Only X-Forwarded-For is converted. Let the load balancer set that header.")
+	}
+	cause := "enable-real-ip"
+	if forwarded {
+		cause = "use-forwarded-headers"
+	}
+	keys.report(Partial, cause, "Address rules see the client, but backends get X-Forwarded-For with all its entries, "+
+		"of which clients can forge the first. With use-forwarded-headers, only the load balancer sets X-Forwarded-Host and -Port.")
+}

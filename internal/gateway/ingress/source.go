@@ -1,0 +1,183 @@
+package ingress
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// source is an Ingress with its parsed annotations.
+type source struct {
+	*Report
+
+	// values has the annotations and the defaults, by name without the prefix.
+	values map[string]*value
+	// reported keeps a finding from being repeated for each path or host.
+	reported map[Finding]bool
+	blocked  bool
+	// closesHost is the field of a blocking finding that concerns the other paths of its hosts too.
+	closesHost string
+
+	useRegex, sslRedirect, forceSSLRedirect, wwwRedirect bool
+	rewriteTarget, forwardedPrefix, vhost                string
+	redirect, appRoot                                    object
+	aliases                                              []string
+	canary                                               *canary
+
+	addresses *policyapi.Authorization
+	passwords *passwords
+	authURL   *authURL
+	cors      *policyapi.CORS
+
+	backendTLS      bool
+	traffic         policyapi.BackendTrafficPolicySpec
+	trafficSettings policyapi.TrafficSettings
+
+	request, response policyapi.HeaderChanges
+	// denials are the locations of its server-snippet.
+	denials []location
+}
+
+// value is an annotation of ingress-nginx.
+type value struct {
+	text, field string
+	// inherited means that it is a default. Findings about it are reported once, with the settings.
+	inherited bool
+	read      bool
+}
+
+func annotationAt(key string) string { return "metadata.annotations." + key }
+
+func (c *converter) newSource(in *Ingress) *source {
+	s := &source{Report: &Report{Ingress: in}, values: map[string]*value{}, reported: map[Finding]bool{}}
+	ignored := splitList(in.Annotations[ignoreAnnotation])
+	for _, key := range slices.Sorted(maps.Keys(in.Annotations)) {
+		name, ours := strings.CutPrefix(key, prefix)
+		_, bare, _ := strings.Cut(key, "/")
+		switch {
+		case slices.Contains(ignored, bare) || slices.Contains(ignored, key):
+			s.add(Note, annotationAt(key), "This is dropped, because %s lists it.", ignoreAnnotation)
+		case ours:
+			s.values[name] = &value{text: strings.TrimSpace(in.Annotations[key]), field: annotationAt(key)}
+		default:
+			if a, reported := classifyForeign(key); reported {
+				s.add(a.effect, annotationAt(key), "%s", a.text)
+			}
+		}
+	}
+	s.inherit(c.defaults)
+	c.parse(s)
+	return s
+}
+
+// inherit adds the defaults that the Ingress does not override.
+func (s *source) inherit(defaults map[string]*value) {
+	// The settings of forward authentication belong together, and are never mixed.
+	global := s.flag("enable-global-auth", true) && s.text("auth-url") == ""
+	for name, v := range defaults {
+		switch {
+		case isForwardAuth(name) && defaults["auth-url"] != nil && !global:
+		case isAllowList(name) && (s.values["allowlist-source-range"] != nil || s.values["whitelist-source-range"] != nil):
+		case s.values[name] == nil || isForwardAuth(name) && global && defaults["auth-url"] != nil:
+			if own := s.values[name]; own != nil {
+				s.add(Note, own.field, "This has no effect, because the global authentication applies.")
+			}
+			s.values[name] = &value{text: v.text, field: annotationAt(prefix + name), inherited: true}
+		}
+	}
+}
+
+// parse reads all values. Each is applied, or gets a finding.
+func (c *converter) parse(s *source) {
+	if s.parseCanary(); s.canary == nil {
+		s.parseRouting()
+		c.parseAccess(s)
+		s.parseTraffic()
+		s.parseSnippets()
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.values)) {
+		v := s.values[name]
+		on, err := strconv.ParseBool(v.text)
+		switch a := classify(name); {
+		case v.read:
+		case s.canary != nil:
+			s.report(Note, name, "This has no effect on a canary; the annotations of the main Ingress apply.")
+		case a.effect == converted:
+			s.report(Note, name, "This has no effect without the annotation that turns its feature on.")
+		case a.effect != Note && (v.text == "" || v.text == "off" || err == nil && !on):
+			s.report(Note, name, "The feature is turned off, as it is in the documents.")
+		default:
+			s.report(a.effect, name, "%s", a.text)
+		}
+	}
+}
+
+func (s *source) id() string { return s.Ingress.Namespace + "/" + s.Ingress.Name }
+
+func (s *source) add(effect Effect, field, format string, args ...any) {
+	f := Finding{field, effect, fmt.Sprintf(format, args...)}
+	if !s.reported[f] {
+		s.Findings, s.reported[f] = append(s.Findings, f), true
+	}
+	s.blocked = s.blocked || effect == Blocked
+}
+
+// report adds a finding about an annotation that is set.
+func (s *source) report(effect Effect, name, format string, args ...any) {
+	v := s.values[name]
+	if effect == Blocked && slices.Contains(hostWide, name) {
+		s.closesHost = v.field
+	}
+	switch {
+	case !v.inherited:
+		s.add(effect, v.field, format, args...)
+	case effect == Blocked:
+		s.add(effect, v.field, "The Ingress inherits this default. "+format, args...)
+	}
+}
+
+// text returns an annotation, or "". The caller must apply it, or report why it cannot.
+func (s *source) text(name string) string {
+	v := s.values[name]
+	if v == nil {
+		return ""
+	}
+	v.read = true
+	return v.text
+}
+
+func (s *source) flag(name string, otherwise bool) bool {
+	on, err := strconv.ParseBool(s.text(name))
+	if err == nil {
+		return on
+	}
+	if s.values[name] != nil {
+		s.report(Note, name, "The value is neither true nor false, so the default applies, as in ingress-nginx.")
+	}
+	return otherwise
+}
+
+func (s *source) number(name string, otherwise int) int {
+	n, err := strconv.ParseUint(s.text(name), 10, 31)
+	if err == nil {
+		return int(n)
+	}
+	if s.values[name] != nil {
+		s.report(Note, name, "The value is not a whole number without a unit, so the default applies, as in ingress-nginx.")
+	}
+	return otherwise
+}
+
+// splitList returns the items between commas, without empty ones.
+func splitList(text string) (items []string) {
+	for item := range strings.SplitSeq(text, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}

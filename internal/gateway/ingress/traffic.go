@@ -1,0 +1,116 @@
+package ingress
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// nginxSize matches a size, whose units are powers of 1024.
+var nginxSize = regexp.MustCompile(`^0*(\d{1,12})([KMG]?)$`)
+
+// parseTraffic reads the annotations that become a BackendTrafficPolicy.
+func (s *source) parseTraffic() {
+	switch protocol := strings.ToUpper(s.text("backend-protocol")); protocol {
+	case "", "HTTP":
+	case "HTTPS":
+		s.backendTLS = true
+	case "GRPC", "GRPCS":
+		s.backendTLS, s.traffic.UseClientProtocol = protocol == "GRPCS", new(true)
+		s.report(Note, "backend-protocol", "The backend gets the client's HTTP version, which is HTTP/2 for gRPC.")
+	default:
+		s.report(Blocked, "backend-protocol", "Only HTTP, HTTPS, GRPC and GRPCS are supported.")
+	}
+	switch size := nginxSize.FindStringSubmatch(strings.ToUpper(s.text("proxy-body-size"))); {
+	case size == nil && s.values["proxy-body-size"] != nil:
+		s.report(Note, "proxy-body-size", "The value is not a size such as 8m, so bodies have no limit.")
+	case size == nil || size[1] == "0":
+	case size[2] == "":
+		s.trafficSettings.BodyLimit = new(policyapi.Quantity(size[1]))
+	default:
+		s.trafficSettings.BodyLimit = new(policyapi.Quantity(size[1] + size[2] + "i"))
+	}
+	s.parseTimeouts()
+	s.parseAffinity()
+	s.parseRateLimits()
+}
+
+func (s *source) parseTimeouts() {
+	var timeout policyapi.BackendTimeout
+	if n := s.number("proxy-connect-timeout", 0); n > 0 {
+		timeout.TCP = &policyapi.BackendTCPTimeout{ConnectTimeout: seconds(n)}
+	}
+	const nginxDefault = 60
+	if read, send := s.number("proxy-read-timeout", 0), s.number("proxy-send-timeout", 0); read > 0 || send > 0 {
+		timeout.HTTP = &policyapi.BackendHTTPTimeout{StreamIdleTimeout: seconds(max(cmp.Or(read, nginxDefault), cmp.Or(send, nginxDefault)))}
+	}
+	if timeout != (policyapi.BackendTimeout{}) {
+		s.traffic.Timeout = &timeout
+	}
+}
+
+// seconds returns a duration. The Gateway API allows five digits for each unit.
+func seconds(n int) policyapi.Duration {
+	const largest, hour = 99_999, 3600
+	if n <= largest {
+		return policyapi.Duration(fmt.Sprintf("%ds", n))
+	}
+	return policyapi.Duration(fmt.Sprintf("%dh%ds", min(n/hour, largest), n%hour))
+}
+
+func (s *source) parseAffinity() {
+	hash := &policyapi.ConsistentHash{Type: "SourceIP"}
+	switch {
+	case s.text("affinity") == "cookie":
+		hash.Type, hash.Cookie = "Cookie", &policyapi.HashCookie{
+			Name: cmp.Or(s.text("session-cookie-name"), "INGRESSCOOKIE"), Attributes: map[string]string{},
+			TTL: seconds(cmp.Or(s.number("session-cookie-max-age", 0), s.number("session-cookie-expires", 0))),
+		}
+		for attribute, name := range map[string]string{"SameSite": "session-cookie-samesite", "Domain": "session-cookie-domain"} {
+			if text := s.text(name); text != "" {
+				hash.Cookie.Attributes[attribute] = text
+			}
+		}
+		if s.flag("session-cookie-secure", false) || strings.EqualFold(hash.Cookie.Attributes["SameSite"], "None") {
+			hash.Cookie.Attributes["Secure"] = ""
+		}
+		s.report(Note, "affinity", "Sessions move to another endpoint once at the cutover, and some move when endpoints change.")
+	case s.text("affinity") != "":
+		s.report(Note, "affinity", "The only type is cookie, so this has no effect, as in ingress-nginx.")
+		fallthrough
+	default:
+		if key := s.text("upstream-hash-by"); key == "" {
+			return
+		} else if key != "$remote_addr" && key != "$binary_remote_addr" {
+			s.report(Partial, "upstream-hash-by", "Only $remote_addr and $binary_remote_addr are converted, so requests use round robin.")
+			return
+		}
+	}
+	s.traffic.LoadBalancer = &policyapi.LoadBalancer{Type: "ConsistentHash", ConsistentHash: hash}
+}
+
+func (s *source) parseRateLimits() {
+	var rules []policyapi.RateLimitRule
+	for _, limit := range []struct{ name, unit string }{{"limit-rps", "Second"}, {"limit-rpm", "Minute"}} {
+		n := s.number(limit.name, 0)
+		if n == 0 {
+			continue
+		}
+		if multiplier := s.number("limit-burst-multiplier", 5); multiplier != 1 {
+			s.report(Partial, limit.name, "A client can send a burst of %d requests, not %d times as many. Raise the limit if pages need more.", n, multiplier)
+		}
+		for _, all := range []string{"0.0.0.0/0", "::/0"} {
+			rules = append(rules, policyapi.RateLimitRule{
+				ClientSelectors: []policyapi.RateLimitSelector{{SourceCIDR: &policyapi.SourceCIDR{Type: "Distinct", Value: all}}},
+				Limit:           policyapi.Rate{Requests: uint32(n), Unit: limit.unit},
+			})
+		}
+	}
+	if rules != nil {
+		s.traffic.RateLimit = &policyapi.RateLimit{Local: &policyapi.LocalRateLimit{Rules: rules}}
+		s.trafficSettings.RateLimit.BeforeLogin = true // as in nginx, where it slows down password guessing
+	}
+}
