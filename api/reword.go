@@ -37,7 +37,7 @@ var rewordings = []rewording{
 	{
 		fsm.CodeFleetHasProxies,
 		"fleet %q has %d connected proxies; they would keep their configuration",
-		"fleet %s has %s connected proxies, which would keep their current configuration if it were deleted",
+		"fleet %s has connected proxies (%s), which would keep their current configuration if it were deleted",
 	},
 	{
 		fsm.CodeHasSource,

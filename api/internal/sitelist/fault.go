@@ -55,6 +55,9 @@ func (l *Live) backendFault(clusters []string) fault {
 		if service := l.emptyService(cluster); service != "" {
 			down, reason = down+1, "service "+service+" has no endpoints"
 		} else if h := l.Routes.Unhealthy[l.StatName(name, cluster.GetBody())]; h != nil {
+			if h.Total == 1 {
+				reason = cmp.Or(reason, "the only endpoint of "+backendName(name)+" is unhealthy")
+			}
 			reason = cmp.Or(reason, fmt.Sprintf("%d of %d endpoints of %s are unhealthy", h.Total-h.Healthy, h.Total, backendName(name)))
 			if 2*int(h.ProxiesWithNone) > l.Routes.Reporting {
 				down++

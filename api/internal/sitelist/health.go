@@ -229,10 +229,14 @@ func (l *Live) partial(site *explain.Site, hasGap bool, gap string) string {
 	}
 	const unseen = "slow responses, gRPC errors and refusals by filters are not counted"
 	add(l.Missing > 0, "the proxies of missing nodes are not counted")
-	add(l.Routes.Reporting < l.Connected, "%d of %d proxies send metrics", l.Routes.Reporting, l.Connected)
+	reporting := fmt.Sprintf("%d of %d proxies send metrics", l.Routes.Reporting, l.Connected)
+	rejecting := fmt.Sprintf("%d of %d proxies rejected their", l.Rejecting, l.Connected)
+	if l.Connected == 1 {
+		reporting, rejecting = "the only proxy sends no metrics", "the only proxy rejected its"
+	}
+	add(l.Routes.Reporting < l.Connected, "%s", reporting)
 	add(l.Restart != "", "%s", l.Restart)
-	add(l.Rejecting > 0, `%d of %d proxies rejected their configuration, and may refuse connections; see "ecpctl proxies --fleet %s"`,
-		l.Rejecting, l.Connected, l.Fleet)
+	add(l.Rejecting > 0, `%s configuration, and may refuse connections; see "ecpctl proxies --fleet %s"`, rejecting, l.Fleet)
 	add(l.RollingOut && l.Paused, `the rollout is paused, so proxies may not serve the routes shown; see "ecpctl rollout status --fleet %s"`, l.Fleet)
 	add(l.RollingOut && !l.Paused, "a rollout is in progress, and only the routes of the newest revision are counted")
 	add(l.Routes.Truncated, truncated)

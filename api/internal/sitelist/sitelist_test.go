@@ -49,7 +49,7 @@ func TestHealth(t *testing.T) {
 		{name: "no log", ok: 1, change: func(_ *Live, s *explain.Site) { s.Logged = false }, health: "healthy", text: "--enable requests", requests: 1},
 		{name: "silent proxy", ok: 1, change: func(l *Live, _ *explain.Site) { l.Connected = 2 }, health: "healthy", text: "1 of 2 proxies send", requests: 1},
 		{name: "rollout", change: func(l *Live, _ *explain.Site) { l.RollingOut = true }, health: "idle", text: "rollout"},
-		{name: "rejected", change: func(l *Live, _ *explain.Site) { l.Rejecting = 1 }, health: "idle", text: "1 of 1 proxies rejected"},
+		{name: "rejected", change: func(l *Live, _ *explain.Site) { l.Rejecting = 1 }, health: "idle", text: "the only proxy rejected its configuration"},
 		{name: "restart", change: func(l *Live, _ *explain.Site) { l.Restart = "restarted" }, health: "idle", text: "restarted"},
 		{name: "sampled", ok: 1, change: func(l *Live, _ *explain.Site) { l.Log.Connected = 3 }, health: "healthy", text: "covers 1 of 3", requests: 1},
 	} {
