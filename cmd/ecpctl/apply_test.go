@@ -352,8 +352,8 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 	for _, args := range [][]string{{"apply", "--dry-run"}, {"diff"}} {
 		r := ecpctl(t, s.url, in, append(args, "-f", "-", "--fleet", "edge")...).exits(cli.ExitDone)
 		r.prints("endpoints web would be put\n", "fleet edge: 2 changes to revision 12, for 1 connected proxy\n"+
-			"updated cluster web\n  @@ -1 +1 @@\n  -connect_timeout: 1s\n  +connect_timeout: 2s\n   name: web\n"+
-			"removed route old\n  @@ -1 +1 @@\n  -name: old\n")
+			"updated cluster web\n  @@ -1,2 +1,2 @@\n  -connect_timeout: 1s\n  +connect_timeout: 2s\n   name: web\n"+
+			"removed route old\n  @@ -1 +0,0 @@\n  -name: old\n")
 		r.prints("a.test  /api  41 req/s  login removed\nb.test  /     idle      no longer served\n" +
 			"c.test  /     -         timeout added\nand 2 more rules\n")
 		r.complains("warning: stdin:2: name: odd")

@@ -1,6 +1,9 @@
 package change
 
-import "fmt"
+import (
+	"fmt"
+	"strconv"
+)
 
 const (
 	// contextLines is how many unchanged lines are shown around a difference.
@@ -30,22 +33,44 @@ func unified(before, after []string) []string {
 		}
 	}
 	var out []string
-	a, b := 1, 1 // line numbers
+	var a, b hunkRange
+	header := 0
 	for i, e := range edits {
-		if near[i] {
-			if i == 0 || !near[i-1] {
-				out = append(out, fmt.Sprintf("@@ -%d +%d @@", a, b))
+		if i == 0 || !near[i-1] {
+			a, b = hunkRange{skipped: a.skipped + a.lines}, hunkRange{skipped: b.skipped + b.lines}
+			header = len(out)
+			if near[i] {
+				out = append(out, "")
 			}
-			out = append(out, string(e.op)+e.text)
 		}
 		if e.op != '+' {
-			a++
+			a.lines++
 		}
 		if e.op != '-' {
-			b++
+			b.lines++
+		}
+		if near[i] {
+			out = append(out, string(e.op)+e.text)
+			if i+1 == len(edits) || !near[i+1] {
+				out[header] = fmt.Sprintf("@@ -%s +%s @@", a, b)
+			}
 		}
 	}
 	return out
+}
+
+// hunkRange is the part of one text that a hunk covers.
+type hunkRange struct{ skipped, lines int }
+
+// String returns the range as diff -u does. An empty range names the line before it.
+func (r hunkRange) String() string {
+	switch r.lines {
+	case 0:
+		return fmt.Sprintf("%d,0", r.skipped)
+	case 1:
+		return strconv.Itoa(r.skipped + 1)
+	}
+	return fmt.Sprintf("%d,%d", r.skipped+1, r.lines)
 }
 
 // compare returns a shortest list of edits from one text to the other.

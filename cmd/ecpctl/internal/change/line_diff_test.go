@@ -84,11 +84,28 @@ func TestUnifiedShowsOnlyWhatIsNear(t *testing.T) {
 	a := strings.Split("1 2 3 4 5 6 7 8 9 10 11 12", " ")
 	b := slices.Clone(a)
 	b[1], b[10] = "two", "eleven"
-	want := "@@ -1 +1 @@/ 1/-2/+two/ 3/ 4/ 5/@@ -8 +8 @@/ 8/ 9/ 10/-11/+eleven/ 12"
+	want := "@@ -1,5 +1,5 @@/ 1/-2/+two/ 3/ 4/ 5/@@ -8,5 +8,5 @@/ 8/ 9/ 10/-11/+eleven/ 12"
 	if got := strings.Join(unified(a, b), "/"); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if got := unified(a, a); got != nil {
 		t.Errorf("no difference became %q", got)
+	}
+}
+
+// TestHunkHeaders expects what diff -u prints.
+func TestHunkHeaders(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ before, after, want string }{
+		{"a b c", "", "@@ -1,3 +0,0 @@"},
+		{"", "a b", "@@ -0,0 +1,2 @@"},
+		{"a", "b", "@@ -1 +1 @@"},
+		{"1 2 3 4 5", "1 2 3 4 5 6", "@@ -3,3 +3,4 @@"},
+		{"x 1 2 3 4 5 6 7 8", "1 2 3 4 5 6 7 8 y", "@@ -1,4 +1,3 @@@@ -7,3 +6,4 @@"},
+	} {
+		lines := unified(strings.Fields(c.before), strings.Fields(c.after))
+		if got := strings.Join(slices.DeleteFunc(lines, func(l string) bool { return l[0] != '@' }), ""); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
 	}
 }
