@@ -39,6 +39,6 @@ func TestListHidesNoObject(t *testing.T) {
 	source.Name = "list"
 	s.on("GET /tenants/default/sources", http.StatusOK, cli.AsList([]wire.Source{source}))
 	s.on("GET /tenants/default/sources/list", http.StatusOK, source)
-	ecpctl(t, s.url, "", "sources", "list").exits(cli.ExitDone).complains("ecpctl sources -- list")
+	ecpctl(t, s.url, "", "sources", "list").exits(cli.ExitDone).complains("ecpctl sources get list")
 	ecpctl(t, s.url, "", "sources", "--", "list").exits(cli.ExitDone).prints("Source:")
 }

@@ -37,7 +37,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {
 			t.Errorf("%s has the short text %q", cmd.CommandPath(), cmd.Short)
 		}
-		if !strings.Contains(cmd.Example, cmd.CommandPath()) && !strings.Contains(cmd.Example, cmd.Name()) {
+		if cmd.Annotations[cli.SameAs] == "" && !strings.Contains(cmd.Example, cmd.CommandPath()) && !strings.Contains(cmd.Example, cmd.Name()) {
 			t.Errorf("%s has no example of itself", cmd.CommandPath())
 		}
 		if cmd.RunE == nil {
@@ -124,8 +124,8 @@ func TestMisuseExitsWithTwo(t *testing.T) {
 	tests := map[string]string{
 		"":                                                "ecpctl requires a subcommand: agents, apply, archive, audit, backup, bindings, bootstrap",
 		"frobnicate":                                      `unknown command "frobnicate"`,
-		"get":                                             "ecpctl get requires a subcommand: documents, fleets, resources",
-		"get things -x":                                   `unknown command "things": ecpctl get requires a subcommand: documents, fleets, resources`,
+		"get":                                             "ecpctl get requires a subcommand: agents, bindings, certificates",
+		"get things -x":                                   `unknown command "things": ecpctl get requires a subcommand: agents, bindings`,
 		"apply":                                           "-f is required",
 		"apply --frob":                                    "unknown flag: --frob",
 		"apply -f - --wait 30s":                           "use --wait=30s",
@@ -134,7 +134,7 @@ func TestMisuseExitsWithTwo(t *testing.T) {
 		"apply -f - --wait=-1s":                           "must not be negative",
 		"apply -f - --wait=soon":                          `"verdict", "healthy" or a duration such as 30s`,
 		"get fleets -o xml":                               "--output must be table, json or yaml",
-		"get fleets a b":                                  "accepts at most 1 arg",
+		"get fleets a b":                                  `takes at most 1 argument; got "a b"`,
 		"get revisions --fleet e x":                       `"x" is not a revision`,
 		"--timeout 0s get fleets":                         "--timeout must be positive",
 		"--server ftp://x get fleets":                     "the scheme must be http or https",
@@ -159,7 +159,7 @@ func TestMisuseExitsWithTwo(t *testing.T) {
 		"create tenant a --label x":                       "must have the form NAME=VALUE",
 		"delete resource cluster x":                       "--fleet is required",
 		"bootstrap p":                                     "--fleet is required",
-		"bootstrap --fleet edge":                          "accepts 1 arg(s), received 0\nUsage: ecpctl bootstrap PROXY --fleet FLEET",
+		"bootstrap --fleet edge":                          "too few arguments for ecpctl bootstrap\nUsage: ecpctl bootstrap PROXY --fleet FLEET",
 		"bootstrap p --fleet f --xds h":                   "xDS address",
 		"bootstrap p --fleet f --metrics-interval 1ms":    "--metrics-interval",
 		"bootstrap p --fleet f --grpc --xds h":            "xDS address",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -24,7 +25,7 @@ func TestReference(t *testing.T) {
 // describe writes a section for each command below one.
 func describe(out *strings.Builder, parent *cobra.Command) {
 	for _, c := range parent.Commands() {
-		if c.Hidden {
+		if c.Hidden || c.Annotations[cli.SameAs] != "" {
 			continue
 		}
 		text := c.Long

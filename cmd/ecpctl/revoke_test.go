@@ -78,6 +78,6 @@ func TestRevokeWhatBootstrapWrites(t *testing.T) {
 	out := filepath.Join(dir, "edge-7")
 	ecpctl(t, s, "", "bootstrap", "edge-7", "--fleet", "edge", "--pki", dir, "--out", out).exits(cli.ExitDone)
 	ecpctl(t, s, "", "certs", "revoke", filepath.Join(out, "certificate.yaml"), "-m", "stolen").exits(cli.ExitDone).prints("is revoked")
-	ecpctl(t, s, "", "certs", "list").exits(cli.ExitDone).prints("stolen").complains("certs expiries")
+	ecpctl(t, s, "", "certs", "list").exits(cli.ExitDone).prints("stolen").complains("certificates revoked", "certificates list", "certificates expiries")
 	ecpctl(t, s, "", "certs", "revoke", filepath.Join(out, "authority.yaml")).exits(cli.ExitUsage).complains("contains no certificate")
 }

@@ -77,7 +77,7 @@ func TestRollout(t *testing.T) {
 	ecpctl(t, s, "", "rollout", "undo", "--fleet", "edge").exits(cli.ExitFailed).complains("no stable revision before")
 
 	ecpctl(t, s, slower("2s"), "apply", "-f", "-", "--fleet", "edge", "--strategy", "canary", "--dry-run").exits(cli.ExitDone).
-		prints("for 4 connected proxies", "  steps: 1, 2, 4 proxies, ")
+		prints("for 4 connected proxies", "  steps: 1, 2, 4 proxies; ", " bytes per proxy")
 	ecpctl(t, s, slower("2s"), "apply", "-f", "-", "--fleet", "edge", "--strategy", "canary").exits(cli.ExitDone)
 	ecpctl(t, s, "", "rollout", "status", "--fleet", "edge").exits(cli.ExitDone).prints("fleet edge: revision 1 to 2, canary, Progressing", "1*")
 	ecpctl(t, s, "", "rollout", "pause", "--fleet", "edge").exits(cli.ExitDone).prints("the rollout has paused")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/admin"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/auth"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
@@ -16,37 +17,53 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/site"
 )
 
+const rootHelp = `ecpctl configures fleets of Envoy proxies through an envoy-control-plane cluster and shows which
+proxies have accepted the configuration.
+
+Most commands have the form ecpctl NOUN list|get|delete [NAME]. A noun may be singular or plural.
+
+Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out, the rollout
+paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --exit-code found a difference.`
+
+const rootExamples = `  ecpctl sites list
+  ecpctl apply -f edge/ --fleet edge --wait
+  ecpctl proxies list --fleet edge
+  ecpctl --server http://cp-0:8080,http://cp-1:8080,http://cp-2:8080 cluster`
+
 // rootCommand returns all commands, under their headings in the help.
 func rootCommand(env *cli.Env) *cobra.Command {
 	root := &cobra.Command{
-		Use:   "ecpctl",
-		Short: "Operate fleets of Envoy proxies through an envoy-control-plane cluster",
-		Long: `ecpctl configures fleets of Envoy proxies through an envoy-control-plane cluster and shows which
-proxies have accepted the configuration.
-
-Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out, the rollout
-paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --exit-code found a difference.`,
-		Example: `  ecpctl apply -f edge/ --fleet edge --wait
-  ecpctl proxies --fleet edge
-  ecpctl --server http://cp-0:8080,http://cp-1:8080,http://cp-2:8080 cluster`,
+		Use:               "ecpctl",
+		Short:             "Operate fleets of Envoy proxies through an envoy-control-plane cluster",
+		Long:              rootHelp,
+		Example:           rootExamples,
+		Version:           build.Version(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
 	env.AddGlobalFlags(root)
+	root.Flags().Bool("version", false, "show the version of ecpctl") // cobra's own flag would also take -v
 	root.SetHelpCommandGroupID(otherCommands)
 	cli.Group(root, slices.Concat(
-		section(root, "Configuration Commands:",
+		section(root, "Site Commands:",
 			site.ExposeCommand(env),
+			site.SitesCommand(env),
+			site.LogsCommand(env),
+			proxy.ExplainCommand(env),
+			proxy.TopCommand(env),
+		),
+		section(root, "Configuration Commands:",
 			change.ApplyCommand(env),
 			fleet.ImportCommand(env),
 			change.DiffCommand(env),
-			fleet.GetCommand(env),
-			fleet.CreateCommand(env),
-			fleet.DeleteCommand(env),
+			fleet.FleetsCommand(env),
+			fleet.DocumentsCommand(env),
+			fleet.ResourcesCommand(env),
 		),
 		section(root, "Rollout Commands:",
 			fleet.RolloutCommand(env),
+			fleet.RevisionsCommand(env),
 			fleet.RollbackCommand(env),
 			fleet.RetranslateCommand(env),
 		),
@@ -56,10 +73,6 @@ paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --ex
 			proxy.UpgradesCommand(env),
 			proxy.BootstrapCommand(env),
 			proxy.ProxiesCommand(env),
-			site.SitesCommand(env),
-			proxy.TopCommand(env),
-			site.LogsCommand(env),
-			proxy.ExplainCommand(env),
 		),
 		section(root, "Service Discovery Commands:",
 			service.EndpointsCommand(env),
@@ -68,7 +81,7 @@ paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --ex
 		section(root, "Secret and Certificate Commands:",
 			secret.SecretsCommand(env),
 			secret.IssuersCommand(env),
-			secret.CertificatesCommand(env),
+			secret.CertificatesCommand(env, auth.CertificateCommands(env)...),
 		),
 		section(root, "History and Reporting Commands:",
 			admin.EventsCommand(env),
@@ -82,7 +95,7 @@ paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --ex
 			auth.WhoamiCommand(env),
 			auth.TokenCommand(env),
 			auth.BindingsCommand(env),
-			auth.CertsCommand(env),
+			fleet.TenantsCommand(env),
 		),
 		section(root, "Cluster Management Commands:",
 			admin.ClusterCommand(env),
@@ -90,14 +103,38 @@ paused or a site stays broken, 4 rejected by a proxy or rolled back, 5 diff --ex
 			admin.BackupCommand(env),
 			admin.RestoreCommand(env),
 		),
-		section(root, otherCommands,
-			auth.ContextCommand(env),
-			completionCommand(env),
-			versionCommand(env),
-		),
+		section(root, "Shortcut Commands:", verbFirstCommands()...),
+		section(root, otherCommands, auth.ContextCommand(env), completionCommand(env), versionCommand(env)),
 	)...)
-	root.AddCommand(fleet.GetShortcuts(env)...)
+	root.AddCommand(auth.CertsCommand(env))
+	cli.CompleteGrammar(root)
 	return root
+}
+
+// verbFirstCommands returns the groups that cli.CompleteGrammar fills with the nouns.
+func verbFirstCommands() []*cobra.Command {
+	return []*cobra.Command{
+		cli.Group(&cobra.Command{
+			Use:     "get",
+			Aliases: []string{"list", "describe"},
+			Short:   "List or show objects: get NOUN [NAME] is the same as NOUN list, or NOUN get NAME",
+			Example: `  ecpctl get fleets
+  ecpctl get resources --fleet edge --type cluster`,
+		}),
+		cli.Group(&cobra.Command{
+			Use:     "create",
+			Short:   "Create an object: create NOUN is the same as NOUN create",
+			Long:    `create NOUN is the same as NOUN create. To create objects from files, use "ecpctl apply".`,
+			Example: `  ecpctl --tenant acme create fleet edge --label team=web`,
+		}),
+		cli.Group(&cobra.Command{
+			Use:   "delete",
+			Short: "Delete an object: delete NOUN is the same as NOUN delete",
+			Long: `delete NOUN is the same as NOUN delete. To delete whatever your files no longer contain, use
+"ecpctl apply" with --prune.`,
+			Example: `  ecpctl delete document --fleet store HTTPRoute/shop/cart`,
+		}),
+	}
 }
 
 const otherCommands = "Other Commands:"

@@ -60,7 +60,7 @@ func TestCertificateListsPointToExpiries(t *testing.T) {
 	t.Parallel()
 	x := expiringSite(t)
 	for _, line := range []string{"certs list", "certificates list"} {
-		x.run(line).exits(cli.ExitDone).complains("warning: secret shop-tls", "ecpctl certs expiries")
+		x.run(line).exits(cli.ExitDone).complains("warning: secret shop-tls", "ecpctl certificates expiries")
 		if r := x.run(line + " -o json").exits(cli.ExitDone); r.stderr != "" {
 			t.Errorf("%s: %s", line, r.stderr)
 		}

@@ -132,7 +132,7 @@ var exceptions = []struct {
 	},
 	{is: regexp.MustCompile(`cluster drain`), after: "ecpctl cluster undrain node-2"},
 	{
-		is:     regexp.MustCompile(`certs revoke --proxy edge-7`), // an Envoy that an earlier command ran
+		is:     regexp.MustCompile(`cert(ificate)?s revoke --proxy edge-7`), // an Envoy that an earlier command ran
 		before: "until ecpctl history --kind proxy_disconnected --limit 0 | grep 'proxy edge-7'; do sleep 0.1; done",
 	},
 	{is: regexp.MustCompile(`endpoints delete api`), before: "ecpctl endpoints put api 10.0.0.1:80"},
@@ -158,11 +158,22 @@ var exceptions = []struct {
 	},
 	// An earlier restore has removed the secrets and the sources.
 	{is: regexp.MustCompile(`sources apply`), before: "bash secrets.sh"},
-	{is: regexp.MustCompile(`sources (consul-eu|release|delete)`), before: "bash secrets.sh; ecpctl sources apply -f sources/"},
+	{is: regexp.MustCompile(`sources (consul-eu|get|release|delete)`), before: "bash secrets.sh; ecpctl sources apply -f sources/"},
 	{is: regexp.MustCompile(`endpoints delete payments`), before: "ecpctl endpoints put payments 10.0.0.9:8080 --instead"},
 	{is: regexp.MustCompile(`certificates put all`), elsewhere: "it needs a DNS server, see TestIssuedWildcard"},
+	{
+		is:     regexp.MustCompile(`issuers get letsencrypt|certificates get shop`),
+		before: "ecpctl issuers put letsencrypt --accept-terms --directory-ca root.pem",
+	},
+	{is: regexp.MustCompile(`certificates get shop`), before: "ecpctl certificates put shop --names shop.example.com --issuer letsencrypt"},
+	{is: regexp.MustCompile(`bindings get web-team`), before: "ecpctl bindings put web-team --group web --role viewer --tenant default"},
+	{is: regexp.MustCompile(`token get ci`), before: "JWT_SECRET= ecpctl token create --subject ci --role viewer"},
+	{
+		is:     regexp.MustCompile(`sites (get|delete) app.localhost`),
+		before: "ecpctl expose app.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
+	},
 	{is: regexp.MustCompile(`issuers delete trial`), before: "ecpctl issuers put trial --accept-terms"},
-	{is: regexp.MustCompile(`delete tenant acme`), before: "ecpctl --tenant acme delete fleet edge"},
+	{is: regexp.MustCompile(`delete tenant acme|tenants delete acme`), before: "ecpctl --tenant acme delete fleet edge"},
 	{
 		is:     regexp.MustCompile(`--fleet store\b`),
 		before: "ln -sfn internal/test/e2e/testdata/k8s k8s; ecpctl apply -R -f k8s/ --fleet store --gateway infra/public",
@@ -174,9 +185,9 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`agents (un)?drain `), elsewhere: "it needs a running agent, see TestMaintenanceBehindLoadBalancer"},
 	{is: regexp.MustCompile(`upgrades start .*--to `), elsewhere: "it needs machines with a second Envoy, see the upgrade tests"},
 	{is: regexp.MustCompile(`upgrades (cancel|revert) --fleet|upgrades status .*--wait`), code: 1}, // no_upgrade
-	{is: regexp.MustCompile(`join-tokens revoke edge`), before: "ecpctl join-tokens create edge --fleet edge"},
-	{is: regexp.MustCompile(`context (use|delete) local`), before: "ecpctl context set local --server http://127.0.0.1:8080"},
-	{is: regexp.MustCompile(`delete fleet staging`), before: "ecpctl create fleet staging"},
+	{is: regexp.MustCompile(`join-tokens (get|revoke) edge`), before: "ecpctl join-tokens create edge --fleet edge"},
+	{is: regexp.MustCompile(`context (use|get|delete) local`), before: "ecpctl context set local --server http://127.0.0.1:8080"},
+	{is: regexp.MustCompile(`delete fleet staging|fleets delete staging`), before: "ecpctl create fleet staging"},
 }
 
 // deletes matches the commands to run last.

@@ -20,7 +20,7 @@ func ArchiveCommand(env *cli.Env) *cobra.Command {
 		Example: `  ecpctl archive status`,
 	}, &cobra.Command{
 		Use:     "status",
-		Aliases: []string{cli.ListWord},
+		Aliases: []string{"list"},
 		Short:   "Show the archive's backlog, partitions and alarms",
 		Long: `Show the number of archived events, the outbox (events queued for Postgres) and its limits, the
 monthly partitions with estimated row counts, the next partitions to be created and dropped, and any
@@ -39,7 +39,8 @@ func archiveStatus(t *cli.Table, is *wire.Archive) {
 	for _, alarm := range is.Alarms {
 		t.Line("ALARM: %s", cli.Clean(alarm))
 	}
-	t.Line("archive %s, %d of %d events, the oldest that waits is %s old", cli.Clean(is.State), is.ArchivedSeq, is.LastSeq, seconds(is.LagSeconds))
+	t.Line("archive %s, %d of %s, the oldest that waits is %s old", cli.Clean(is.State), is.ArchivedSeq,
+		cli.Plural(is.LastSeq, "event"), seconds(is.LagSeconds))
 	o := is.Outbox
 	t.Line("outbox %d of %d bytes, of proxies %d of %d; at the bound: %s; stored events stay for %s, the oldest is %d",
 		o.Bytes, o.MaxBytes, o.ProxyBytes, o.MaxProxyBytes, cli.Clean(o.Overflow), seconds(o.ReplayWindowSeconds), o.FirstSeq)
@@ -59,7 +60,7 @@ func archiveStatus(t *cli.Table, is *wire.Archive) {
 	if c := db.Cursor; c != nil {
 		t.Line("cursor %d, by %s in term %d, %s", c.Seq, cli.Clean(c.Node), c.Term, cli.FormatTime(c.UpdatedAt))
 	}
-	t.Line("%d events are missing, in %d gaps; %d are set aside", db.GapEvents, db.Gaps, db.Quarantined)
+	t.Line("%s missing, in %s; %d set aside", cli.Plural(db.GapEvents, "event"), cli.Plural(db.Gaps, "gap"), db.Quarantined)
 	if db.ReportsAsOf != nil {
 		t.Line("reports as of %s", cli.FormatTime(*db.ReportsAsOf))
 	}

@@ -25,7 +25,7 @@ func AuditCommand(env *cli.Env) *cobra.Command {
 --tenant. This requires the Postgres archive and the admin role.`,
 		Example: `  ecpctl audit --since 24h
   ecpctl --tenant acme audit --refused --limit 0 -o json`,
-		Args: cli.NoArgumentsButList,
+		Args: cli.NoArguments,
 	}
 	flags := cmd.Flags()
 	cli.AddFleetFlag(cmd, &q.Fleet, "show only entries for this fleet")
@@ -47,7 +47,7 @@ func AuditCommand(env *cli.Env) *cobra.Command {
 		}
 		return showAudit(cmd.Context(), env, c, q)
 	})
-	return cmd
+	return cli.WithList(cmd)
 }
 
 // showAudit prints as many entries as --limit.

@@ -53,7 +53,7 @@ func newest[T any](
 // noteOlder says that a list has left out older entries, which are behind next.
 func noteOlder(env *cli.Env, shown int, next string) {
 	if next != "" {
-		env.Note("showing the newest %d entries; use --limit 0 to show all", shown)
+		env.Note("showing the newest %s; use --limit 0 to show all", cli.Plural(shown, "entry"))
 	}
 }
 

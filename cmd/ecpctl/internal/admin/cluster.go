@@ -21,8 +21,10 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
 		return showCluster(cmd.Context(), env, c)
 	})
 	cmd := &cobra.Command{
-		Use:   "cluster",
-		Short: "Show and manage the control plane's nodes",
+		Use:        "cluster",
+		Aliases:    []string{"nodes", "node"},
+		SuggestFor: []string{"cluster-info"},
+		Short:      "Show and manage the control plane's nodes",
 		Example: `  ecpctl cluster
   ecpctl cluster transfer cp-1
   ecpctl cluster drain cp-2 --wait
@@ -33,13 +35,15 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
 	}
 	cmd.AddCommand(
 		&cobra.Command{
-			Use:   "list",
-			Short: "Show the status of the nodes and the archive",
+			Use:     "list",
+			Aliases: []string{"status"},
+			Short:   "Show the status of the nodes and the archive",
 			Example: `  ecpctl cluster list
   ecpctl cluster list -o json`,
 			Args: cli.NoArguments,
 			RunE: show,
 		},
+		clusterGet(env),
 		clusterTransfer(env),
 		clusterRemove(env),
 		clusterDrain(env),
@@ -72,24 +76,45 @@ func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 			t.Line("%s", readOnly(*cl.ReadOnly))
 		}
 		t.Line("")
-		t.Row("NODE", "ROLE", "LEADER", "HEALTH", "APPLIED", "STREAMS", "ADDRESS", "ZONE", "BUILD", "SUPPORTS", "EXPIRES")
-		for _, n := range cl.Nodes {
-			t.Row(n.ID, n.Role, leaderMark(n.Leader), nodeHealth(n), n.Applied, n.Streams, n.Address, n.Zone, n.Build, n.SupportedLevel, n.CertificateExpiry)
-		}
-		for _, n := range cl.Nodes {
-			if n.Warning != "" {
-				t.Line("warning: %s: %s", n.ID, cli.Clean(n.Warning))
-			}
-		}
+		nodeRows(t, cl.Nodes...)
 	})
+}
+
+func nodeRows(t *cli.Table, nodes ...wire.Node) {
+	t.Row("NODE", "ROLE", "LEADER", "HEALTH", "APPLIED", "STREAMS", "ADDRESS", "ZONE", "BUILD", "SUPPORTS", "EXPIRES")
+	for _, n := range nodes {
+		t.Row(n.ID, n.Role, leaderMark(n.Leader), nodeHealth(n), n.Applied, n.Streams, n.Address, n.Zone, n.Build, n.SupportedLevel, n.CertificateExpiry)
+	}
+	for _, n := range nodes {
+		if n.Warning != "" {
+			t.Line("warning: %s: %s", n.ID, cli.Clean(n.Warning))
+		}
+	}
+}
+
+func clusterGet(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:               "get NODE",
+		Short:             "Show the status of a node",
+		Example:           `  ecpctl cluster get cp-1`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(nodeIDs)),
+		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			cl, err := c.Cluster(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return cli.ShowNamed(env, "control plane node", args, cl.Nodes, nil, func(n wire.Node) string { return n.ID }, nodeRows)
+		}),
+	}
 }
 
 func archiveLine(s wire.ArchiveStatus) string {
 	if s.State == wire.ArchiveOff {
 		return s.State
 	}
-	return fmt.Sprintf("%s, %d of %d events, %d bytes waiting%s",
-		cli.Clean(s.State), s.ArchivedSeq, s.LastSeq, s.OutboxBytes, cli.Prefixed(": ", s.Reason))
+	return fmt.Sprintf("%s, %d of %s, %d bytes waiting%s",
+		cli.Clean(s.State), s.ArchivedSeq, cli.Plural(s.LastSeq, "event"), s.OutboxBytes, cli.Prefixed(": ", s.Reason))
 }
 
 func backupLine(s wire.BackupStatus) string {
@@ -143,8 +168,9 @@ func clusterTransfer(env *cli.Env) *cobra.Command {
 func clusterRemove(env *cli.Env) *cobra.Command {
 	dry := false
 	cmd := &cobra.Command{
-		Use:   "remove NODE",
-		Short: "Permanently remove a control plane node from the cluster",
+		Use:     "remove NODE",
+		Aliases: []string{"delete"},
+		Short:   "Permanently remove a control plane node from the cluster",
 		Long: `Permanently remove a node from the cluster. Before you scale a cluster down, remove the nodes one at
 a time. The request is rejected if the remaining voters would not have a quorum. The removed node
 reports not ready and hands its xDS streams over to the other nodes. It cannot rejoin, even after a
@@ -184,10 +210,11 @@ configuration but stop receiving updates.`,
 
 func clusterDrain(env *cli.Env) *cobra.Command {
 	var within time.Duration
-	var wait bool
+	var wait cli.Wait
 	cmd := &cobra.Command{
-		Use:   "drain NODE",
-		Short: "Move a control plane node's xDS streams to the other nodes",
+		Use:        "drain NODE",
+		SuggestFor: []string{"cordon"},
+		Short:      "Move a control plane node's xDS streams to the other nodes",
 		Long: `Make a node reject new xDS streams and move its existing streams to the other nodes at an even rate.
 The node reports not ready but still serves API requests. If it is the leader, another node takes
 over. The node keeps draining until it restarts or you run "ecpctl cluster undrain".`,
@@ -197,7 +224,7 @@ over. The node keeps draining until it restarts or you run "ecpctl cluster undra
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(nodeIDs)),
 	}
 	cmd.Flags().DurationVar(&within, "within", 0, "period over which to close the streams (default: the node's --drain-time)")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node has no streams")
+	wait.AddBoolean(cmd, "the node has no streams")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if within < 0 {
 			return cli.Misuse("--within must not be negative")
@@ -211,13 +238,13 @@ over. The node keeps draining until it restarts or you run "ecpctl cluster undra
 		if err != nil {
 			return fmt.Errorf("drain node %s: %w", args[0], err)
 		}
-		if wait {
-			if err := awaitNoStreams(cmd.Context(), c, args[0]); err != nil {
+		if wait.On {
+			if err := awaitNoStreams(cmd.Context(), c, args[0], wait.Limit); err != nil {
 				return err
 			}
 		}
 		return env.Show(done, func(t *cli.Table) {
-			if wait {
+			if wait.On {
 				t.Line("node %s has no streams", cli.Clean(done.Node))
 			} else {
 				t.Line("node %s is draining", cli.Clean(done.Node))
@@ -227,17 +254,18 @@ over. The node keeps draining until it restarts or you run "ecpctl cluster undra
 	return cmd
 }
 
-// awaitNoStreams waits until a node has no streams.
-func awaitNoStreams(ctx context.Context, c *client.Client, node string) error {
-	for {
+// awaitNoStreams waits until a node has no streams. A limit of 0 means no timeout.
+func awaitNoStreams(ctx context.Context, c *client.Client, node string, limit time.Duration) error {
+	for until := time.Now().Add(limit); ; {
 		cl, err := c.Cluster(ctx)
 		if err != nil {
 			return err
 		}
-		for _, n := range cl.Nodes {
-			if n.ID == node && n.Draining && n.Streams == 0 {
-				return nil
-			}
+		if n := nodeIn(cl, node); n != nil && n.Draining && n.Streams == 0 {
+			return nil
+		}
+		if limit > 0 && time.Now().After(until) {
+			return &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("node %s has not drained after %s; it keeps draining", node, limit)}
 		}
 		select {
 		case <-time.After(200 * time.Millisecond):
@@ -250,6 +278,7 @@ func awaitNoStreams(ctx context.Context, c *client.Client, node string) error {
 func clusterUndrain(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:               "undrain NODE",
+		SuggestFor:        []string{"uncordon"},
 		Short:             "Let a drained control plane node accept xDS streams again",
 		Example:           `  ecpctl cluster undrain cp-2`,
 		Args:              cobra.ExactArgs(1),
@@ -286,13 +315,16 @@ restart, its --voter flag applies again. Unreachable non-voters are skipped. Wit
 command does nothing and exits with code 0 if no node is reachable.`,
 		Example: `  ecpctl cluster demote cp-3 cp-4 --wait
   ecpctl cluster demote cp-3 cp-4 --ignore-not-found --wait=1m`,
-		Args:              cli.ArgsWithWait(cobra.MinimumNArgs(1)),
+		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(cli.AllArgs, env.Remote(nodeIDs)),
 	}
 	cmd.Flags().BoolVar(&d.ignoreMissing, "ignore-not-found", false, "skip nodes that are not in the cluster")
 	cmd.Flags().BoolVar(&d.ifRunning, "if-running", os.Getenv("ECP_IF_RUNNING") != "", "do nothing if no node is reachable (also enabled by setting ECP_IF_RUNNING)")
 	d.wait.AddTimed(cmd, "the nodes are non-voters", defaultWait)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+		if err := cli.MisplacedWait(cmd, args[1:]); err != nil {
+			return err
+		}
 		return demote(cmd.Context(), env, c, d, args)
 	})
 	return cmd

@@ -33,8 +33,9 @@ func EventsCommand(env *cli.Env) *cobra.Command {
 	var q client.EventQuery
 	var follow bool
 	cmd := &cobra.Command{
-		Use:   "events",
-		Short: "Show or follow events in commit order",
+		Use:     "events",
+		Aliases: []string{"event"},
+		Short:   "Show or follow events in commit order",
 		Long: `Show a tenant's events, oldest first: configuration changes, proxy connections and rejections
 (NACKs). With --follow, stream new events until interrupted. If a node closes the stream, the
 command resumes on the next node in --server without losing or repeating events.
@@ -45,7 +46,7 @@ exit. JSON output has one object per line; YAML output has one document per even
   ecpctl events --since 4711 --fleet edge
   ecpctl events --follow --kind proxy_rejected,proxy_recovered -o json
   ecpctl events --follow --cluster`,
-		Args: cli.NoArgumentsButList,
+		Args: cli.NoArguments,
 	}
 	flags := cmd.Flags()
 	flags.BoolVarP(&follow, "follow", "f", false, "stream new events until interrupted")
@@ -64,7 +65,7 @@ exit. JSON output has one object per line; YAML output has one document per even
 		q.Once = !follow
 		return showEvents(cmd.Context(), env, c, q)
 	})
-	return cmd
+	return cli.WithList(cmd)
 }
 
 // showEvents prints a stream of events. Without --follow and --since it begins with

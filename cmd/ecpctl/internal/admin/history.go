@@ -29,7 +29,7 @@ back that history is complete.`,
 		Example: `  ecpctl history --fleet edge
   ecpctl history --kind revision_created --by alice --since tuesday
   ecpctl history --since 2026-11-01 --until 2026-12-01 --limit 0 -o json`,
-		Args: cli.NoArgumentsButList,
+		Args: cli.NoArguments,
 	}
 	flags := cmd.Flags()
 	cli.AddFleetFlag(cmd, &q.Fleet, "show only events for this fleet")
@@ -46,7 +46,7 @@ back that history is complete.`,
 		}
 		return showHistory(cmd.Context(), env, c, q)
 	})
-	return cmd
+	return cli.WithList(cmd)
 }
 
 // showHistory prints as many events as --limit.

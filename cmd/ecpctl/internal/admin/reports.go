@@ -20,13 +20,14 @@ import (
 // ReportsCommand returns the command "ecpctl reports".
 func ReportsCommand(env *cli.Env) *cobra.Command {
 	cmd := cli.Group(&cobra.Command{
-		Use:   "reports",
-		Short: "Show reports from the Postgres archive",
+		Use:     "reports",
+		Aliases: []string{"report"},
+		Short:   "Show reports from the Postgres archive",
 		Example: `  ecpctl reports convergence --fleet edge
   ecpctl reports availability`,
 	}, reportChanges(env), reportConvergence(env), reportRejections(env), reportProxies(env), reportAvailability(env),
 		reportMetrics(env))
-	listSubcommands(env, cmd)
+	cmd.AddCommand(reportsList(env, slices.Clone(cmd.Commands())))
 	return cmd
 }
 
@@ -297,26 +298,27 @@ func number(x *float64) string {
 	return strconv.FormatFloat(*x, 'g', 6, 64)
 }
 
-// listSubcommands is for a noun whose objects are its subcommands.
-func listSubcommands(env *cli.Env, cmd *cobra.Command) {
+func reportsList(env *cli.Env, reports []*cobra.Command) *cobra.Command {
 	type item struct {
 		Name        string `json:"name"`
 		Description string `json:"description"`
 	}
-	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !slices.Equal(args, []string{cli.ListWord}) {
-			return run(cmd, args)
-		}
-		var all []item
-		for _, sub := range cmd.Commands() {
-			all = append(all, item{sub.Name(), sub.Short})
-		}
-		return cli.ShowAll(env, all, nil, func(t *cli.Table, items ...item) {
-			t.Row("NAME", "DESCRIPTION")
-			for _, i := range items {
-				t.Row(i.Name, i.Description)
+	return &cobra.Command{
+		Use:     "list",
+		Short:   "List the reports",
+		Example: `  ecpctl reports list`,
+		Args:    cli.NoArguments,
+		RunE: func(*cobra.Command, []string) error {
+			var all []item
+			for _, report := range reports {
+				all = append(all, item{report.Name(), report.Short})
 			}
-		})
+			return cli.ShowAll(env, all, nil, func(t *cli.Table, items ...item) {
+				t.Row("NAME", "DESCRIPTION")
+				for _, i := range items {
+					t.Row(i.Name, i.Description)
+				}
+			})
+		},
 	}
 }

@@ -17,15 +17,19 @@ import (
 
 // BindingsCommand returns the command "ecpctl bindings".
 func BindingsCommand(env *cli.Env) *cobra.Command {
+	list := bindingsList(env)
 	return cli.Group(&cobra.Command{
-		Use:   "bindings",
-		Short: "Manage role bindings for users and groups",
+		Use:        "bindings",
+		Aliases:    []string{"binding"},
+		SuggestFor: []string{"role", "rolebinding", "user"},
+		Short:      "Manage role bindings for users and groups",
 		Long: `A role binding grants a role to a user or group: viewer (read), operator (read and write) or admin
 (also grant roles). Its scope is a fleet, a tenant or the whole cluster. You can grant roles in any
 scope in which you are an admin.`,
 		Example: `  ecpctl bindings list
   ecpctl bindings put web-team --group web --role operator --tenant default --fleet edge`,
-	}, bindingsList(env), bindingsPut(env), bindingsDelete(env))
+	}, list, bindingsPut(env), bindingsDelete(env),
+		cli.GetOne(list, "Show a role binding", "ecpctl bindings get web-team", env.Remote(bindingNames)))
 }
 
 func bindingsList(env *cli.Env) *cobra.Command {
@@ -34,7 +38,11 @@ func bindingsList(env *cli.Env) *cobra.Command {
 		Short:   "List role bindings",
 		Example: `  ecpctl bindings list`,
 		Args:    cli.NoArguments,
-		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if len(args) == 1 {
+				one, err := c.GetBinding(cmd.Context(), args[0])
+				return cli.ShowOne(env, one, err, bindingsTable)
+			}
 			all, err := client.Collect(c.Bindings(cmd.Context()))
 			return cli.ShowAll(env, all, err, bindingsTable)
 		}),

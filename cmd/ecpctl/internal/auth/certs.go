@@ -11,18 +11,29 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// CertsCommand returns the command "ecpctl certs".
+// CertificateCommands returns the subcommands of "ecpctl certificates" that are not about ACME.
+func CertificateCommands(env *cli.Env) []*cobra.Command {
+	return []*cobra.Command{certsRevoke(env), certsRevoked(env), certsExpiries(env)}
+}
+
+// CertsCommand returns the command "ecpctl certs", which is hidden because its list differs from
+// that of "ecpctl certificates". Scripts rely on it.
 func CertsCommand(env *cli.Env) *cobra.Command {
+	list := certsRevoked(env)
+	list.Use, list.Example = "list", "  ecpctl certs list"
+	revoked := list.RunE
+	list.RunE = func(cmd *cobra.Command, args []string) error {
+		if env.WantsTable() {
+			env.Note(`notice: this is the same as "ecpctl certificates revoked"; for the sites' certificates, run "ecpctl certificates list"`)
+		}
+		return revoked(cmd, args)
+	}
 	return cli.Group(&cobra.Command{
-		Use:   "certs",
-		Short: "Revoke proxy mTLS certificates and list certificate expiry dates",
-		Long: `Revoke the mTLS client certificates that proxies use to connect to the control plane, and list
-certificate expiry dates. For automatically renewed listener certificates, see
-"ecpctl certificates".`,
-		Example: `  ecpctl certs revoke --proxy edge-7 -m "stolen"
-  ecpctl certs list
-  ecpctl certs expiries`,
-	}, certsRevoke(env), certsList(env), certsExpiries(env))
+		Use:     "certs",
+		Hidden:  true,
+		Short:   `Earlier name of the subcommands revoke, revoked and expiries of "ecpctl certificates"`,
+		Example: `  ecpctl certs expiries`,
+	}, certsRevoke(env), list, certsExpiries(env))
 }
 
 func certsExpiries(env *cli.Env) *cobra.Command {
@@ -33,7 +44,7 @@ func certsExpiries(env *cli.Env) *cobra.Command {
 For a chain or bundle, the earliest date counts. A certificate is marked SOON if it is overdue for
 renewal: it expires within a week, or within a fifth of its lifetime if that is shorter.
 For node certificates, see "ecpctl cluster".`,
-		Example: `  ecpctl certs expiries`,
+		Example: `  ecpctl certificates expiries`,
 		Args:    cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			all, err := client.Collect(c.Expiries(cmd.Context()))
@@ -51,11 +62,11 @@ For node certificates, see "ecpctl cluster".`,
 	}
 }
 
-func certsList(env *cli.Env) *cobra.Command {
+func certsRevoked(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "list",
-		Short:   "List revoked certificates",
-		Example: `  ecpctl certs list`,
+		Use:     "revoked",
+		Short:   "List the revoked mTLS certificates of proxies",
+		Example: `  ecpctl certificates revoked`,
 		Args:    cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			all, err := client.Collect(c.RevokedCertificates(cmd.Context()))

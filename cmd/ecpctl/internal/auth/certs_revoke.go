@@ -37,8 +37,8 @@ revoking a shared certificate requires --force.
 
 Revoking the certificate with which an agent's proxy is connected, or last connected, also removes
 the agent, which would otherwise obtain a new one. See "ecpctl agents remove".`,
-		Example: `  ecpctl certs revoke --proxy edge-7 -m "stolen"
-  ecpctl certs revoke edge-7/certificate.yaml -m "stolen"`,
+		Example: `  ecpctl certificates revoke --proxy edge-7 -m "stolen"
+  ecpctl certificates revoke edge-7/certificate.yaml -m "stolen"`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteFiles,
 	}

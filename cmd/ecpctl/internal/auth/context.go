@@ -35,10 +35,12 @@ func describeStored(config *contexts.Config, name string) contextItem {
 
 // ContextCommand returns the command "ecpctl context".
 func ContextCommand(env *cli.Env) *cobra.Command {
+	list := contextList(env)
 	return cli.Group(&cobra.Command{
-		Use:     "context",
-		Aliases: []string{"contexts"},
-		Short:   "Save connections to clusters and switch between them",
+		Use:        "context",
+		Aliases:    []string{"contexts"},
+		SuggestFor: []string{"config"},
+		Short:      "Save connections to clusters and switch between them",
 		Long: `A context is a named connection: a cluster's servers and, optionally, its CA, a tenant, a fleet
 and credentials. Contexts are stored in $XDG_CONFIG_HOME/ecpctl/config.yaml (by default in ~/.config).
 
@@ -52,7 +54,8 @@ The first of these that is set selects the cluster:
 Other flags and variables override the individual settings of a context.`,
 		Example: `  ecpctl context set local --server http://127.0.0.1:8080
   ecpctl context list`,
-	}, contextSet(env), contextUse(env), contextList(env), contextDelete(env))
+	}, contextSet(env), contextUse(env), list, contextDelete(env),
+		cli.GetOne(list, "Show a context", "ecpctl context get local", env.ContextNames))
 }
 
 func contextSet(env *cli.Env) *cobra.Command {
@@ -232,11 +235,12 @@ func warnCurrentIgnored(env *cli.Env, current string) {
 
 func contextList(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "list",
-		Short:   "List contexts",
-		Example: `  ecpctl context list`,
-		Args:    cli.NoArguments,
-		RunE: func(*cobra.Command, []string) error {
+		Use:        "list",
+		SuggestFor: []string{"current"},
+		Short:      "List contexts",
+		Example:    `  ecpctl context list`,
+		Args:       cli.NoArguments,
+		RunE: func(_ *cobra.Command, args []string) error {
 			config, err := env.Store.Load()
 			if err != nil {
 				return err
@@ -248,7 +252,7 @@ func contextList(env *cli.Env) *cobra.Command {
 			if len(all) > 0 {
 				warnCurrentIgnored(env, config.Current)
 			}
-			return cli.ShowAll(env, all, nil, contextRows)
+			return cli.ShowNamed(env, "context", args, all, nil, func(c contextItem) string { return c.Name }, contextRows)
 		},
 	}
 }

@@ -1,3 +1,3 @@
 // Package auth implements the commands for contexts, sign-in and access control: context, login,
-// logout, whoami, token, bindings and certs.
+// logout, whoami, token, bindings, and the revocation of certificates.
 package auth

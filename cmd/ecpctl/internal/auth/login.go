@@ -27,8 +27,9 @@ const loginTimeout = 10 * time.Minute
 func LoginCommand(env *cli.Env) *cobra.Command {
 	var device, noBrowser bool
 	cmd := &cobra.Command{
-		Use:   "login [--device]",
-		Short: "Sign in with the cluster's identity provider",
+		Use:        "login [--device]",
+		SuggestFor: []string{"auth"},
+		Short:      "Sign in with the cluster's identity provider",
 		Long: `Sign in with single sign-on (OIDC), in your default browser or the one in BROWSER. On a machine
 without a browser, use --device and confirm a code on any other device.
 

@@ -29,12 +29,15 @@ const (
 
 // TokenCommand returns the command "ecpctl token".
 func TokenCommand(env *cli.Env) *cobra.Command {
+	list := tokenList(env)
 	return cli.Group(&cobra.Command{
-		Use:   "token",
-		Short: "Create and revoke API tokens",
+		Use:     "token",
+		Aliases: []string{"tokens"},
+		Short:   "Create and revoke API tokens",
 		Example: `  ecpctl token create --subject ci --role operator --ttl 720h
   ecpctl token revoke ci`,
-	}, tokenCreate(env), tokenList(env), tokenRevoke(env))
+	}, tokenCreate(env), list, tokenRevoke(env),
+		cli.GetOne(list, "Show a token's role, scope and expiry date", "ecpctl token get ci", env.Remote(tokenNames)))
 }
 
 // grant describes the token to make.
@@ -194,9 +197,10 @@ func tokenList(env *cli.Env) *cobra.Command {
 		Short:   "List the tokens issued by the cluster",
 		Example: `  ecpctl token list`,
 		Args:    cli.NoArguments,
-		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			all, err := client.Collect(c.Tokens(cmd.Context()))
-			return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Token) {
+			name := func(k wire.Token) string { return k.Name }
+			return cli.ShowNamed(env, "token", args, all, err, name, func(t *cli.Table, items ...wire.Token) {
 				t.Row("NAME", "ROLE", "TENANT", "FLEET", "EXPIRES", "AT", "BY")
 				for _, k := range items {
 					var expires time.Time
@@ -214,8 +218,9 @@ func tokenRevoke(env *cli.Env) *cobra.Command {
 	var signed bool
 	var message string
 	cmd := &cobra.Command{
-		Use:   "revoke {NAME | CREDENTIAL | TOKEN}",
-		Short: "Revoke a token",
+		Use:     "revoke {NAME | CREDENTIAL | TOKEN}",
+		Aliases: []string{"delete"},
+		Short:   "Revoke a token",
 		Long: `Revoke a cluster-issued token by name. To revoke a locally signed token, specify the token itself or
 its ID from the CREDENTIAL column of "ecpctl audit". Requests and event streams that use the token
 are then rejected.

@@ -22,10 +22,11 @@ type identity struct {
 // WhoamiCommand returns the command "ecpctl whoami".
 func WhoamiCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "whoami",
-		Short:   "Show the cluster, your identity and your permissions",
-		Example: `  ecpctl whoami`,
-		Args:    cli.NoArguments,
+		Use:        "whoami",
+		SuggestFor: []string{"auth"},
+		Short:      "Show the cluster, your identity and your permissions",
+		Example:    `  ecpctl whoami`,
+		Args:       cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			who, err := c.Whoami(cmd.Context())
 			if err != nil {

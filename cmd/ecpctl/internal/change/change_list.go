@@ -108,7 +108,13 @@ func sayRadius(env *cli.Env, r *wire.Affected) {
 	for i, s := range r.Steps {
 		steps[i] = fmt.Sprint(s.Proxies)
 	}
-	env.Say("  steps: %s proxies, %d bytes to each", strings.Join(steps, ", "), r.Bytes)
+	last := len(steps) - 1
+	steps[last] = cli.Plural(r.Steps[last].Proxies, "proxy")
+	size := ""
+	if r.Bytes > 0 { // a removal sends no resource
+		size = "; " + cli.Plural(r.Bytes, "byte") + " per proxy"
+	}
+	env.Say("  steps: %s%s", strings.Join(steps, ", "), size)
 	if len(r.Draining) > 0 {
 		env.Say("  listeners whose connections drain: %s", cli.Clean(strings.Join(r.Draining, ", ")))
 	}

@@ -1,10 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -15,11 +14,12 @@ func Group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	cmd.FParseErrWhitelist.UnknownFlags = true // they belong to the command that is missing
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		names := make([]string, len(commands))
-		for i, c := range commands {
-			names[i] = c.Name()
+		var names []string
+		for _, c := range cmd.Commands() {
+			if c.IsAvailableCommand() {
+				names = append(names, c.Name())
+			}
 		}
-		slices.Sort(names)
 		mistake := ""
 		if len(args) > 0 {
 			if err := unknownCommand(cmd, args); err != nil {
@@ -32,31 +32,68 @@ func Group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// NoArguments refuses arguments. "--wait 30s" is a common mistake: the value needs
-// "=".
+// NoArguments refuses arguments.
 func NoArguments(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	if _, err := time.ParseDuration(args[0]); err == nil && cmd.Flags().Lookup("wait") != nil {
-		return Misuse("unexpected argument %q; use --wait=%s", args[0], args[0])
+	return surplusArgument(cmd, args, 0)
+}
+
+// explainArguments replaces cobra's errors about the number of arguments, for cmd and all below it.
+func explainArguments(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		explainArguments(sub)
+	}
+	check := cmd.Args
+	if check == nil {
+		return
+	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		err := check(cmd, args)
+		if _, explained := errors.AsType[*ExitError](err); err == nil || explained {
+			return err
+		}
+		if len(args) == 1 && cmd.ValidArgs != nil { // the error is about the value
+			return err
+		}
+		for n := len(args) - 1; n >= 0; n-- {
+			if check(cmd, args[:n]) == nil {
+				return surplusArgument(cmd, args, n)
+			}
+		}
+		return Misuse("too few arguments for %s", cmd.CommandPath())
+	}
+}
+
+// surplusArgument returns the error for a command that accepts only the first n of its arguments.
+func surplusArgument(cmd *cobra.Command, args []string, n int) error {
+	if err := MisplacedWait(cmd, args[n:]); err != nil {
+		return err
 	}
 	if cmd.HasSubCommands() {
 		if err := unknownCommand(cmd, args); err != nil {
 			return err
 		}
 	}
-	return Misuse("%s takes no arguments; got %q", cmd.CommandPath(), args[0])
+	if n > 0 {
+		return Misuse("%s takes at most %s; got %q", cmd.CommandPath(), Plural(n, "argument"), strings.Join(args, " "))
+	}
+	hint := ""
+	for _, name := range []string{"filename", "fleet"} { // other tools take these without a flag
+		if hint == "" && cmd.Flag(name) != nil && !cmd.Flags().Changed(name) {
+			hint = "; did you mean --" + name + "?"
+		}
+	}
+	return Misuse("%s takes no arguments; got %q%s", cmd.CommandPath(), args[0], hint)
 }
 
-// ArgsWithWait is like check, but explains "NAME --wait 30s" as NoArguments does.
-func ArgsWithWait(check cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		for i, arg := range args {
-			if d, _ := time.ParseDuration(arg); d > 0 && i > 0 && cmd.Flags().Changed("wait") {
-				return NoArguments(cmd, args[i:])
-			}
+// MisplacedWait returns an error if one of args is the value in "--wait 30s", which needs "=".
+func MisplacedWait(cmd *cobra.Command, args []string) error {
+	for _, arg := range args {
+		if d, _ := ParseDuration(arg); d > 0 && cmd.Flags().Changed("wait") {
+			return Misuse("unexpected argument %q; use --wait=%[1]s", arg)
 		}
-		return check(cmd, args)
 	}
+	return nil
 }

@@ -19,6 +19,8 @@ type Env struct {
 	Out io.Writer
 	// Output is the format that --output selects: table, json or yaml.
 	Output string
+	// MustExist makes a missing object an error, even for a command that would show an empty result.
+	MustExist bool
 
 	err  io.Writer
 	args []string
@@ -59,6 +61,7 @@ func (env *Env) Execute(ctx context.Context, root *cobra.Command, args []string)
 	if len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
 		env.prepareCompletion(root) // without start: cobra parses the flags of the partial command line only later
 	} else {
+		env.preferName(root, args)
 		root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.start(cmd) }
 	}
 	cmd, err := root.ExecuteContextC(ctx)

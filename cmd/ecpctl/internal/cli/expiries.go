@@ -25,5 +25,5 @@ func (env *Env) NoteExpiries(ctx context.Context, c *client.Client, scope string
 			break
 		}
 	}
-	env.Note("This list has only %s. For all expiry dates, run: ecpctl%s certs expiries", scope, env.TenantFlag())
+	env.Note("This list has only %s. For all expiry dates, run: ecpctl%s certificates expiries", scope, env.TenantFlag())
 }

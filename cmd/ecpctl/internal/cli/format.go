@@ -49,7 +49,7 @@ func pairs(m map[string]string) []string {
 }
 
 // Plural returns "1 change", "2 changes".
-func Plural(n int, noun string) string {
+func Plural[N int | int64 | uint32 | uint64](n N, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

@@ -148,3 +148,17 @@ func (env *Env) Progress(line string) {
 		_, _ = fmt.Fprintf(f, "\r\x1b[K%s", line)
 	}
 }
+
+// ShowNamed prints a list or, if args has a name, only that item. It is for objects that the API
+// can only list.
+func ShowNamed[T any](env *Env, what string, args []string, items []T, err error, name func(T) string, rows func(*Table, ...T)) error {
+	if err != nil || len(args) == 0 {
+		return ShowAll(env, items, err, rows)
+	}
+	for _, item := range items {
+		if name(item) == args[0] {
+			return ShowOne(env, &item, nil, rows)
+		}
+	}
+	return fmt.Errorf("there is no %s with that name", what) // the argument may be a secret, such as a token
+}

@@ -16,6 +16,18 @@ const maxSuggestions = 4
 // readVerbs are the verbs with which other tools display objects.
 var readVerbs = []string{"get", "list", "ls", "show", "describe"}
 
+// similarVerbs are the groups of verbs that users mistake for each other. They are only suggested,
+// because a guess must not write anything.
+var similarVerbs = [][]string{
+	{"delete", "remove", "rm", "revoke"}, {"create", "put", "set", "add", "update", "edit", "apply"}, {"get", "show"},
+}
+
+// similarFlags maps the flags of other tools to ours.
+var similarFlags = map[string][]string{
+	"w": {"watch", "follow", "wait"}, "watch": {"follow", "wait"}, "wait": {"watch"}, "f": {"watch"}, "follow": {"watch"},
+	"n": {"fleet", "tenant"}, "namespace": {"fleet", "tenant"}, "json": {"output"}, "tail": {"limit"},
+}
+
 // unknownCommand returns the error for arguments that do not start with a subcommand of parent, or
 // nil if it has nothing to suggest.
 func unknownCommand(parent *cobra.Command, args []string) error {
@@ -35,20 +47,23 @@ func similarCommands(parent *cobra.Command, args []string) []*cobra.Command {
 	words := append(strings.Fields(parent.CommandPath())[1:], args...)
 	word := strings.ToLower(args[0])
 	found := slices.DeleteFunc(slices.Clone(parent.Commands()), func(c *cobra.Command) bool {
-		return !isCalled(c, word) && !resembles(word, c.Name())
+		return c.Hidden || !isCalled(c, word) && !resembles(word, c.Name())
 	})
-	// "get proxies", "delete secret x": the noun comes first in most commands.
+	// "drain agent x", "show proxies": the noun comes first.
 	if len(words) > 1 {
-		if cmd := nounFirst(root, words[0], words[1], len(words) > 2); cmd != nil && !slices.Contains(found, cmd) {
+		cmd := nounFirst(root, words[0], words[1], len(words) > 2)
+		if cmd != nil && cmd != parent && !slices.ContainsFunc(found, func(c *cobra.Command) bool {
+			return c == cmd || Verb(root, c.Name()) == cmd.Parent() // "get resources" covers "resources list"
+		}) {
 			found = append(found, cmd)
 		}
 	}
 	if len(found) > 0 {
 		return found
 	}
-	// "drain", "certificates expiries": the command is in another group.
+	// "drain", "certs renew": the command is in another group.
 	for _, group := range root.Commands() {
-		if cmd := subcommand(group, word); cmd != nil {
+		if cmd := subcommand(group, word); cmd != nil && !group.Hidden {
 			found = append(found, cmd)
 		}
 	}
@@ -67,9 +82,6 @@ func nounFirst(root *cobra.Command, verb, noun string, named bool) *cobra.Comman
 	}
 	if !slices.Contains(readVerbs, verb) {
 		return subcommand(group, verb)
-	}
-	if group.Hidden { // a shortcut for a subcommand of get
-		return subcommand(subcommand(root, "get"), group.Name())
 	}
 	verbs := []string{"get", "list", "status"}
 	if !named {
@@ -94,13 +106,12 @@ func subcommand(parent *cobra.Command, word string) *cobra.Command {
 
 // isCalled reports whether word is the singular or plural of a command's name or of a synonym.
 func isCalled(cmd *cobra.Command, word string) bool {
-	singular := func(s string) string {
-		if stem, ok := strings.CutSuffix(s, "ies"); ok {
-			return stem + "y"
-		}
-		return strings.TrimSuffix(s, "s")
-	}
 	names := slices.Concat([]string{cmd.Name()}, cmd.Aliases, cmd.SuggestFor)
+	for _, verbs := range similarVerbs {
+		if slices.Contains(verbs, cmd.Name()) && cmd.Parent() != cmd.Root() {
+			names = append(names, verbs...)
+		}
+	}
 	return slices.ContainsFunc(names, func(name string) bool { return singular(name) == singular(word) })
 }
 
@@ -133,11 +144,12 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	}
 	var similar []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && resembles(unknown.GetSpecifiedName(), f.Name) {
+		name := unknown.GetSpecifiedName()
+		if !f.Hidden && (slices.Contains(similarFlags[name], f.Name) || len(name) > 1 && resembles(name, f.Name)) {
 			similar = append(similar, "--"+f.Name)
 		}
 	})
-	if len(similar) == 0 || unknown.GetSpecifiedShortnames() != "" {
+	if len(similar) == 0 {
 		return err
 	}
 	return fmt.Errorf("%w; did you mean %s?", err, strings.Join(similar, " or "))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,23 +20,45 @@ type Wait struct {
 	Limit time.Duration
 
 	goals []string
+	// boolean marks a flag that was released as a boolean, and so also accepts spellings such as 1 and f.
+	boolean bool
+	// bare is the value of the flag without one.
+	bare string
 }
 
 // AddTimed adds a --wait that always has a timeout, which is fallback if the flag has no value.
 func (w *Wait) AddTimed(cmd *cobra.Command, until, fallback string) {
 	usage := "wait until " + until + "; without a value, the timeout is " + fallback + "; 0s does not wait"
-	cmd.Flags().VarPF(w, "wait", "", usage).NoOptDefVal = fallback
+	w.add(cmd, usage, fallback)
+}
+
+// AddBoolean adds a --wait that has no timeout unless its value is one.
+func (w *Wait) AddBoolean(cmd *cobra.Command, until string) {
+	w.boolean = true
+	w.add(cmd, "wait until "+until+"; use --wait=TIME to set a timeout", "true")
+}
+
+func (w *Wait) add(cmd *cobra.Command, usage, bare string) {
+	w.bare = bare
+	cmd.Flags().VarPF(w, "wait", "", usage).NoOptDefVal = bare
 }
 
 // AddWithGoals adds a --wait that takes either a timeout or a goal, by default the first.
 func (w *Wait) AddWithGoals(cmd *cobra.Command, usage string, goals ...string) {
 	w.goals = goals
-	cmd.Flags().VarPF(w, "wait", "", usage).NoOptDefVal = goals[0]
+	w.add(cmd, usage, goals[0])
 	CompleteFlag(cmd, "wait", func(PartialLine) []string { return goals })
 }
 
 // Set implements pflag.Value.
 func (w *Wait) Set(text string) error {
+	switch on, err := strconv.ParseBool(text); {
+	case err == nil && w.boolean, text == "false":
+		w.On, w.Goal, w.Limit = on, "", 0
+		return nil
+	case text == "true":
+		text = w.bare
+	}
 	if slices.Contains(w.goals, text) {
 		w.On, w.Goal, w.Limit = true, text, 0
 		return nil
@@ -54,6 +77,9 @@ func (w *Wait) Set(text string) error {
 }
 
 func (w *Wait) String() string {
+	if w.boolean {
+		return strconv.FormatBool(w.On)
+	}
 	if w.goals != nil {
 		return w.Goal
 	}
@@ -62,6 +88,9 @@ func (w *Wait) String() string {
 
 // Type implements pflag.Value.
 func (w *Wait) Type() string {
+	if w.boolean {
+		return "bool"
+	}
 	if w.goals != nil {
 		return "time"
 	}

@@ -12,27 +12,17 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// CreateCommand returns the command "ecpctl create".
-func CreateCommand(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{
-		Use:   "create",
-		Short: "Create or update tenants and fleets",
-		Example: `  ecpctl create tenant acme
-  ecpctl --tenant acme create fleet edge --label team=web`,
-	}, createTenant(env), createFleet(env))
-}
-
 func createTenant(env *cli.Env) *cobra.Command {
 	var flags []string
 	var replace bool
 	cmd := &cobra.Command{
-		Use:   "tenant NAME",
+		Use:   "create NAME",
 		Short: "Create a tenant, or update its labels",
 		Long: `Create a tenant, or update its labels. The labels you specify replace all existing labels; without
 --label, the existing labels are kept, unless you pass --replace.`,
-		Example: `  ecpctl create tenant acme
-  ecpctl create tenant acme --label plan=gold
-  ecpctl create tenant acme --replace`,
+		Example: `  ecpctl tenants create acme
+  ecpctl tenants create acme --label plan=gold
+  ecpctl tenants create acme --replace`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.TenantNames)),
 	}
@@ -57,7 +47,7 @@ func createFleet(env *cli.Env) *cobra.Command {
 	var replace bool
 	limit, strategy, siteCheck := uint32(0), "", ""
 	cmd := &cobra.Command{
-		Use:   "fleet NAME",
+		Use:   "create NAME",
 		Short: "Create a fleet, or update its labels and settings",
 		Long: `Create a fleet, or update its labels and settings. Settings that you omit keep their current values.
 The labels you specify replace all existing labels. "ecpctl apply" also creates the fleet if it does
@@ -66,11 +56,11 @@ not exist.
 With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
 removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
 resources and its --site-check mode are not affected.`,
-		Example: `  ecpctl create fleet edge
-  ecpctl create fleet edge --label team=web --revision-history-limit 200
-  ecpctl create fleet staging --strategy canary
-  ecpctl create fleet staging --site-check report
-  ecpctl create fleet staging --replace --strategy canary`,
+		Example: `  ecpctl fleets create edge
+  ecpctl fleets create edge --label team=web --revision-history-limit 200
+  ecpctl fleets create staging --strategy canary
+  ecpctl fleets create staging --site-check report
+  ecpctl fleets create staging --replace --strategy canary`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.FleetNames)),
 	}

@@ -11,22 +11,11 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// DeleteCommand returns the command "ecpctl delete".
-func DeleteCommand(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{
-		Use:   "delete",
-		Short: "Delete tenants, fleets, documents, resources and proxies",
-		Example: `  ecpctl delete document --fleet store HTTPRoute/shop/cart
-  ecpctl delete resource --fleet edge listener old
-  ecpctl delete proxy edge-7`,
-	}, deleteTenant(env), deleteFleet(env), deleteDocument(env), deleteResource(env), deleteProxy(env))
-}
-
 func deleteTenant(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:               "tenant NAME",
+		Use:               "delete NAME",
 		Short:             "Delete an empty tenant",
-		Example:           `  ecpctl delete tenant acme`,
+		Example:           `  ecpctl tenants delete acme`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.TenantNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -39,10 +28,10 @@ func deleteTenant(env *cli.Env) *cobra.Command {
 func deleteFleet(env *cli.Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
-		Use:   "fleet NAME",
+		Use:   "delete NAME",
 		Short: "Delete a fleet; its proxies keep their configuration",
-		Example: `  ecpctl delete fleet staging
-  ecpctl delete fleet staging --force`,
+		Example: `  ecpctl fleets delete staging
+  ecpctl fleets delete staging --force`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.FleetNames)),
 	}
@@ -56,10 +45,10 @@ func deleteFleet(env *cli.Env) *cobra.Command {
 
 func deleteResource(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "resource --fleet FLEET TYPE NAME...",
+		Use:   "delete --fleet FLEET TYPE NAME...",
 		Short: "Delete resources from a fleet as one revision",
-		Example: `  ecpctl delete resource --fleet edge listener old
-  ecpctl delete resource --fleet edge cluster a b -m "not used" --wait`,
+		Example: `  ecpctl resources delete --fleet edge listener old
+  ecpctl resources delete --fleet edge cluster a b -m "not used" --wait`,
 		Args: cobra.MinimumNArgs(2),
 		ValidArgsFunction: cli.CompleteArgs(cli.AllArgs, func(l cli.PartialLine) []string {
 			if len(l.Args) == 0 {
@@ -78,31 +67,16 @@ func deleteResource(env *cli.Env) *cobra.Command {
 
 func deleteDocument(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "document --fleet FLEET ID...",
-		Aliases: []string{"documents"},
-		Short:   "Delete Gateway API documents from a fleet as one revision",
+		Use:   "delete --fleet FLEET ID...",
+		Short: "Delete Gateway API documents from a fleet as one revision",
 		Long: `Delete documents, and the Envoy resources that were generated from them. "ecpctl get documents" lists
 the IDs. A document that others depend on, such as a Gateway with routes, can only be deleted
 together with them. Endpoints and secrets are not deleted.`,
-		Example: `  ecpctl delete document --fleet store HTTPRoute/shop/cart
-  ecpctl delete document --fleet store HTTPRoute/shop/catalog Namespace/shop --dry-run`,
+		Example: `  ecpctl documents delete --fleet store HTTPRoute/shop/cart
+  ecpctl documents delete --fleet store HTTPRoute/shop/catalog Namespace/shop --dry-run`,
 		Args:              cobra.MinimumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(cli.AllArgs, env.Remote(documentIDs)),
 	}
 	change.RunChangeSet(env, cmd, func(set *wire.ChangeSet, ids []string) { set.DeleteDocuments = ids })
 	return cmd
-}
-
-func deleteProxy(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:               "proxy ID",
-		Short:             "Delete the record of a disconnected proxy",
-		Example:           `  ecpctl delete proxy edge-7`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.ProxyIDs)),
-		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			d, err := c.DeleteProxy(cmd.Context(), args[0])
-			return env.ShowDeleted("proxy "+args[0], d, err)
-		}),
-	}
 }

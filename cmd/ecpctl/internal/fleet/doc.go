@@ -1,3 +1,3 @@
-// Package fleet implements the commands for tenants, fleets and their revisions: get, create,
-// delete, import, rollout, rollback and retranslate.
+// Package fleet implements the commands for tenants, fleets and their revisions: tenants, fleets,
+// documents, resources, revisions, import, rollout, rollback and retranslate.
 package fleet

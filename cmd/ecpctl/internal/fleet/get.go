@@ -14,42 +14,14 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// GetCommand returns the command "ecpctl get".
-func GetCommand(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{
-		Use:   "get",
-		Short: "Show tenants, fleets, documents, resources and revisions",
-		Example: `  ecpctl get fleets
-  ecpctl get documents --fleet store
-  ecpctl get resources --fleet edge --type cluster`,
-	}, getSubcommands(env)...)
-}
-
-// GetShortcuts returns hidden commands that make "ecpctl fleets" a synonym for "ecpctl get fleets",
-// and so on.
-func GetShortcuts(env *cli.Env) []*cobra.Command {
-	commands := getSubcommands(env)
-	for _, cmd := range commands {
-		cmd.Hidden = true
-	}
-	return commands
-}
-
-func getSubcommands(env *cli.Env) []*cobra.Command {
-	commands := []*cobra.Command{getTenants(env), getFleets(env), getDocuments(env), getResources(env), getRevisions(env)}
-	for _, cmd := range commands {
-		env.ListUnlessNamed(cmd)
-	}
-	return commands
-}
-
-func getTenants(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+// TenantsCommand returns the command "ecpctl tenants".
+func TenantsCommand(env *cli.Env) *cobra.Command {
+	return env.AddVerbs(&cobra.Command{
 		Use:     "tenants [NAME]",
 		Aliases: []string{"tenant"},
-		Short:   "Show tenants",
-		Example: `  ecpctl get tenants
-  ecpctl get tenants acme -o yaml`,
+		Short:   "Manage tenants",
+		Example: `  ecpctl tenants list
+  ecpctl tenants get acme -o yaml`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.TenantNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -66,22 +38,23 @@ func getTenants(env *cli.Env) *cobra.Command {
 			all, err := client.Collect(c.Tenants(cmd.Context()))
 			return cli.ShowAll(env, all, err, rows)
 		}),
-	}
+	}, createTenant(env), deleteTenant(env))
 }
 
-func getFleets(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+// FleetsCommand returns the command "ecpctl fleets".
+func FleetsCommand(env *cli.Env) *cobra.Command {
+	return env.AddVerbs(&cobra.Command{
 		Use:     "fleets [NAME]",
 		Aliases: []string{"fleet"},
-		Short:   "Show the tenant's fleets with their revisions, rollout states and proxy counts",
+		Short:   "Manage fleets, and show their revisions, rollout states and proxy counts",
 		Long: `Show the tenant's fleets with their revisions and proxy counts. STATE is the state of the latest
 rollout: Healthy means that the revision is stable, and Degraded that a change failed. It says
 nothing about the requests that proxies serve now; for those, use "ecpctl top".
 
 REASON explains why the rollout is waiting or has failed. It also marks a fleet whose generated
 resources are out of date after an upgrade; see "ecpctl retranslate".`,
-		Example: `  ecpctl get fleets
-  ecpctl --tenant acme get fleets edge -o json`,
+		Example: `  ecpctl fleets list
+  ecpctl --tenant acme fleets get edge -o json`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.FleetNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -98,7 +71,7 @@ resources are out of date after an upgrade; see "ecpctl retranslate".`,
 			all, err := client.Collect(c.Fleets(cmd.Context()))
 			return cli.ShowAll(env, all, err, rows)
 		}),
-	}
+	}, createFleet(env), deleteFleet(env))
 }
 
 func fleetReason(f wire.Fleet) string {
@@ -111,15 +84,16 @@ func fleetReason(f wire.Fleet) string {
 	return strings.TrimPrefix(f.Reason+`; needs "ecpctl retranslate"`, "; ")
 }
 
-func getRevisions(env *cli.Env) *cobra.Command {
+// RevisionsCommand returns the command "ecpctl revisions".
+func RevisionsCommand(env *cli.Env) *cobra.Command {
 	var fleet string
 	var limit int
 	cmd := &cobra.Command{
 		Use:     "revisions [--fleet FLEET] [REVISION]",
 		Aliases: []string{"revision"},
 		Short:   "Show a fleet's revisions, newest first",
-		Example: `  ecpctl get revisions --fleet edge
-  ecpctl get revisions --fleet edge 12 -o yaml`,
+		Example: `  ecpctl revisions list --fleet edge
+  ecpctl revisions get --fleet edge 12 -o yaml`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.RevisionNumbers)),
 	}
@@ -140,7 +114,7 @@ func getRevisions(env *cli.Env) *cobra.Command {
 		all, err := cli.CollectUpTo(c.Revisions(cmd.Context(), fleet), limit)
 		return cli.ShowAll(env, all, err, revisionRows)
 	})
-	return cmd
+	return env.AddVerbs(cmd)
 }
 
 func revisionRows(t *cli.Table, items ...wire.Revision) {
@@ -154,21 +128,22 @@ func revisionRows(t *cli.Table, items ...wire.Revision) {
 	}
 }
 
-func getResources(env *cli.Env) *cobra.Command {
+// ResourcesCommand returns the command "ecpctl resources".
+func ResourcesCommand(env *cli.Env) *cobra.Command {
 	var fleet string
 	var q client.ResourceQuery
 	cmd := &cobra.Command{
 		Use:        "resources [--fleet FLEET] [--type TYPE] [NAME]",
 		Aliases:    []string{"resource"},
 		SuggestFor: []string{"cluster", "listener", "route"},
-		Short:      "Show a fleet's resources",
+		Short:      "Show and delete a fleet's Envoy resources",
 		Long: `Show the resources in a fleet's current revision or an earlier one. With -o yaml or -o json, print
 the full resources in a format that "ecpctl apply" accepts. TYPE is listener, route, scoped_route,
 virtual_host, cluster, runtime, extension, or a type URL. Names that start with "gateway/" are
 generated from the fleet's documents; see "ecpctl get documents".`,
-		Example: `  ecpctl get resources --fleet edge
-  ecpctl get resources --fleet edge --type cluster web -o yaml
-  ecpctl get resources --fleet edge --revision 12 -o yaml > edge-12.yaml`,
+		Example: `  ecpctl resources list --fleet edge
+  ecpctl resources get --fleet edge --type cluster web -o yaml
+  ecpctl resources list --fleet edge --revision 12 -o yaml > edge-12.yaml`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(resourceNames)),
 	}
@@ -196,7 +171,7 @@ generated from the fleet's documents; see "ecpctl get documents".`,
 			return cli.ShowAll(env, all, err, resourceRows)
 		}
 	})
-	return cmd
+	return env.AddVerbs(cmd, deleteResource(env))
 }
 
 // noteDocuments points out that an export of a fleet's resources lacks its documents, if it has any.

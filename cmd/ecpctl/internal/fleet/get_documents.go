@@ -15,23 +15,24 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-func getDocuments(env *cli.Env) *cobra.Command {
+// DocumentsCommand returns the command "ecpctl documents".
+func DocumentsCommand(env *cli.Env) *cobra.Command {
 	var fleet string
 	var revision uint64
 	cmd := &cobra.Command{
 		Use:        "documents [--fleet FLEET] [ID]",
 		Aliases:    []string{"document"},
 		SuggestFor: documentKinds(),
-		Short:      "Show a fleet's Gateway API documents and their conditions",
+		Short:      "Show and delete a fleet's Gateway API documents",
 		Long: `Show the documents in a fleet's current revision or an earlier one. An ID is KIND/NAMESPACE/NAME, or
 Namespace/NAME. CONDITIONS lists the conditions that hold for all listeners or parents of a document,
 and those that indicate a problem, with their reasons. MESSAGE describes the first problem.
 
 With -o yaml or -o json, print the full objects with their status, in a format that "ecpctl apply"
 accepts.`,
-		Example: `  ecpctl get documents --fleet store
-  ecpctl get documents --fleet store HTTPRoute/shop/cart -o yaml
-  ecpctl get documents --fleet store --revision 1 -o yaml > store-1.yaml`,
+		Example: `  ecpctl documents list --fleet store
+  ecpctl documents get --fleet store HTTPRoute/shop/cart -o yaml
+  ecpctl documents list --fleet store --revision 1 -o yaml > store-1.yaml`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(documentIDs)),
 	}
@@ -48,7 +49,7 @@ accepts.`,
 		all, err := client.Collect(c.Documents(cmd.Context(), fleet, revision))
 		return cli.ShowAll(env, all, err, documentRows)
 	})
-	return cmd
+	return env.AddVerbs(cmd, deleteDocument(env))
 }
 
 // documentKinds returns the kinds in lower case, as users of kubectl type them.

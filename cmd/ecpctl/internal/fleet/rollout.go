@@ -18,8 +18,9 @@ import (
 // RolloutCommand returns the command "ecpctl rollout".
 func RolloutCommand(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use:   "rollout",
-		Short: "Monitor and control a fleet's rollouts",
+		Use:     "rollout",
+		Aliases: []string{"rollouts"},
+		Short:   "Monitor and control a fleet's rollouts",
 		Long: `Every revision is rolled out in steps: a few proxies get it first, and the rest follow if it
 succeeds there. If proxies reject the revision or crash, or if it breaks a busy site, the fleet rolls
 back automatically.`,
@@ -38,8 +39,9 @@ func rolloutStatus(env *cli.Env) *cobra.Command {
 	var fleet string
 	var watch bool
 	cmd := &cobra.Command{
-		Use:   "status [--fleet FLEET]",
-		Short: "Show a fleet's current or most recent rollout",
+		Use:     "status [--fleet FLEET]",
+		Aliases: []string{"get"},
+		Short:   "Show a fleet's current or most recent rollout",
 		Long: `Show the steps of the current or most recent rollout, and how many proxies have the revision. With
 --watch, print progress until the revision is stable, or the rollout fails (exit code 4) or pauses
 (exit code 3). A broken site that is not rolled back also gives exit code 3.
@@ -50,7 +52,7 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 		Args: cli.NoArguments,
 	}
 	cli.AddDefaultedFleetFlag(cmd, &fleet, "name of the fleet")
-	cmd.Flags().BoolVar(&watch, "watch", false, "print progress until the rollout ends")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "print progress until the rollout ends")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if err := env.DefaultFleet(cmd.Context(), c, &fleet); err != nil {
 			return err
@@ -120,8 +122,9 @@ func strategyName(s *wire.Strategy) string {
 func rolloutList(env *cli.Env) *cobra.Command {
 	var fleet string
 	cmd := &cobra.Command{
-		Use:   "list [--fleet FLEET]",
-		Short: "List a fleet's recent rollouts",
+		Use:     "list [--fleet FLEET]",
+		Aliases: []string{"history"},
+		Short:   "List a fleet's recent rollouts",
 		Long: `List the last 20 rollouts and how many proxies each one reached. For older rollouts, use
 "ecpctl reports convergence".`,
 		Example: `  ecpctl rollout list --fleet edge`,

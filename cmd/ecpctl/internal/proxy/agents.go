@@ -92,8 +92,9 @@ role.`,
 func agentsRemove(env *cli.Env) *cobra.Command {
 	var message string
 	cmd := &cobra.Command{
-		Use:   "remove ID",
-		Short: "Remove an agent and revoke its certificates",
+		Use:     "remove ID",
+		Aliases: []string{"delete"},
+		Short:   "Remove an agent and revoke its certificates",
 		Long: `Remove an agent. Its proxy is disconnected, and all its certificates are revoked permanently.
 Envoy keeps serving its last configuration until "ecp-agent leave" is run on the machine. If the
 machine was compromised, also replace the fleet's secrets.`,

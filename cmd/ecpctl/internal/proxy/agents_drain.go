@@ -69,7 +69,7 @@ func drainCommand(
 	var wait cli.Wait
 	wait.AddTimed(cmd, "the machine is "+goal, defaultDrainWait)
 	cmd.ValidArgsFunction = cli.CompleteArgs(1, env.Remote(agentIDs))
-	cmd.Args = cli.ArgsWithWait(cobra.ExactArgs(1))
+	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		x, err := write(cmd.Context(), c, args[0])
 		if err == nil && wait.On {

@@ -15,6 +15,7 @@ import (
 
 // JoinTokensCommand returns the command "ecpctl join-tokens".
 func JoinTokensCommand(env *cli.Env) *cobra.Command {
+	list := joinTokensList(env)
 	return cli.Group(&cobra.Command{
 		Use:     "join-tokens",
 		Aliases: []string{"join-token"},
@@ -22,7 +23,8 @@ func JoinTokensCommand(env *cli.Env) *cobra.Command {
 		Long: `A machine that runs "ecp-agent join" with a join token becomes a proxy of the token's fleet. A token
 gives access to the fleet's secrets, so these commands require the admin role for the fleet.`,
 		Example: `  ecpctl join-tokens list`,
-	}, joinTokensCreate(env), joinTokensList(env), joinTokensRevoke(env))
+	}, joinTokensCreate(env), list, joinTokensRevoke(env),
+		cli.GetOne(list, "Show a join token, without its secret", "ecpctl join-tokens get edge", env.Remote(joinTokenNames)))
 }
 
 func joinTokensCreate(env *cli.Env) *cobra.Command {
@@ -90,9 +92,15 @@ func joinTokensList(env *cli.Env) *cobra.Command {
 		Args: cli.NoArguments,
 	}
 	cli.AddFleetFlag(cmd, &fleet, "show only the tokens of this fleet")
-	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
+		if len(args) == 1 {
+			if fleet, err = fleetOfJoinToken(cmd.Context(), c, fleet, args[0]); err != nil {
+				return err
+			}
+		}
 		all, err := client.Collect(c.JoinTokens(cmd.Context(), fleet))
-		return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.JoinToken) {
+		name := func(k wire.JoinToken) string { return k.Name }
+		return cli.ShowNamed(env, "join token", args, all, err, name, func(t *cli.Table, items ...wire.JoinToken) {
 			t.Row("NAME", "FLEET", "STATE", "USED", "EXPIRES", "PROXY", "EPHEMERAL", "BY")
 			for _, k := range items {
 				t.Row(k.Name, k.Fleet, k.State, fmt.Sprintf("%d/%d", k.Used, k.Uses), k.Expires, k.Proxy, k.Ephemeral, k.By)
@@ -106,6 +114,7 @@ func joinTokensRevoke(env *cli.Env) *cobra.Command {
 	var fleet string
 	cmd := &cobra.Command{
 		Use:               "revoke NAME",
+		Aliases:           []string{"delete"},
 		Short:             "Revoke a join token",
 		Long:              `Revoke a join token. Machines that have already joined stay enrolled; see "ecpctl agents remove".`,
 		Example:           `  ecpctl join-tokens revoke edge`,
@@ -114,13 +123,8 @@ func joinTokensRevoke(env *cli.Env) *cobra.Command {
 	}
 	cli.AddFleetFlag(cmd, &fleet, "fleet of the token; required only if several fleets have a token with this name")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
-		if strings.HasPrefix(args[0], "ecpjoin1.") { // keep the secret out of URLs and messages
-			return cli.Misuse(`specify the token's name, not the token; "ecpctl join-tokens list" shows the names`)
-		}
-		if fleet == "" {
-			if fleet, err = fleetOfJoinToken(cmd.Context(), c, args[0]); err != nil {
-				return err
-			}
+		if fleet, err = fleetOfJoinToken(cmd.Context(), c, fleet, args[0]); err != nil {
+			return err
 		}
 		d, err := c.RevokeJoinToken(cmd.Context(), fleet, args[0])
 		return env.ShowResult(d, err, func(t *cli.Table) { t.Line("join token %s of fleet %s is revoked", cli.Clean(args[0]), fleet) })
@@ -128,8 +132,14 @@ func joinTokensRevoke(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// fleetOfJoinToken returns the only fleet that has a join token with the given name.
-func fleetOfJoinToken(ctx context.Context, c *client.Client, name string) (string, error) {
+// fleetOfJoinToken returns the fleet given in --fleet, or else the only one that has a join token with the name.
+func fleetOfJoinToken(ctx context.Context, c *client.Client, given, name string) (string, error) {
+	if strings.HasPrefix(name, "ecpjoin1.") { // keep the secret out of URLs and messages
+		return "", cli.Misuse(`specify the token's name, not the token; "ecpctl join-tokens list" shows the names`)
+	}
+	if given != "" {
+		return given, nil
+	}
 	var fleets []string
 	for k, err := range c.JoinTokens(ctx, "") {
 		if err != nil {

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -23,11 +24,11 @@ func ProxiesCommand(env *cli.Env) *cobra.Command {
 show that proxy's xDS streams, a suggested fix for any problem, and the versions sent, accepted
 (ACK) and rejected (NACK) for each resource type, including Envoy's error message. For a proxy with
 an agent, also show its uptime, memory, upstream health and last crash.`,
-		Example: `  ecpctl proxies --fleet edge
-  ecpctl proxies --status disconnected
-  ecpctl proxies --search 'eu-1a stage=canary'
-  ecpctl proxies edge-1
-  ecpctl proxies edge-1 -o yaml
+		Example: `  ecpctl proxies list --fleet edge
+  ecpctl proxies list --status disconnected
+  ecpctl proxies list --search "eu-1a stage=canary"
+  ecpctl proxies get edge-1
+  ecpctl proxies get edge-1 -o yaml
   ecpctl proxies config edge-1
   ecpctl proxies retry edge-1`,
 		Args:              cobra.MaximumNArgs(1),
@@ -45,15 +46,17 @@ an agent, also show its uptime, memory, upstream health and last crash.`,
 			all, err := client.Collect(c.Proxies(cmd.Context(), q))
 			return cli.ShowAll(env, all, err, proxyRows)
 		}
-		if q != (client.ProxyQuery{}) {
+		if q.Status+q.Search != "" || q.Fleet != "" && cmd.HasSubCommands() { // "proxies list --fleet" always lists
 			return cli.Misuse("specify either a proxy ID or the filters --fleet, --status and --search, not both")
 		}
 		p, err := c.GetProxy(cmd.Context(), args[0])
+		if err == nil && q.Fleet != "" && p.Fleet != q.Fleet {
+			return fmt.Errorf("proxy %s is in fleet %s, not %s", p.ID, p.Fleet, q.Fleet)
+		}
 		return env.ShowResult(p, err, func(t *cli.Table) { proxyDetail(t, p) })
 	})
-	env.ListUnlessNamed(cmd)
 	cmd.AddCommand(proxyConfigCommand(env), proxyRetryCommand(env))
-	return cmd
+	return env.AddVerbs(cmd, proxyDeleteCommand(env))
 }
 
 func proxyRows(t *cli.Table, items ...wire.Proxy) {
@@ -218,4 +221,18 @@ extensions are never resent, because Envoy would ignore them.`,
 	cmd.Flags().StringVar(&typ, "type", "", "resend only responses for this resource type")
 	cli.CompleteFlag(cmd, "type", cli.OneOf(cli.AllResourceTypes))
 	return cmd
+}
+
+func proxyDeleteCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:               "delete PROXY",
+		Short:             "Delete the record of a disconnected proxy",
+		Example:           `  ecpctl proxies delete edge-7`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.ProxyIDs)),
+		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			d, err := c.DeleteProxy(cmd.Context(), args[0])
+			return env.ShowDeleted("proxy "+args[0], d, err)
+		}),
+	}
 }

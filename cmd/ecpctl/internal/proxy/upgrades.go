@@ -28,7 +28,7 @@ drives the upgrade, so closing the terminal does not stop it.
 
 With --wait, the exit code is 1 if the upgrade fails or is cancelled, and 3 if the time runs out.`,
 		Example: `  ecpctl upgrades status --fleet edge`,
-	}, upgradesStart(env), upgradesStatus(env), upgradesCancel(env), upgradesRevert(env))
+	}, upgradesStart(env), upgradesList(env), upgradesStatus(env), upgradesCancel(env), upgradesRevert(env))
 }
 
 // upgradeFlags are the flags that the subcommands share.
@@ -92,6 +92,7 @@ func upgradesStatus(env *cli.Env) *cobra.Command {
 	var f upgradeFlags
 	cmd := &cobra.Command{
 		Use:     "status [--fleet FLEET]",
+		Aliases: []string{"get"},
 		Short:   "Show a fleet's Envoy versions, and its current or most recent upgrade",
 		Example: `  ecpctl upgrades status --fleet edge`,
 		Args:    cli.NoArguments,
@@ -193,13 +194,16 @@ func (f *upgradeFlags) show(ctx context.Context, env *cli.Env, c *client.Client,
 	return err
 }
 
-func upgradeLine(fleet string, u *wire.Upgrade) string {
-	done := 0
+func machinesDone(u *wire.Upgrade) (done int) {
 	for _, m := range u.Machines {
 		if m.State == wire.MachineUpgraded {
 			done++
 		}
 	}
+	return done
+}
+
+func upgradeLine(fleet string, u *wire.Upgrade) string {
 	what, wave := "upgrade to Envoy "+u.To, ""
 	if u.Reverts != "" {
 		what = "revert from Envoy " + u.Reverts + " to " + u.To
@@ -207,7 +211,7 @@ func upgradeLine(fleet string, u *wire.Upgrade) string {
 	if u.State != wire.UpgradeSucceeded {
 		wave = fmt.Sprintf(" in wave %d of %d", u.Wave, u.Waves)
 	}
-	return cli.Clean(fmt.Sprintf("fleet %s: %s %s%s, %d of %s done%s", fleet, what, u.State, wave, done,
+	return cli.Clean(fmt.Sprintf("fleet %s: %s %s%s, %d of %s done%s", fleet, what, u.State, wave, machinesDone(u),
 		cli.Plural(len(u.Machines), "machine"), cli.Prefixed(": ", u.Reason)))
 }
 

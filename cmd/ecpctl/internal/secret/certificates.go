@@ -15,11 +15,14 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// CertificatesCommand returns the command "ecpctl certificates".
-func CertificatesCommand(env *cli.Env) *cobra.Command {
+// CertificatesCommand returns the command "ecpctl certificates", with the subcommands of other packages.
+func CertificatesCommand(env *cli.Env, others ...*cobra.Command) *cobra.Command {
+	list := certificatesList(env)
+	get := cli.GetOne(list, "Show an automatically renewed certificate", "ecpctl certificates get shop", env.Remote(certificateNames))
 	return cli.Group(&cobra.Command{
-		Use:   "certificates",
-		Short: "Manage automatically renewed ACME certificates",
+		Use:     "certificates",
+		Aliases: []string{"certificate"},
+		Short:   "Order ACME certificates, list expiry dates and revoke proxy certificates",
 		Long: `Order certificates from an ACME certificate authority (CA), configured with "ecpctl issuers", and
 renew them automatically. A certificate named shop is stored as the secret shop, which listeners use
 like any other secret.
@@ -29,13 +32,14 @@ route. Gateway API documents, such as those of "ecpctl expose", get that route a
 "ecpctl certificates route" adds it to raw Envoy resources. If the issuer is configured for DNS-01,
 the control plane solves the challenge instead, which also allows wildcards such as *.example.com.
 
-For the expiry dates of all certificates, including uploaded ones, see "ecpctl certs expiries". To
-revoke the mTLS certificate of a proxy, see "ecpctl certs".`,
+For the expiry dates of all certificates, including uploaded ones, see
+"ecpctl certificates expiries". The subcommands revoke and revoked are for the mTLS certificates
+with which proxies connect to the control plane.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
   ecpctl certificates put shop --names shop.example.com,www.example.com
   ecpctl certificates route --fleet edge --apply
   ecpctl certificates list`,
-	}, certificatesPut(env), certificatesList(env), certificatesRenew(env), certificatesDelete(env), certificatesRoute(env))
+	}, append(others, certificatesPut(env), list, get, certificatesRenew(env), certificatesDelete(env), certificatesRoute(env))...)
 }
 
 // DefaultCertificateWait is how long --wait waits for a certificate if it has no value.
@@ -53,7 +57,7 @@ If the secret NAME does not exist, a self-signed placeholder lets listeners star
 certificate is issued. An existing secret is kept until the certificate is issued.`,
 		Example: `  ecpctl certificates put shop --names shop.example.com,www.example.com --wait
   ecpctl certificates put shop --names shop.example.com --profile shortlived --fleets edge`,
-		Args:              cli.ArgsWithWait(cobra.ExactArgs(1)),
+		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(certificateNames)),
 	}
 	flags := cmd.Flags()
@@ -113,7 +117,7 @@ func certificatesRenew(env *cli.Env) *cobra.Command {
 		Use:               "renew NAME",
 		Short:             "Renew a certificate now",
 		Example:           `  ecpctl certificates renew shop --wait`,
-		Args:              cli.ArgsWithWait(cobra.ExactArgs(1)),
+		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(certificateNames)),
 	}
 	wait.AddTimed(cmd, "the certificate is issued", DefaultCertificateWait)
@@ -187,7 +191,11 @@ func certificatesList(env *cli.Env) *cobra.Command {
 		Example: `  ecpctl certificates list
   ecpctl certificates list -o yaml`,
 		Args: cli.NoArguments,
-		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if len(args) == 1 {
+				one, err := c.GetCertificate(cmd.Context(), args[0])
+				return cli.ShowOne(env, one, err, certificateRows)
+			}
 			all, err := client.Collect(c.Certificates(cmd.Context()))
 			if err := cli.ShowAll(env, all, err, certificateRows); err != nil {
 				return err

@@ -17,9 +17,11 @@ import (
 
 // IssuersCommand returns the command "ecpctl issuers".
 func IssuersCommand(env *cli.Env) *cobra.Command {
+	list := issuersList(env)
 	return cli.Group(&cobra.Command{
-		Use:   "issuers",
-		Short: "Manage ACME certificate authorities, such as Let's Encrypt",
+		Use:     "issuers",
+		Aliases: []string{"issuer"},
+		Short:   "Manage ACME certificate authorities, such as Let's Encrypt",
 		Long: `An issuer is an ACME certificate authority (CA) from which "ecpctl certificates" orders and renews
 certificates. The CA must be allowed by the control plane's --acme-directories setting.
 
@@ -27,7 +29,8 @@ All issuers in a tenant share one ACME account key, which is stored encrypted an
 control plane.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
   ecpctl issuers list`,
-	}, issuersPut(env), issuersList(env), issuersDelete(env), issuersRotate(env))
+	}, issuersPut(env), list, issuersDelete(env), issuersRotate(env),
+		cli.GetOne(list, "Show an issuer", "ecpctl issuers get letsencrypt", env.Remote(cli.IssuerNames)))
 }
 
 func issuersPut(env *cli.Env) *cobra.Command {
@@ -131,14 +134,19 @@ func issuersList(env *cli.Env) *cobra.Command {
 		Short:   "List the tenant's issuers",
 		Example: `  ecpctl issuers list`,
 		Args:    cli.NoArguments,
-		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			all, err := client.Collect(c.Issuers(cmd.Context()))
-			return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Issuer) {
+		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			rows := func(t *cli.Table, items ...wire.Issuer) {
 				t.Row("NAME", "DIRECTORY", "EMAIL", "AT", "BY")
 				for _, x := range items {
 					t.Row(x.Name, x.Directory, x.Email, x.At, x.By)
 				}
-			})
+			}
+			if len(args) == 1 {
+				one, err := c.GetIssuer(cmd.Context(), args[0])
+				return cli.ShowOne(env, one, err, rows)
+			}
+			all, err := client.Collect(c.Issuers(cmd.Context()))
+			return cli.ShowAll(env, all, err, rows)
 		}),
 	}
 }

@@ -22,8 +22,9 @@ import (
 // SecretsCommand returns the command "ecpctl secrets".
 func SecretsCommand(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use:   "secrets",
-		Short: "Manage secrets: certificates, keys and passwords",
+		Use:     "secrets",
+		Aliases: []string{"secret"},
+		Short:   "Manage secrets: certificates, keys and passwords",
 		Long: `Manage a tenant's secrets: certificates and private keys, trusted CA certificates, session ticket
 keys and other credentials. The API never returns their contents; only proxies in a fleet that uses
 a secret receive it. Secrets are not part of a revision: changes reach the proxies immediately.`,

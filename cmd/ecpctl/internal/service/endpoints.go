@@ -20,8 +20,10 @@ import (
 // EndpointsCommand returns the command "ecpctl endpoints".
 func EndpointsCommand(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use:   "endpoints",
-		Short: "Manage the endpoints of services",
+		Use:        "endpoints",
+		Aliases:    []string{"endpoint"},
+		SuggestFor: []string{"service"},
+		Short:      "Manage the endpoints of services",
 		Long: `Manage a tenant's endpoints, which are stored as one ClusterLoadAssignment per service. Endpoints
 are not part of a revision: changes reach the proxies immediately.`,
 		Example: `  ecpctl endpoints list

@@ -29,7 +29,7 @@ retains endpoints that the source no longer reports, the output explains why.
 
 The registry's network must be allowed by the control plane's --source-networks setting.`,
 		Example: `  ecpctl sources
-  ecpctl sources consul-eu
+  ecpctl sources get consul-eu
   ecpctl sources apply -f sources/ --dry-run`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(sourceNames)),
@@ -42,13 +42,13 @@ The registry's network must be allowed by the control plane's --source-networks 
 		}),
 	}
 	cmd.AddCommand(sourcesList(env), sourcesApply(env), sourcesRelease(env), sourcesDelete(env))
-	return cmd
+	return env.AddVerbs(cmd)
 }
 
 func sourcesList(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
-		Short:   "List the tenant's sources (same as ecpctl sources)",
+		Short:   "List the tenant's sources",
 		Example: `  ecpctl sources list`,
 		Args:    cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -59,8 +59,8 @@ func sourcesList(env *cli.Env) *cobra.Command {
 
 func listSources(ctx context.Context, env *cli.Env, c *client.Client) error {
 	all, err := client.Collect(c.Sources(ctx))
-	if slices.ContainsFunc(all, func(s wire.Source) bool { return s.Name == cli.ListWord }) {
-		env.Note(`notice: to show the source named "list", run: ecpctl sources -- list`)
+	if slices.ContainsFunc(all, func(s wire.Source) bool { return s.Name == "list" }) {
+		env.Note(`notice: to show the source named "list", run: ecpctl sources get list`)
 	}
 	return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Source) {
 		t.Row("NAME", "KIND", "STATE", "SERVICES", "ENDPOINTS", "SINCE", "DETAIL")

@@ -239,7 +239,7 @@ func (e *exposure) sayChange() error {
 			"which is the default when targets are given; for its previous setting, add " + keep})
 	}
 	e.sayActions()
-	if done.Change == nil {
+	if done.Change == nil && !e.MustExist {
 		e.Say("%s is not exposed in fleet %s", e.Host, e.Fleet)
 	}
 	applied := &wire.Applied{FleetCreated: done.FleetCreated, Change: done.Change}

@@ -39,9 +39,10 @@ func LogsCommand(env *cli.Env) *cobra.Command {
 		o      client.RequestLogOptions
 	)
 	cmd := &cobra.Command{
-		Use:   "logs [HOST]",
-		Short: "Show recent failed and slow requests, and why they failed",
-		Long:  logsHelp,
+		Use:     "logs [HOST]",
+		Aliases: []string{"log"},
+		Short:   "Show recent failed and slow requests, and why they failed",
+		Long:    logsHelp,
 		Example: `  ecpctl logs --fleet edge
   ecpctl logs shop.example.com --fleet edge --status 5xx --since 10m
   ecpctl logs --fleet edge --client 192.0.2.0/24 -o json`,
@@ -78,6 +79,9 @@ func LogsCommand(env *cli.Env) *cobra.Command {
 			return asFlagError(err)
 		case follow:
 			return followLog(cmd.Context(), env, c, fleet, o, log)
+		}
+		if o.Host == "list" && len(log.Items) == 0 {
+			defer env.Note(`notice: "list" was taken as a hostname; omit it to see the requests for all hosts`)
 		}
 		return showLog(env, log, o)
 	})

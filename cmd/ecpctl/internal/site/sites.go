@@ -34,11 +34,13 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		limit int
 	)
 	cmd := &cobra.Command{
-		Use:   "sites [HOST]",
-		Short: "List sites with their health, backends and certificates",
-		Long:  sitesHelp,
-		Example: `  ecpctl sites
-  ecpctl sites --fleet edge --search shop --window 1m -o json`,
+		Use:     "sites [HOST]",
+		Aliases: []string{"site"},
+		Short:   "List sites with their health, backends and certificates",
+		Long:    sitesHelp,
+		Example: `  ecpctl sites list
+  ecpctl sites list --fleet edge --search shop --window 1m -o json
+  ecpctl sites get app.localhost`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.SiteHosts)),
 	}
@@ -57,6 +59,7 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		case !flags.Changed("limit") && env.WantsTable():
 			limit = wire.DefaultLimit
 		}
+		q := q // this function runs again if the argument turns out to be a verb
 		if len(args) > 0 {
 			_, q.Host, _ = site.SplitURL(args[0])
 			if q.Host == "" {
@@ -64,20 +67,30 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 			}
 			q.Host = cli.ASCIIHost(q.Host)
 		}
-		load := func(ctx context.Context) (any, func(*cli.Table), error) {
+		collect := func(ctx context.Context) (*wire.Sites, error) {
 			all, err := collectSites(ctx, c, q, limit)
+			if err == nil && len(all.Items) == 0 && q.Host != "" && env.MustExist {
+				code := wire.CodeSiteNotFound
+				return nil, &client.Error{Status: code.Status(), Code: code, Detail: "there is no site " + q.Host}
+			}
+			return all, err
+		}
+		load := func(ctx context.Context) (any, func(*cli.Table), error) {
+			all, err := collect(ctx)
 			return all, func(t *cli.Table) { printSites(t, all, q) }, err
 		}
 		if watch {
 			return env.Watch(cmd.Context(), load)
 		}
-		all, err := collectSites(cmd.Context(), c, q, limit)
+		all, err := collect(cmd.Context())
 		if err == nil && env.WantsTable() {
 			defer noteOutdatedFleets(cmd.Context(), env, c, all.Items)
 		}
 		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
-	return cmd
+	create := cli.Synonym(ExposeCommand(env), "create HOST [TARGET...]")
+	create.Args = cobra.MinimumNArgs(1)
+	return env.AddVerbs(cmd, create, sitesDelete(env))
 }
 
 // maxCheckedFleets limits the requests that a list of sites makes for its notices.
