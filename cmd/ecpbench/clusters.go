@@ -37,6 +37,7 @@ type clusterOptions struct {
 
 	kills   int // failover
 	orderly bool
+	paused  time.Duration
 }
 
 func (o *clusterOptions) addFlags(f *pflag.FlagSet, rounds int) {
@@ -122,6 +123,7 @@ type ClusterSetup struct {
 	Busy    int     `json:"busy,omitempty"`    // processes that use a core each
 	Kills   int     `json:"kills,omitempty"`
 	Orderly bool    `json:"orderly,omitempty"` // SIGTERM
+	Paused  float64 `json:"paused,omitempty"`  // seconds of SIGSTOP
 	// Of sources.
 	Services  int `json:"services,omitempty"`
 	Instances int `json:"instances,omitempty"` // of each service
@@ -160,7 +162,9 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		{s.Size > 0, ", values of %d bytes", s.Size},
 		{s.Offered > 0, ", %d writes a second", s.Offered},
 		{s.Busy > 0, ", %d busy processes beside", s.Busy},
-		{s.Kills > 0 && !s.Orderly, ", %d kills (-9) of the leader", s.Kills},
+		{s.Paused > 0, ", %d pauses (SIGSTOP) of the leader", s.Kills},
+		{s.Paused > 0, " for %g s", s.Paused},
+		{s.Kills > 0 && !s.Orderly && s.Paused == 0, ", %d kills (-9) of the leader", s.Kills},
 		{s.Kills > 0 && s.Orderly, ", %d stops (SIGTERM) of the leader", s.Kills},
 		{s.Seconds > 0, ", %.0f s", s.Seconds},
 		{true, ", an fdatasync of 4 KiB takes %.0f us", s.SyncMicros},

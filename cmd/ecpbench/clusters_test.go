@@ -70,7 +70,7 @@ func TestWriteAtARate(t *testing.T) {
 }
 
 func TestFailover(t *testing.T) {
-	for _, args := range [][]string{{"--kills", "1"}, {"--kills", "2", "--orderly"}} {
+	for _, args := range [][]string{{"--kills", "1"}, {"--kills", "2", "--orderly"}, {"--kills", "1", "--pause", "300ms"}} {
 		r := measuredClusters(t, append([]string{"failover", "--clients", "2"}, args...)...)
 		wantFigures(t, r, "until the next acknowledged write, p50", "until the next acknowledged write, max")
 	}
@@ -163,6 +163,18 @@ func TestRoutes(t *testing.T) {
 	if f := r.Servers[1].figure("3 hostnames: until Envoy serves a change, p50"); f == nil || f.Value <= 0 || f.Ratio == nil {
 		t.Errorf("%s: %+v", r.Servers[1].Server, f)
 	}
+	if f := r.Servers[1].figure("3 hostnames: revisions kept"); f == nil || f.Value != 3 {
+		t.Errorf("revisions kept: %+v", f)
+	}
+}
+
+func TestRoutesWithCertificatesInSeveralFleets(t *testing.T) {
+	bin, err := local.Binaries(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := measured(t, "routes", "--hostnames", "3", "--changes", "2", "--https", "--fleets", "2", "--release", bin,
+		"--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json")
 	if f := r.Servers[1].figure("3 hostnames: revisions kept"); f == nil || f.Value != 3 {
 		t.Errorf("revisions kept: %+v", f)
 	}

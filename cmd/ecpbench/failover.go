@@ -36,6 +36,9 @@ the member, and kills the next leader one second after all members are ready.
 With --orderly, the leader receives SIGTERM instead. The command then measures the longest
 gap between acknowledged writes, from the signal until the leader has exited.
 
+With --pause, the leader is suspended for that long instead, and the command measures the
+longest gap meanwhile. A short pause should cause no election; a long one is a hung process.
+
 Figures cover all kills; ratios are relative to etcd. All traffic stays on 127.0.0.1.`,
 		Example: `  ecpbench failover
   ecpbench failover --kills 200 --servers ecp
@@ -47,6 +50,8 @@ Figures cover all kills; ratios are relative to etcd. All traffic stays on 127.0
 	cmd.Flags().IntVar(&o.clients, "clients", 8, "number of clients, each with its own key")
 	cmd.Flags().IntVar(&o.kills, "kills", 100, "number of times to kill the leader per round")
 	cmd.Flags().BoolVar(&o.orderly, "orderly", false, "stop the leader gracefully, with SIGTERM")
+	cmd.Flags().DurationVar(&o.paused, "pause", 0, "suspend the leader for this long, with SIGSTOP")
+	cmd.MarkFlagsMutuallyExclusive("orderly", "pause")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := o.check(); err != nil {
 			return err
@@ -54,29 +59,40 @@ Figures cover all kills; ratios are relative to etcd. All traffic stays on 127.0
 		if o.kills < 1 {
 			return misuse("--kills is %d; it must be at least 1", o.kills)
 		}
-		setup := ClusterSetup{Clients: o.clients, Kills: o.kills, Orderly: o.orderly}
+		setup := ClusterSetup{Clients: o.clients, Kills: o.kills, Orderly: o.orderly, Paused: o.paused.Seconds()}
 		return a.measureClusters(cmd.Context(), "failover", o, setup, measureFailover)
 	}
 	return cmd
 }
 
 func measureFailover(ctx context.Context, r *clusterRun) error {
-	samples, err := clusterRounds(ctx, r, r.failover, func(gaps []time.Duration) string {
-		return fmt.Sprintf("%d leaders stopped, the longest gap %s", len(gaps), seconds(slices.Max(gaps)))
+	samples, err := clusterRounds(ctx, r, r.failover, func(s failovers) string {
+		return fmt.Sprintf("%d leaders stopped, the longest gap %s", len(s.gaps), seconds(slices.Max(s.gaps)))
 	})
 	if err != nil {
 		return err
 	}
 	for _, kind := range r.servers {
-		r.result.Servers = append(r.result.Servers, outcome{Server: kind, Figures: quantiles(
-			"until the next acknowledged write", "s", time.Second, samples[kind], func(gaps []time.Duration) []time.Duration { return gaps })})
+		figures := quantiles("until the next acknowledged write", "s", time.Second, samples[kind],
+			func(s failovers) []time.Duration { return s.gaps })
+		figures = append(figures, median("elections", "", samples[kind], func(s failovers) float64 { return s.elections }))
+		r.result.Servers = append(r.result.Servers, outcome{Server: kind, Figures: figures})
 	}
 	return nil
 }
 
-// failover stops leaders and returns how long each time no write was
-// acknowledged.
-func (r *clusterRun) failover(ctx context.Context, c *threenodes.Cluster) (gaps []time.Duration, err error) {
+// failovers is the result of one round.
+type failovers struct {
+	gaps      []time.Duration // without an acknowledged write, for each stopped leader
+	elections float64
+}
+
+// failover stops one leader after another.
+func (r *clusterRun) failover(ctx context.Context, c *threenodes.Cluster) (out failovers, err error) {
+	before, err := c.Elections(ctx)
+	if err != nil {
+		return out, err
+	}
 	watch := &ackWatch{}
 	watch.down.Store(-1)
 	ctx, cancel := context.WithCancel(ctx)
@@ -93,11 +109,13 @@ func (r *clusterRun) failover(ctx context.Context, c *threenodes.Cluster) (gaps 
 	for n := range r.kills {
 		gap, err := r.stopLeader(ctx, c, watch)
 		if err != nil {
-			return nil, fmt.Errorf("leader %d: %w", n+1, err)
+			return out, fmt.Errorf("leader %d: %w", n+1, err)
 		}
-		gaps = append(gaps, gap)
+		out.gaps = append(out.gaps, gap)
 	}
-	return gaps, nil
+	after, err := c.Elections(ctx)
+	out.elections = after - before
+	return out, err
 }
 
 // keepWriting writes through the members that run until the context ends.
@@ -131,6 +149,14 @@ func (r *clusterRun) stopLeader(ctx context.Context, c *threenodes.Cluster, watc
 		return 0, err
 	}
 	watch.begin()
+	if r.paused > 0 {
+		defer watch.down.Store(-1)
+		err := errors.Join(c.Signal(leader, syscall.SIGSTOP), pause(ctx, r.paused), c.Signal(leader, syscall.SIGCONT))
+		if err != nil {
+			return 0, err
+		}
+		return watch.gap(ctx, true)
+	}
 	if r.orderly {
 		err = c.Signal(leader, syscall.SIGTERM)
 		c.Ended(leader)

@@ -215,6 +215,19 @@ func readMemory(pid int) (m memory, err error) {
 	return m, nil
 }
 
+// readWritten returns the bytes that a process has sent to the disk.
+func readWritten(pid int) (written uint64, err error) {
+	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err == nil {
+		_, value, _ := strings.Cut(string(raw), "\nwrite_bytes:")
+		_, err = fmt.Sscan(value, &written)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read disk writes: %w", err)
+	}
+	return written, nil
+}
+
 // traffic is the TCP payload of a proxy's connection in bytes.
 type traffic struct{ down, up uint64 }
 

@@ -38,6 +38,8 @@ type routesOptions struct {
 	hostnames  []int
 	changes    int
 	backends   int
+	fleets     int
+	https      bool
 	statistics bool
 }
 
@@ -73,13 +75,15 @@ servers, and root or user namespaces: all traffic stays in a new network namespa
 	f.IntVar(&o.changes, "changes", 20, "number of changes per round")
 	f.IntVar(&o.backends, "backends", 1, "number of addresses of the shared backend; with more than one, documents generate a retry policy")
 	f.BoolVar(&o.statistics, "route-metrics", true, "whether the documents generate route statistics")
+	f.IntVar(&o.fleets, "fleets", 1, "number of fleets that get the hostnames and the changes; only the first has an Envoy, and is timed")
+	f.BoolVar(&o.https, "https", false, "with --release: give each hostname its own certificate, and add a hostname with each change")
 	f.StringVar(&o.release, "release", "", releaseUsage)
 	f.BoolVar(&o.kubernetes, "kubernetes", false, "create HTTPRoutes through a Kubernetes API server instead")
 	f.StringSliceVar(&o.gateways, "servers", []string{traefikName, threenodes.ECP}, "with --kubernetes: gateways to measure; ratios require traefik")
 	f.IntVar(&o.routes, "routes", 3000, "with --kubernetes: number of HTTPRoutes")
 	f.IntVar(&o.samples, "samples", 200, "with --kubernetes: number of routes that all gateways are compared on")
 	f.BoolVar(&o.onlySamples, "only-samples", false, "with --kubernetes: measure only the sample for ecp too")
-	for _, name := range []string{"hostnames", "changes", "backends", "route-metrics", "release"} {
+	for _, name := range []string{"hostnames", "changes", "backends", "fleets", "https", "route-metrics", "release"} {
 		cmd.MarkFlagsMutuallyExclusive("kubernetes", name)
 	}
 	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
@@ -123,8 +127,11 @@ func (o *routesOptions) check() (err error) {
 			return misuse("--hostnames includes %d; each number must be at least 1", n)
 		}
 	}
-	if o.changes < 1 || o.backends < 1 {
-		return misuse("--changes and --backends must be at least 1")
+	if o.changes < 1 || o.backends < 1 || o.fleets < 1 {
+		return misuse("--changes, --backends and --fleets must be at least 1")
+	}
+	if o.https && o.release == "" {
+		return misuse("--https requires --release, because the raw baseline has no certificates")
 	}
 	if err := o.httpRoutesOptions.check(); err != nil {
 		return err
@@ -146,6 +153,7 @@ type routeSample struct {
 	nodeCPU, envoyCPU time.Duration
 	initial           time.Duration
 	leader, follower  memory
+	written           uint64 // bytes, by the leader during the changes
 	revisions         int
 }
 
@@ -157,6 +165,12 @@ func (o *routesOptions) measure(ctx context.Context, r *clusterRun) error {
 	}
 	kinds := map[string]string{raw: threenodes.ECP, documents: threenodes.ECP, release: release}
 	r.result.Servers = []outcome{{Server: baseline}, {Server: documents}}
+	if o.https {
+		var err error
+		if r.ecpArgs, err = secretsArgs(r.dir); err != nil {
+			return err
+		}
+	}
 	for _, n := range o.hostnames {
 		samples, err := runRounds(r.app, r.rounds, []string{baseline, documents}, func(way string) (*routeSample, error) {
 			return withCluster(ctx, r, kinds[way], false, func(ctx context.Context, c *threenodes.Cluster) (*routeSample, error) {
@@ -179,11 +193,13 @@ func (o *routesOptions) figures(prefix string, all []*routeSample) []figure {
 	perChange := func(d time.Duration) float64 { return micros(d) / 1000 / float64(o.changes) }
 	return append(quantiles(prefix+"until Envoy serves a change", "ms", time.Millisecond, all, func(s *routeSample) []time.Duration { return s.served }),
 		quantiles(prefix+"until the API responds", "ms", time.Millisecond, all, func(s *routeSample) []time.Duration { return s.accepted })[0],
-		median(prefix+"CPU of all nodes per change", "ms", all, func(s *routeSample) float64 { return perChange(s.nodeCPU) }),
+		median(prefix+"CPU of all nodes per change", "ms", all, func(s *routeSample) float64 { return perChange(s.nodeCPU) / float64(o.fleets) }),
 		median(prefix+"CPU of Envoy per change", "ms", all, func(s *routeSample) float64 { return perChange(s.envoyCPU) }),
 		median(prefix+"memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leader.resident) / (1 << 20) }),
 		median(prefix+"peak memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leader.peak) / (1 << 20) }),
 		median(prefix+"peak memory of a follower", "MiB", all, func(s *routeSample) float64 { return float64(s.follower.peak) / (1 << 20) }),
+		median(prefix+"disk writes of the leader per change", "KiB", all,
+			func(s *routeSample) float64 { return float64(s.written) / (1 << 10) / float64(o.changes*o.fleets) }),
 		median(prefix+"revisions kept", "", all, func(s *routeSample) float64 { return float64(s.revisions) }),
 		median(prefix+"until Envoy serves all of them", "s", all, func(s *routeSample) float64 { return s.initial.Seconds() }))
 }
@@ -195,7 +211,7 @@ func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster,
 		defer backend.Close()
 		s.backends = append(s.backends, backend.Listener.Addr().String())
 	}
-	ports, err := launch.FreePorts(1)
+	ports, err := launch.FreePorts(2)
 	if err != nil {
 		return nil, err
 	}
@@ -209,8 +225,16 @@ func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster,
 		return nil, err
 	}
 	defer api.Close()
-	if _, err := api.PutFleet(ctx, fleetName(0), wire.FleetPut{}); err != nil {
-		return nil, err
+	for fleet := range o.fleets {
+		if _, err := api.PutFleet(ctx, fleetName(fleet), wire.FleetPut{}); err != nil {
+			return nil, err
+		}
+	}
+	if o.https {
+		s.httpsPort = ports[1]
+		if err := putCertificates(ctx, api, s.count+o.changes+1); err != nil {
+			return nil, err
+		}
 	}
 	envoy, err := o.startEnvoy(ctx, dir, fleetName(0), c.XDS(leader))
 	if err != nil {
@@ -218,25 +242,35 @@ func (o *routesOptions) measureSites(ctx context.Context, c *threenodes.Cluster,
 	}
 	defer envoy.Kill()
 
+	return o.measureChanges(ctx, api, c, leader, envoy.Pid(), s)
+}
+
+// measureChanges configures the sites, and then changes them.
+func (o *routesOptions) measureChanges(
+	ctx context.Context, api *client.Client, c *threenodes.Cluster, leader, envoyPID int, s *sites,
+) (_ *routeSample, err error) {
 	out := &routeSample{}
-	if _, out.initial, err = s.deliver(ctx, api, s.all(), 0); err != nil {
+	if _, out.initial, err = o.deliver(ctx, api, s, s.all(), 0); err != nil {
 		return nil, err
 	}
-	pids := []int{envoy.Pid()}
+	pids := []int{envoyPID}
 	for i := range threenodes.Members {
 		pids = append(pids, c.PID(i))
 	}
 	err = pause(ctx, routePause)
 	envoyStart, nodeStart, errStart := cpuOf(pids)
+	writtenBefore, errBefore := readWritten(c.PID(leader))
 	for version := 1; version <= o.changes && err == nil; version++ {
 		var accepted, served time.Duration
-		if accepted, served, err = s.deliver(ctx, api, s.change(version), version); err == nil {
+		if accepted, served, err = o.deliver(ctx, api, s, s.change(version), version); err == nil {
 			out.accepted, out.served, err = append(out.accepted, accepted), append(out.served, served), pause(ctx, routePause)
 		}
 	}
 	envoyEnd, nodeEnd, errEnd := cpuOf(pids)
 	out.envoyCPU, out.nodeCPU = envoyEnd-envoyStart, nodeEnd-nodeStart
-	return out, errors.Join(err, errStart, errEnd, out.readFootprint(ctx, api, c, leader))
+	written, errAfter := readWritten(c.PID(leader))
+	out.written = written - writtenBefore
+	return out, errors.Join(err, errStart, errEnd, errBefore, errAfter, out.readFootprint(ctx, api, c, leader))
 }
 
 // readFootprint records the nodes' memory, and the history that it holds. The leader is the node that translates.
@@ -278,9 +312,16 @@ func cpuOf(pids []int) (first, others time.Duration, err error) {
 	return first, others, nil
 }
 
-// deliver submits a change, and waits until Envoy serves the given version of the changing route.
-func (s *sites) deliver(ctx context.Context, api *client.Client, set wire.ChangeSet, version int) (accepted, served time.Duration, err error) {
+// deliver submits a change to every fleet, and waits until Envoy serves the given version of the changing route.
+func (o *routesOptions) deliver(
+	ctx context.Context, api *client.Client, s *sites, set wire.ChangeSet, version int,
+) (accepted, served time.Duration, err error) {
 	set.Strategy = &wire.Strategy{Preset: "now"}
+	for fleet := 1; fleet < o.fleets; fleet++ {
+		if _, err := api.Change(ctx, fleetName(fleet), set, client.ChangeOptions{}); err != nil {
+			return 0, 0, err
+		}
+	}
 	start := time.Now()
 	if _, err := api.Change(ctx, fleetName(0), set, client.ChangeOptions{}); err != nil {
 		return 0, 0, err

@@ -20,7 +20,9 @@ type sites struct {
 	// statistics turns the route statistics of documents on.
 	statistics bool
 	port       int
-	backends   []string
+	// httpsPort, if set, serves every site except the changing one, and each change adds a site.
+	httpsPort int
+	backends  []string
 }
 
 func siteName(i int) string { return fmt.Sprintf("site-%d.example.com", i) }
@@ -42,7 +44,11 @@ func (s *sites) all() wire.ChangeSet {
 	}
 	set.Documents = append(set.Documents, fmt.Appendf(nil, gatewayDocument, s.statistics, s.port), fmt.Appendf(nil, serviceDocument, strings.Join(s.backends, ",")))
 	for i := range s.count {
-		if i != s.changing() {
+		switch {
+		case i == s.changing():
+		case s.httpsPort != 0:
+			set.Documents = append(set.Documents, s.httpsSite(i)...)
+		default:
 			set.Documents = append(set.Documents, fmt.Appendf(nil, routeDocument, siteName(i), ""))
 		}
 	}
@@ -53,7 +59,11 @@ func (s *sites) all() wire.ChangeSet {
 func (s *sites) change(version int) wire.ChangeSet {
 	if s.documents {
 		filter := fmt.Sprintf(`{"type":"ResponseHeaderModifier","responseHeaderModifier":{"set":[{"name":%q,"value":"%d"}]}}`, versionHeader, version)
-		return wire.ChangeSet{Documents: []json.RawMessage{fmt.Appendf(nil, routeDocument, siteName(s.changing()), filter)}}
+		documents := []json.RawMessage{fmt.Appendf(nil, routeDocument, siteName(s.changing()), filter)}
+		if s.httpsPort != 0 {
+			documents = append(documents, s.httpsSite(s.count+version)...)
+		}
+		return wire.ChangeSet{Documents: documents}
 	}
 	hosts := make([]string, s.count)
 	for i := range hosts {
@@ -69,7 +79,8 @@ func (s *sites) change(version int) wire.ChangeSet {
 const (
 	gatewayDocument = `{"apiVersion":"gateway.networking.k8s.io/v1","kind":"Gateway",
 		"metadata":{"name":"sites","annotations":{"ecp.internal/bind":"127.0.0.1","ecp.internal/route-metrics":"%t"}},
-		"spec":{"gatewayClassName":"envoy","listeners":[{"name":"http","protocol":"HTTP","port":%d}]}}`
+		"spec":{"gatewayClassName":"envoy","allowedListeners":{"namespaces":{"from":"Same"}},
+			"listeners":[{"name":"http","protocol":"HTTP","port":%d}]}}`
 	serviceDocument = `{"apiVersion":"v1","kind":"Service","metadata":{"name":"web","annotations":{"ecp.internal/addresses":%q}}}`
 	routeDocument   = `{"apiVersion":"gateway.networking.k8s.io/v1","kind":"HTTPRoute","metadata":{"name":%[1]q},
 		"spec":{"parentRefs":[{"name":"sites"}],"hostnames":[%[1]q],"rules":[{"filters":[%s],"backendRefs":[{"name":"web","port":80}]}]}}`
