@@ -93,6 +93,9 @@ type Timers struct {
 	Election  time.Duration // a candidate waits this long for votes
 	Lease     time.Duration // a leader steps down after this time without a majority
 	Commit    time.Duration // followers learn of a commit within twice this time
+	// Probe is the silence after which a follower checks that the leader's process still exists. If
+	// it does not, an election starts without waiting for Heartbeat. 0 turns the check off.
+	Probe time.Duration
 
 	SnapshotInterval  time.Duration
 	SnapshotThreshold uint64
@@ -328,6 +331,9 @@ type rpcConn interface {
 func (e *environment) setDefaults() {
 	if e.listen == nil {
 		e.listen = (&net.ListenConfig{}).Listen
+	}
+	if e.dial == nil {
+		e.dial = (&net.Dialer{}).DialContext
 	}
 	if e.gossip == nil {
 		e.gossip = func(c gossip.Config) memberList { return gossip.New(c) }

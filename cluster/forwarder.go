@@ -131,19 +131,21 @@ func outcomeOfReply(r *clusterpb.ProposeReply) outcome {
 // while its connection stays open, no response will ever arrive.
 const abandonAfter = time.Second
 
-// watchSuccessor calls abandon once the given server has not been the leader for abandonAfter.
+// watchSuccessor calls abandon once the given server has not been the leader for abandonAfter. It
+// does so as soon as another server leads if the probe has found the given one gone.
 func (n *Node) watchSuccessor(ctx context.Context, leader string, abandon func()) {
-	tick := time.NewTicker(abandonAfter / 4)
+	tick := time.NewTicker(abandonAfter / 20)
 	defer tick.Stop()
-	since := time.Now()
+	began := time.Now()
+	since := began
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			if n.leaderServer() == leader {
+			if current := n.leaderServer(); current == leader {
 				since = now
-			} else if now.Sub(since) > abandonAfter {
+			} else if now.Sub(since) > abandonAfter || current != "" && n.leaderGoneAt.Load() > began.UnixNano() {
 				abandon()
 				return
 			}

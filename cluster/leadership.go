@@ -116,8 +116,8 @@ func background(ctx context.Context, do func(context.Context)) (end func()) {
 }
 
 // stuckAfter is how long Raft may refuse a new leader's first entry because of a
-// transfer. It is well above the election timeout, after which Raft ends a transfer.
-const stuckAfter = 3 * time.Second
+// transfer, beyond the election timeout after which Raft ends a transfer.
+const stuckAfter = 2500 * time.Millisecond
 
 // establishLeadership commits an entry of the new term, then gives a new cluster its
 // identity. Raft 1.8.0 may believe that a transfer of an earlier term, to a follower
@@ -141,7 +141,7 @@ func (n *Node) establishLeadership(ctx context.Context, rt *runtime) {
 				n.membership.recordIfIdle(ctx, rt)
 				return
 			}
-			if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > stuckAfter {
+			if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > n.cfg.Election+stuckAfter {
 				n.fail(errStuck)
 				return
 			}
@@ -240,9 +240,9 @@ func (rt *runtime) checkLeaderNow() error {
 	return errors.Join(err, rt.raft.ReloadConfig(c))
 }
 
-// preVoteDelay is how long this node waits before it asks for pre-votes. The first
-// fifth of the timeout lets all others notice the loss of the leader, for Raft's
-// heartbeats are up to that far apart, and a server with a leader refuses pre-votes.
+// preVoteDelay is how long this node waits before it asks for pre-votes. One
+// heartbeatGap lets all others notice the loss of the leader, because a server with a
+// leader refuses pre-votes.
 // Then the voters ask one after the other, in the order of their ids: the first one
 // has won before the second one asks, unless its log is behind.
 func (n *Node) preVoteDelay() time.Duration {
@@ -250,7 +250,7 @@ func (n *Node) preVoteDelay() time.Duration {
 	if rt == nil || lost == nil {
 		return 0
 	}
-	wait := n.cfg.Heartbeat / 5
+	wait := n.heartbeatGap()
 	for _, s := range rt.servers() {
 		if s.Suffrage == raft.Voter && s.ID != *lost && string(s.ID) < n.ident.ServerID() {
 			wait += transport.GiveWay

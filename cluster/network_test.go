@@ -6,6 +6,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -23,13 +24,31 @@ type network struct {
 
 	frozen map[int]bool
 	dialed map[int][]*frozenConn // by the site that dialled
+
+	pausedUntil map[int]time.Time
+	unreachable map[[2]int]bool // from, to
 }
 
 func newNetwork() *network {
 	return &network{
 		of: map[int]int{}, group: map[int]int{}, conns: map[net.Conn][2]int{},
 		frozen: map[int]bool{}, dialed: map[int][]*frozenConn{},
+		pausedUntil: map[int]time.Time{}, unreachable: map[[2]int]bool{},
 	}
+}
+
+// pause delays everything that a site sends or receives, and loses nothing.
+func (w *network) pause(site int, d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pausedUntil[site] = time.Now().Add(d)
+}
+
+// drop loses all packets on the connections between two sites, so that new ones time out.
+func (w *network) drop(a, b int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unreachable[[2]int{a, b}], w.unreachable[[2]int{b, a}] = true, true
 }
 
 // freeze stops a site as SIGSTOP stops a process.
@@ -66,8 +85,10 @@ func (c *frozenConn) Write(b []byte) (int, error) {
 	if c.writes++; c.writes == 2 { // the first write is the version, the second the Hello with its length
 		c.rpc = proto.Unmarshal(b[2:], &hello) == nil && hello.GetKind() == clusterpb.Hello_RPC
 	}
-	lost := c.silent || c.w.frozen[c.ends[0]] || c.w.frozen[c.ends[1]]
+	lost := c.silent || c.w.frozen[c.ends[0]] || c.w.frozen[c.ends[1]] || c.w.unreachable[c.ends]
+	delay := max(time.Until(c.w.pausedUntil[c.ends[0]]), time.Until(c.w.pausedUntil[c.ends[1]]))
 	c.w.mu.Unlock()
+	time.Sleep(delay)
 	if lost {
 		return len(b), nil
 	}
@@ -146,6 +167,13 @@ func (w *network) dial(ctx context.Context, from int, netw, address string) (net
 	to, ok := w.to(from, address)
 	if !ok {
 		return nil, errTest
+	}
+	w.mu.Lock()
+	dropped := w.unreachable[[2]int{from, to}]
+	w.mu.Unlock()
+	if dropped {
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
 	conn, err := wires.Dial(ctx, netw, address)
 	if err != nil {

@@ -106,8 +106,11 @@ func (n *Node) proposeUntil(ctx context.Context, body []byte, keyed bool) (*fsmp
 
 // pause waits for about d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
-	return wait.Sleep(ctx, d/2+rand.N(d))
+	return wait.Sleep(ctx, jitter(d))
 }
+
+// jitter returns a random duration between half of d and one and a half times d.
+func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
 func (n *Node) proposeOnce(ctx context.Context, body []byte) (*fsmpb.Result, error) {
 	rt := n.rt.Load()

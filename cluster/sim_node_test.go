@@ -61,6 +61,7 @@ func (h *simHost) start() error {
 			listen: func(context.Context, string, string) (net.Listener, error) {
 				return &simListener{done: make(chan struct{})}, nil
 			},
+			dial:   h.dial,
 			gossip: func(c gossip.Config) memberList { return &simGossip{net: h.sim.net, x: x, join: c.Join} },
 			carrier: func(s *transport.Streams) transport.Carrier {
 				c := newSimCarrier(x, s)
@@ -89,6 +90,22 @@ func (h *simHost) start() error {
 		x.done <- err
 	}()
 	return nil
+}
+
+// dial opens the connection of a probe, which carries nothing. With every third seed, a proxy accepts
+// connections for dead nodes.
+func (h *simHost) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	n := h.sim.net
+	host, _, _ := net.SplitHostPort(address)
+	switch {
+	case n.cut(simLink{h.id, host}) || n.cut(simLink{host, h.id}):
+		<-ctx.Done()
+		return nil, errSimTimeout
+	case n.at(host) == nil && h.sim.seed%3 != 0:
+		return nil, errSimRefused
+	}
+	conn, _ := net.Pipe()
+	return conn, nil
 }
 
 func (h *simHost) config() Config {

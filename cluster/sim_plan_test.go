@@ -60,5 +60,8 @@ func planOf(seed uint64) simPlan {
 		}
 		p.steps = append(p.steps, step)
 	}
+	if r.IntN(3) > 0 {
+		useProbe(&p.timers)
+	}
 	return p
 }

@@ -227,8 +227,18 @@ func (t *Raft) unchanged(req *raft.AppendEntriesRequest) (lastLog uint64, ok boo
 	return f.LastIndex(), f.CurrentTerm() == req.Term
 }
 
+// Unfollow makes the server a follower without a leader, unless it is past the given term. Raft has
+// no method for that, but takes its leader from each heartbeat, and this one names none. The next
+// real heartbeat undoes it.
+func (t *Raft) Unfollow(term uint64) {
+	t.ask(raft.RPC{Command: &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term,
+	}})
+}
+
 // Campaign starts an election at once. Only for a server that knows that there is no
-// leader: the only voter of a cluster, and the server that has just bootstrapped it.
+// leader: the only voter of a cluster, the server that has just bootstrapped it, and one that
+// has won a pre-vote.
 func (t *Raft) Campaign() {
 	f := t.follower.Load()
 	if f == nil || (*f).State() != raft.Follower {

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"time"
+
 	"github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/cmd/build"
 )
@@ -19,5 +21,11 @@ func ClusterConfig(c *Config) cluster.Config {
 		GossipKeys: c.Identity.GossipKeys, ReplaceAfter: c.replaceAfter, ForgetAfter: c.forgetAfter, LogAhead: logAhead, Build: build.Version(),
 		APIAddress: c.Advertised(c.HTTPPort), XDSAddress: c.Advertised(c.XDSPort),
 		StateBudget: uint64(c.stateBudget) << 20,
+		// A leader survives a pause of 1.5 s, and the probe replaces a dead one within a second.
+		// Failover covers a hung leader, whose successor takes writes after about three seconds.
+		Timers: cluster.Timers{
+			Heartbeat: 2 * time.Second, Election: 2 * time.Second, Lease: 1900 * time.Millisecond,
+			Probe: 250 * time.Millisecond, Failover: 4 * time.Second,
+		},
 	}
 }
