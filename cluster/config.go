@@ -157,6 +157,8 @@ type Deps struct {
 	Traffic func(*trafficpb.Query) *trafficpb.Answer
 	// Streams returns the number of open xDS streams.
 	Streams func() int
+	// Queued returns the number of new xDS connections that wait for their handshake.
+	Queued func() int
 	// Draining reports whether the node hands its xDS streams to other nodes.
 	Draining func() bool
 	// SetDraining starts or ends that.
@@ -198,6 +200,9 @@ func (d *Deps) setDefaults() {
 	}
 	if d.Streams == nil {
 		d.Streams = func() int { return 0 }
+	}
+	if d.Queued == nil {
+		d.Queued = func() int { return 0 }
 	}
 	if d.supports == 0 {
 		d.supports = fsm.SupportedLevel

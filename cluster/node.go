@@ -167,7 +167,7 @@ func (n *Node) meta() *clusterpb.Meta {
 		ServerId: n.ident.ServerID(), ClusterId: id.ClusterId, Recovery: lastRecovery(id.Recoveries),
 		Host: n.cfg.Advertise, RaftPort: uint32(n.cfg.RaftPort),
 		Zone: n.cfg.Zone, Voter: n.willing(), Start: n.start.UnixNano(),
-		Streams: uint32(n.deps.Streams()), Ready: n.Ready(),
+		Streams: uint32(n.deps.Streams()), Queued: uint32(n.deps.Queued()), Ready: n.Ready(),
 		Draining: n.deps.Draining() || n.Behind(), // other nodes must not rebalance towards this one
 	}
 }
@@ -255,6 +255,8 @@ type Load struct {
 	Streams int
 	// Open: the node is alive, has caught up and accepts streams.
 	Open bool
+	// Queued is the number of new connections that wait for their handshake.
+	Queued int
 }
 
 // Loads returns the loads of all live nodes of the cluster, this one included.
@@ -272,6 +274,7 @@ func (n *Node) Loads() []Load {
 		}
 		loads = append(loads, Load{
 			Node: m.NodeID(), Streams: int(m.Meta.Streams), Open: m.Meta.Ready && !m.Meta.Draining,
+			Queued: int(m.Meta.Queued),
 		})
 	}
 	return loads

@@ -61,12 +61,13 @@ type handshakeLimiter struct {
 	slots   chan struct{}
 	open    <-chan struct{} // closed when the server drains: then nobody waits
 	waiting prometheus.Gauge
+	queued  *atomic.Int64 // the same number, for the other nodes
 }
 
 func (s *Server) newHandshakeLimiter(limit int) *handshakeLimiter {
 	return &handshakeLimiter{
 		TransportCredentials: insecure.NewCredentials(), slots: make(chan struct{}, limit),
-		open: s.leaving, waiting: s.metrics.handshaking,
+		open: s.leaving, waiting: s.metrics.handshaking, queued: &s.queued,
 	}
 }
 
@@ -87,6 +88,8 @@ func (l *handshakeLimiter) Clone() credentials.TransportCredentials {
 func (l *handshakeLimiter) enter() *limitedConn {
 	l.waiting.Inc()
 	defer l.waiting.Dec()
+	l.queued.Add(1)
+	defer l.queued.Add(-1)
 	c := &limitedConn{limiter: l}
 	select {
 	case l.slots <- struct{}{}:

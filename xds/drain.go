@@ -36,11 +36,11 @@ func (s *Server) Drain(ctx context.Context) {
 	s.draining.Store(true)
 	s.closeLeaving()
 	s.reporter.reportAllDeferred() // proxies that disconnected before the drain
-	within := s.config.DrainTime
+	within, longest := s.config.DrainTime, 2*s.config.DrainTime
 	if deadline, ok := ctx.Deadline(); ok {
-		within = min(within, time.Until(deadline)/2)
+		within, longest = min(within, time.Until(deadline)/2), min(longest, time.Until(deadline)*3/4)
 	}
-	if !s.handOver(ctx, within) {
+	if !s.handOver(ctx, within, longest) {
 		return
 	}
 	waitUntil := func(bound time.Duration, done func() bool) {
@@ -52,15 +52,23 @@ func (s *Server) Drain(ctx context.Context) {
 	waitUntil(maxReportWait, s.reporter.idle)
 }
 
-// handOver ends all streams in small steps within a time. It reports whether it did; it stops early
-// if the server no longer drains.
-func (s *Server) handOver(ctx context.Context, within time.Duration) bool {
+// handOver ends all streams in small steps within a time. While the other nodes are congested, it
+// slows down to the pace that takes longest. It reports whether it has ended all streams; it stops
+// early if the server no longer drains.
+func (s *Server) handOver(ctx context.Context, within, longest time.Duration) bool {
 	s.endMetricStreams()
 	steps := max(1, int(within/drainStep))
 	perStep := s.Streams()/steps + 1
-	for began, done := time.Now(), 0; s.draining.Load(); {
+	var progress time.Duration
+	for last, done := time.Now(), 0; s.draining.Load(); {
 		// On an overloaded node, steps are late. They must catch up, or the shutdown would time out.
-		due := 1 + int(time.Since(began)/drainStep)
+		elapsed := time.Since(last)
+		last = last.Add(elapsed)
+		if longest > within && s.deps.Loads != nil && slices.ContainsFunc(s.deps.Loads(), Load.congested) {
+			elapsed = time.Duration(float64(elapsed) * float64(within) / float64(longest))
+		}
+		progress += elapsed
+		due := 1 + int(progress/drainStep)
 		open := s.tracked()
 		if len(open) == 0 {
 			return true
@@ -99,7 +107,7 @@ func (s *Server) drainOnRequest(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case within := <-s.drainRequests:
-			if s.handOver(ctx, within) {
+			if s.handOver(ctx, within, within) {
 				s.log.Info("drain finished: all streams have ended")
 			}
 		}
@@ -148,7 +156,18 @@ type Load struct {
 	Streams int
 	// Open: the node accepts streams.
 	Open bool
+	// Queued is the number of new connections that wait for their handshake.
+	Queued int
 }
+
+// maxQueued is the longest handshake queue of a node that keeps up. In a longer one, proxies may
+// exceed their connect timeout, and their retries add to the load.
+const maxQueued = 16
+
+func (l Load) congested() bool { return l.Open && l.Queued > maxQueued }
+
+// Queued returns the number of new connections that wait for their handshake.
+func (s *Server) Queued() int { return int(s.queued.Load()) }
 
 // Limits for moving streams to other nodes.
 const (
@@ -182,11 +201,15 @@ func fairShare(loads []Load) int {
 	return (streams + open - 1) / open
 }
 
-// streamsToMove returns how many streams a node should move away now.
+// streamsToMove returns how many streams a node should move away now. It is none while a node is
+// congested or hands its streams over, because reconnecting proxies need the capacity.
 func streamsToMove(loads []Load, self string) int {
 	others := false
 	own := 0
 	for _, l := range loads {
+		if l.congested() || !l.Open && l.Streams > 0 {
+			return 0
+		}
 		if l.Node == self {
 			own = l.Streams
 		} else if l.Open {

@@ -47,6 +47,9 @@ func TestStreamsToMove(t *testing.T) {
 		{"under its share", open(0, 3000, 0), 0},
 		{"the others take none", but(open(3000, 0), 1), 0},
 		{"what a closed node has comes to the open ones", but(open(1000, 1000, 0), 1), 0},
+		{"another node drains", but(open(3000, 0, 500), 2), 0},
+		{"another node has drained", but(open(3000, 0, 0), 2), 18},
+		{"another node is congested", append(open(3000, 0), Load{Node: "c", Open: true, Queued: maxQueued + 1}), 0},
 		{"no share to have", but(but(open(500, 0), 0), 1), 0},
 	} {
 		if got := streamsToMove(c.loads, "a"); got != c.want {
@@ -191,9 +194,50 @@ func TestOverloadedNodeDrainsInTime(t *testing.T) {
 		}
 		s.draining.Store(true)
 		began := time.Now()
-		done := s.handOver(t.Context(), within)
+		done := s.handOver(t.Context(), within, within)
 		if took := time.Since(began); !done || took < within*3/4 || took > within {
 			t.Errorf("the drain took %s, want a little less than %s; %d streams are left", took, within, s.Streams())
 		}
 	})
+}
+
+func TestDrainSlowsDownForCongestedNodes(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		congestedFor time.Duration
+		stopTimeout  time.Duration
+		want         time.Duration
+	}{
+		{"never congested", 0, time.Minute, 10 * time.Second},
+		{"congested at first", 4 * time.Second, time.Minute, 12 * time.Second},
+		{"always congested", time.Hour, time.Minute, 20 * time.Second},
+		{"short stop timeout", time.Hour, 20 * time.Second, 15 * time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				s := New(Config{}, Deps{Loads: func() []Load {
+					if time.Since(began) < c.congestedFor {
+						return []Load{{Node: "other", Open: true, Queued: maxQueued + 1}}
+					}
+					return nil
+				}})
+				var took time.Duration
+				for number := range uint64(999) {
+					s.open[number] = &stream{rpc: slowRPC{ended: func() {
+						s.mu.Lock()
+						defer s.mu.Unlock()
+						delete(s.open, number)
+						took = time.Since(began)
+					}}}
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), c.stopTimeout)
+				defer cancel()
+				s.Drain(ctx)
+				if s.Streams() > 0 || took < c.want*9/10 || took > c.want {
+					t.Errorf("the drain took %s, want a little less than %s; %d streams are left", took, c.want, s.Streams())
+				}
+			})
+		})
+	}
 }

@@ -50,6 +50,7 @@ type Server struct {
 
 	lastNumber    atomic.Uint64 // of streams
 	draining      atomic.Bool
+	queued        atomic.Int64       // see Queued
 	drainRequests chan time.Duration // capacity 1
 	closeLeaving  func()             // closes leaving, once
 	leaving       chan struct{}      // closed when Drain begins

@@ -245,8 +245,10 @@ type Meta struct {
 	Recovery string `protobuf:"bytes,20,opt,name=recovery,proto3" json:"recovery,omitempty"`
 	// The node resolves its own host to loopback, so its gossip address is a guess. Resolve host instead.
 	AddressGuessed bool `protobuf:"varint,21,opt,name=address_guessed,json=addressGuessed,proto3" json:"address_guessed,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// New xDS connections that wait for their handshake.
+	Queued        uint32 `protobuf:"varint,22,opt,name=queued,proto3" json:"queued,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Meta) Reset() {
@@ -361,6 +363,13 @@ func (x *Meta) GetAddressGuessed() bool {
 		return x.AddressGuessed
 	}
 	return false
+}
+
+func (x *Meta) GetQueued() uint32 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
 }
 
 // Identity is the content of node.json.
@@ -2076,7 +2085,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x1e\n" +
 	"\n" +
 	"recoveries\x18\x04 \x03(\tR\n" +
-	"recoveries\"\xc4\x02\n" +
+	"recoveries\"\xdc\x02\n" +
 	"\x04Meta\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2091,7 +2100,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x05ready\x18\n" +
 	" \x01(\bR\x05ready\x12\x1a\n" +
 	"\brecovery\x18\x14 \x01(\tR\brecovery\x12'\n" +
-	"\x0faddress_guessed\x18\x15 \x01(\bR\x0eaddressGuessed\"\xa1\x02\n" +
+	"\x0faddress_guessed\x18\x15 \x01(\bR\x0eaddressGuessed\x12\x16\n" +
+	"\x06queued\x18\x16 \x01(\rR\x06queued\"\xa1\x02\n" +
 	"\bIdentity\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
