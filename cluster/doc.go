@@ -38,6 +38,7 @@
 // # Failures
 //
 //   - The leader is lost: the other nodes elect a new one in under a second, and writes wait for it.
+//     With Timers.Probe, a leader that is only stalled gets more time.
 //   - Quorum is lost: writes and strong reads fail. Everything else keeps working.
 //   - Disks are full: the cluster keeps working if a quorum has free space. Otherwise commands are
 //     rejected, but elections still work, because the log reserves space for them.
