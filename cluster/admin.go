@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -73,23 +74,14 @@ func (n *Node) transferAsLeader(ctx context.Context, nodeID string) error {
 	if rt == nil || rt.raft.State() != raft.Leader {
 		return errNotLeader
 	}
-	var to *raft.Server
-	if nodeID != "" {
-		if nodeID == n.cfg.NodeID {
-			return nil
-		}
-		for _, s := range rt.servers() {
-			if nodeOf(string(s.ID)) == nodeID && (to == nil || s.Suffrage == raft.Voter) {
-				to = &s
-			}
-		}
-		if to == nil {
-			return fsm.Refusal(fsm.CodeNodeNotFound, "no node %q in the cluster", nodeID)
-		}
-		if to.Suffrage != raft.Voter {
-			return fsm.Refusal(fsm.CodeInvalid, "node %q is not a voter, so it cannot become leader", nodeID)
-		}
+	if nodeID == n.cfg.NodeID {
+		return nil
 	}
+	to, err := n.transferTarget(ctx, rt, nodeID)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
 	holding, cancel := context.WithTimeout(ctx, n.cfg.Election)
 	defer cancel()
 	defer rt.proposer.hold(holding)()
@@ -105,10 +97,39 @@ func (n *Node) transferAsLeader(ctx context.Context, nodeID string) error {
 			n.awaitLeader(ctx)
 			return nil
 		}
-		if ctx.Err() != nil || attempt == 2 || onlyVoter(rt.servers(), n.ident.ServerID()) {
+		if ctx.Err() != nil || attempt == 2 || time.Since(began) > retryTransferFor || onlyVoter(rt.servers(), n.ident.ServerID()) {
 			return fsm.Refusal(fsm.CodeUnavailable, "cannot transfer leadership: %v", err)
 		}
 	}
+}
+
+// retryTransferFor limits the repetitions of a transfer, during which writes wait.
+const retryTransferFor = time.Second
+
+// transferTarget returns the named voter or, without a name, the best one; nil leaves the choice to
+// Raft. It checks that the voter responds, because a transfer to a dead one blocks writes for an
+// election timeout.
+func (n *Node) transferTarget(ctx context.Context, rt *runtime, nodeID string) (*raft.Server, error) {
+	servers := slices.DeleteFunc(slices.Clone(rt.servers()), func(s raft.Server) bool {
+		return string(s.ID) == n.ident.ServerID() || nodeID != "" && nodeOf(string(s.ID)) != nodeID
+	})
+	voters := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+	infos := n.probeAll(ctx, rt, voters)
+	best := successorOf(voters, infos, func(info *clusterpb.NodeInfo) bool { return info.Voter })
+	for _, s := range voters {
+		if id := string(s.ID); id == best || nodeID != "" && infos[id] != nil {
+			return &s, nil
+		}
+	}
+	switch {
+	case nodeID == "":
+		return nil, nil //nolint:nilnil // see above
+	case len(servers) == 0:
+		return nil, fsm.Refusal(fsm.CodeNodeNotFound, "no node %q in the cluster", nodeID)
+	case len(voters) == 0:
+		return nil, fsm.Refusal(fsm.CodeInvalid, "node %q is not a voter, so it cannot become leader", nodeID)
+	}
+	return nil, fsm.Refusal(fsm.CodeUnavailable, "cannot transfer leadership: node %q does not respond", nodeID)
 }
 
 // waitFuture waits for a future of Raft, or until ctx ends.

@@ -10,7 +10,7 @@ import (
 const (
 	// lagCheckEvery is the pause between two checks of whether the node still receives changes.
 	lagCheckEvery = time.Second
-	// unconfirmedAfter is longer than an election.
+	// unconfirmedAfter is longer than the replacement of a dead leader.
 	unconfirmedAfter = 2 * time.Second
 	// A node is behind once behindChecks consecutive checks, over at least behindAfter, have found it
 	// stalled. Time alone would not do, because it also passes while a process is suspended.
@@ -96,7 +96,7 @@ func (n *Node) checkLag(ctx context.Context, rt *runtime, before uint64) lag {
 		}
 	}
 	switch {
-	case rt.raft.CommitIndex() > before, err != nil && time.Since(rt.raft.LastContact()) < n.cfg.Heartbeat:
+	case rt.raft.CommitIndex() > before, err != nil && time.Since(rt.raft.LastContact()) < 5*n.heartbeatGap():
 		return lagSlow
 	case err != nil && !n.quorumPossible(ctx, rt):
 		return lagNoQuorum

@@ -136,8 +136,7 @@ const abandonAfter = time.Second
 func (n *Node) watchSuccessor(ctx context.Context, leader string, abandon func()) {
 	tick := time.NewTicker(abandonAfter / 20)
 	defer tick.Stop()
-	began := time.Now()
-	since := began
+	since, gone := time.Now(), n.leadersGone.Load()
 	for {
 		select {
 		case <-ctx.Done():
@@ -145,7 +144,7 @@ func (n *Node) watchSuccessor(ctx context.Context, leader string, abandon func()
 		case now := <-tick.C:
 			if current := n.leaderServer(); current == leader {
 				since = now
-			} else if now.Sub(since) > abandonAfter || current != "" && n.leaderGoneAt.Load() > began.UnixNano() {
+			} else if now.Sub(since) > abandonAfter || current != "" && n.leadersGone.Load() > gone {
 				abandon()
 				return
 			}

@@ -187,8 +187,8 @@ func (n *Node) initCluster(ctx context.Context, rt *runtime) {
 // if it was too early: that takes up to three timeouts.
 //
 // This, preVoteDelay and transport.Raft.RequestPreVote keep the next write after the loss of a
-// leader below a second. Without any one of them, some elections take longer. None of them can
-// elect a leader: Raft still checks, asks and counts.
+// leader below a second with the default timers. Without any one of them, some elections take
+// longer. None of them can elect a leader: Raft still checks, asks and counts.
 func (n *Node) watchLeader(ctx context.Context) error {
 	rt := n.rt.Load()
 	if rt == nil {

@@ -61,8 +61,8 @@ type Node struct {
 	logAhead atomic.Bool
 	// lastLeader is the server that this node followed last.
 	lastLeader atomic.Pointer[raft.ServerID]
-	// leaderGoneAt is when the probe last found a leader gone, in Unix nanoseconds.
-	leaderGoneAt atomic.Int64
+	// leadersGone counts how often the probe has found a leader gone.
+	leadersGone atomic.Int64
 
 	// fatal takes the first error that ends Run.
 	fatal     chan error

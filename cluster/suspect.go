@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net"
 	"strconv"
 	"sync"
 	"time"
@@ -27,15 +28,18 @@ func (n *Node) suspectLeader(ctx context.Context) error {
 	}
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	// settled is the last term that had a leader. In a later one, an election is under way, and
-	// repeating it early would disturb slow voters.
-	settled := rt.raft.CurrentTerm()
+	// A new term without a leader has an election under way, which gets until electedBy. Repeating it
+	// earlier would disturb voters with slow disks.
+	known, electedBy := rt.raft.CurrentTerm(), time.Time{}
 	for next := n.cfg.Probe; wait.Sleep(ctx, next); {
 		term, last := rt.raft.CurrentTerm(), rt.raft.LastContact()
 		address, leader := rt.raft.LeaderWithID()
 		if leader != "" {
-			settled = term
+			electedBy = time.Time{}
+		} else if term != known {
+			electedBy = time.Now().Add(4 * n.cfg.Probe)
 		}
+		known = term
 		next = n.heartbeatGap()
 		switch {
 		case string(leader) == n.ident.ServerID():
@@ -43,8 +47,8 @@ func (n *Node) suspectLeader(ctx context.Context) error {
 			// followers with the default timers.
 			_ = rt.checkLeaderNow()
 		case leader == "":
-			if term == settled && n.winPreVote(ctx, rt, term, &requests) && rt.raft.CurrentTerm() == term {
-				rt.trans.Unfollow(term) // Raft may be a candidate that waits to repeat its own pre-vote
+			// Raft may be a candidate that waits for its own timeout, so it must become a follower first.
+			if time.Now().After(electedBy) && n.winPreVote(ctx, rt, term, &requests) && rt.trans.Unfollow(term) {
 				rt.trans.Campaign()
 			}
 			next = jitter(n.cfg.Probe)
@@ -53,7 +57,7 @@ func (n *Node) suspectLeader(ctx context.Context) error {
 		case n.leaderIsGone(ctx, rt, address) && rt.raft.LastContact().Equal(last):
 			n.log.Warn("the leader is unreachable or no longer leads; looking for a new one", "leader", nodeOf(string(leader)))
 			n.lastLeader.Store(&leader)
-			n.leaderGoneAt.Store(time.Now().UnixNano())
+			n.leadersGone.Add(1)
 			rt.trans.Unfollow(term)
 			next = 0
 		}
@@ -73,13 +77,19 @@ func (n *Node) heartbeatGap() time.Duration {
 // process states that it no longer leads, for example after a quick restart.
 func (n *Node) leaderIsGone(ctx context.Context, rt *runtime, leader raft.ServerAddress) bool {
 	id, address := transport.SplitAddress(leader)
+	for _, m := range rt.gossip.Members() {
+		// An IP address needs no DNS, whose failures would affect all followers at once.
+		if ip, _, err := net.SplitHostPort(m.GossipAddress); err == nil && m.Meta.ServerId == id && !m.Meta.AddressGuessed {
+			address = net.JoinHostPort(ip, strconv.Itoa(int(m.Meta.RaftPort)))
+		}
+	}
 	deadline := time.Now().Add(2 * n.cfg.Probe)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	conn, err := n.deps.env.dial(ctx, "tcp", address)
 	if err != nil {
-		// A timeout that is noticed late proves only that this process was stalled.
-		return !errors.Is(ctx.Err(), context.Canceled) && time.Since(deadline) < transport.GiveWay
+		stalled := time.Since(deadline) > n.heartbeatGap() // this process, so the timeout proves nothing
+		return !stalled && !errors.Is(ctx.Err(), context.Canceled) && !errors.As(err, new(*net.DNSError))
 	}
 	_ = conn.Close() // nothing was written
 	info, err := probe(ctx, rt.peers, id)

@@ -1,10 +1,15 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
 )
 
 // useProbe sets the timers of the server program.
@@ -117,6 +122,64 @@ func TestLoneFollowerDoesNotDeposeLeader(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		requireTerm(t, sites, term)
+	})
+}
+
+// A follower whose connections to the leader fail for a reason of its own has no evidence against it.
+func TestInconclusiveProbeKeepsLeader(t *testing.T) {
+	for name, fail := range map[string]func() error{
+		"DNS failure": func() error { return &net.OpError{Op: "dial", Err: &net.DNSError{IsTemporary: true}} },
+		"stalled follower": func() error {
+			time.Sleep(700 * time.Millisecond)
+			return context.DeadlineExceeded
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				var failing atomic.Bool
+				w := newNetwork()
+				sites := newSites(t, 3, func(i int, c *Config, d *Deps) {
+					useProbe(&c.Timers)
+					w.plug(i, c, d)
+					dial := d.env.dial
+					d.env.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+						if failing.Load() {
+							return nil, fail()
+						}
+						return dial(ctx, network, address)
+					}
+				})
+				upAll(sites)
+				awaitReady(t, sites...)
+				lead := leader(t, sites)
+				term := lead.node.Term()
+				failing.Store(true)
+				w.pause(at(sites, lead), 1500*time.Millisecond)
+				time.Sleep(1400 * time.Millisecond)
+				for _, s := range sites {
+					if got := s.node.LeaderID(); got != lead.cfg.NodeID {
+						t.Errorf("%s has the leader %q", s.cfg.NodeID, got)
+					}
+				}
+				requireTerm(t, sites, term)
+				failing.Store(false)
+			})
+		})
+	}
+}
+
+func TestTransferAvoidsDeadVoters(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		_, sites := probingSites(t, 3, 0)
+		sites[1].kill()
+		began := time.Now()
+		if err := sites[0].node.TransferLeadership(t.Context(), "n2"); fsm.CodeOf(err) != fsm.CodeUnavailable {
+			t.Errorf("transfer to a dead node: %v", err)
+		}
+		must(t, sites[0].node.StepDown(t.Context()))
+		if took := time.Since(began); leader(t, sites) != sites[2] || took > time.Second {
+			t.Errorf("after %s, %s leads", took, sites[0].node.LeaderID())
+		}
 	})
 }
 

@@ -89,8 +89,8 @@ type Config struct {
 	// SettledAfter is the minimum age of streams that can be moved. Default 10 s.
 	SettledAfter time.Duration
 
-	// DrainTime is the maximum time that Drain takes to end the streams. It doubles while other
-	// nodes are congested. Default 10 s.
+	// DrainTime is the maximum time that Drain takes to end the streams. Drain, unlike
+	// SetDraining, takes up to twice as long while other nodes are congested. Default 10 s.
 	DrainTime time.Duration
 
 	// FirstRequestTimeout is how long a stream may take before its first request. Default 1 hour, because

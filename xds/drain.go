@@ -207,7 +207,7 @@ func streamsToMove(loads []Load, self string) int {
 	others := false
 	own := 0
 	for _, l := range loads {
-		if l.congested() || !l.Open && l.Streams > 0 {
+		if l.congested() || !l.Open && l.Streams > minMargin {
 			return 0
 		}
 		if l.Node == self {

@@ -46,7 +46,7 @@ func TestStreamsToMove(t *testing.T) {
 		{"bounded", open(90_000, 0, 0), maxMoved},
 		{"under its share", open(0, 3000, 0), 0},
 		{"the others take none", but(open(3000, 0), 1), 0},
-		{"what a closed node has comes to the open ones", but(open(1000, 1000, 0), 1), 0},
+		{"what a closed node has comes to the open ones", but(open(30, 10, 0), 1), 0},
 		{"another node drains", but(open(3000, 0, 500), 2), 0},
 		{"another node has drained", but(open(3000, 0, 0), 2), 18},
 		{"another node is congested", append(open(3000, 0), Load{Node: "c", Open: true, Queued: maxQueued + 1}), 0},

@@ -227,13 +227,16 @@ func (t *Raft) unchanged(req *raft.AppendEntriesRequest) (lastLog uint64, ok boo
 	return f.LastIndex(), f.CurrentTerm() == req.Term
 }
 
-// Unfollow makes the server a follower without a leader, unless it is past the given term. Raft has
-// no method for that, but takes its leader from each heartbeat, and this one names none. The next
-// real heartbeat undoes it.
-func (t *Raft) Unfollow(term uint64) {
-	t.ask(raft.RPC{Command: &raft.AppendEntriesRequest{
+// Unfollow makes the server a follower without a leader, and reports whether it did: a server that is
+// past the given term ignores it. Raft has no method for this, but takes its leader from each
+// heartbeat, so Unfollow passes it one that names none. That also counts as Raft's last contact.
+// The next real heartbeat restores the leader.
+func (t *Raft) Unfollow(term uint64) bool {
+	r, _ := t.ask(raft.RPC{Command: &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term,
 	}})
+	response, ok := r.Response.(*raft.AppendEntriesResponse)
+	return ok && response.Success
 }
 
 // Campaign starts an election at once. Only for a server that knows that there is no

@@ -59,6 +59,9 @@ Figures cover all kills; ratios are relative to etcd. All traffic stays on 127.0
 		if o.kills < 1 {
 			return misuse("--kills is %d; it must be at least 1", o.kills)
 		}
+		if o.paused < 0 {
+			return misuse("--pause is %s; it must not be negative", o.paused)
+		}
 		setup := ClusterSetup{Clients: o.clients, Kills: o.kills, Orderly: o.orderly, Paused: o.paused.Seconds()}
 		return a.measureClusters(cmd.Context(), "failover", o, setup, measureFailover)
 	}
@@ -75,7 +78,9 @@ func measureFailover(ctx context.Context, r *clusterRun) error {
 	for _, kind := range r.servers {
 		figures := quantiles("until the next acknowledged write", "s", time.Second, samples[kind],
 			func(s failovers) []time.Duration { return s.gaps })
-		figures = append(figures, median("elections", "", samples[kind], func(s failovers) float64 { return s.elections }))
+		if r.paused > 0 { // etcd's counter does not survive a restart
+			figures = append(figures, median("elections", "", samples[kind], func(s failovers) float64 { return s.elections }))
+		}
 		r.result.Servers = append(r.result.Servers, outcome{Server: kind, Figures: figures})
 	}
 	return nil

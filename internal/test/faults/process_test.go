@@ -67,7 +67,7 @@ func pause(c *cluster, i int, hold time.Duration, _ *rand.Rand) error {
 	if err := c.nodes[i].Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	time.Sleep(hold)
+	time.Sleep(hold + 1500*time.Millisecond) // a shorter pause causes no election
 	return c.nodes[i].Signal(syscall.SIGCONT)
 }
 

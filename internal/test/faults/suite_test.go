@@ -18,6 +18,9 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
+// attemptTime exceeds a node's wait for a leader, so that clients also see the writes that it refuses.
+const attemptTime = 6 * time.Second
+
 // clients is the number of concurrent clients.
 const clients = 8
 
@@ -32,7 +35,7 @@ func TestFaults(t *testing.T) {
 	h := history.New()
 	users := make([]*load.Client, clients)
 	for i := range users {
-		users[i] = load.New(load.Options{ID: i, Seed: seed, URLs: c.urls, History: h, Broken: func(format string, args ...any) {
+		users[i] = load.New(load.Options{ID: i, Seed: seed, URLs: c.urls, History: h, AttemptTime: attemptTime, Broken: func(format string, args ...any) {
 			t.Errorf(format, args...)
 			c.trace.Note(format, args...)
 		}})

@@ -272,7 +272,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.StopTimeout, "stop-timeout", 25*time.Second, "timeout for graceful shutdown after SIGTERM")
 	flags.DurationVar(&c.DrainTime, "drain-time", 10*time.Second, "period over which a stopping node moves its "+
 		"xDS streams to other nodes; capped at half of the remaining --stop-timeout. "+
-		"While the other nodes are congested, it is doubled, and capped at three quarters")
+		"While the other nodes are congested, the period is doubled, up to three quarters of that timeout")
 	flags.StringVar(&c.XDSBalance, "xds-balance", "on", "whether to move xDS streams to other nodes while this node has more than its share: on or off")
 	flags.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	flags.StringVar(&c.LogFormat, "log-format", "", "log format: json or text (default: text on a terminal, otherwise json)")
