@@ -215,15 +215,16 @@ func readMemory(pid int) (m memory, err error) {
 	return m, nil
 }
 
-// readWritten returns the bytes that a process has sent to the disk.
+// readWritten returns the bytes that a process has written to files and sockets. The kernel's count
+// for the disk alone is useless, because it includes whole folios of the page cache.
 func readWritten(pid int) (written uint64, err error) {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	if err == nil {
-		_, value, _ := strings.Cut(string(raw), "\nwrite_bytes:")
+		_, value, _ := strings.Cut(string(raw), "\nwchar:")
 		_, err = fmt.Sscan(value, &written)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read disk writes: %w", err)
+		return 0, fmt.Errorf("read the bytes written: %w", err)
 	}
 	return written, nil
 }

@@ -153,7 +153,7 @@ type routeSample struct {
 	nodeCPU, envoyCPU time.Duration
 	initial           time.Duration
 	leader, follower  memory
-	written           uint64 // bytes, by the leader during the changes
+	written           uint64 // bytes, by a follower during the changes
 	revisions         int
 }
 
@@ -198,7 +198,7 @@ func (o *routesOptions) figures(prefix string, all []*routeSample) []figure {
 		median(prefix+"memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leader.resident) / (1 << 20) }),
 		median(prefix+"peak memory of the leader", "MiB", all, func(s *routeSample) float64 { return float64(s.leader.peak) / (1 << 20) }),
 		median(prefix+"peak memory of a follower", "MiB", all, func(s *routeSample) float64 { return float64(s.follower.peak) / (1 << 20) }),
-		median(prefix+"disk writes of the leader per change", "KiB", all,
+		median(prefix+"bytes written by a follower per change", "KiB", all,
 			func(s *routeSample) float64 { return float64(s.written) / (1 << 10) / float64(o.changes*o.fleets) }),
 		median(prefix+"revisions kept", "", all, func(s *routeSample) float64 { return float64(s.revisions) }),
 		median(prefix+"until Envoy serves all of them", "s", all, func(s *routeSample) float64 { return s.initial.Seconds() }))
@@ -259,7 +259,8 @@ func (o *routesOptions) measureChanges(
 	}
 	err = pause(ctx, routePause)
 	envoyStart, nodeStart, errStart := cpuOf(pids)
-	writtenBefore, errBefore := readWritten(c.PID(leader))
+	follower := c.PID((leader + 1) % threenodes.Members)
+	writtenBefore, errBefore := readWritten(follower)
 	for version := 1; version <= o.changes && err == nil; version++ {
 		var accepted, served time.Duration
 		if accepted, served, err = o.deliver(ctx, api, s, s.change(version), version); err == nil {
@@ -268,7 +269,7 @@ func (o *routesOptions) measureChanges(
 	}
 	envoyEnd, nodeEnd, errEnd := cpuOf(pids)
 	out.envoyCPU, out.nodeCPU = envoyEnd-envoyStart, nodeEnd-nodeStart
-	written, errAfter := readWritten(c.PID(leader))
+	written, errAfter := readWritten(follower)
 	out.written = written - writtenBefore
 	return out, errors.Join(err, errStart, errEnd, errBefore, errAfter, out.readFootprint(ctx, api, c, leader))
 }
