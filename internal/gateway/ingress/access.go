@@ -130,14 +130,16 @@ func (s *source) parsePasswords(secrets map[string]*Secret) {
 }
 
 func (s *source) parseAuthURL() {
+	s.flag("enable-global-auth", true) // inherit has applied it
 	text := s.text("auth-url")
 	if text == "" {
 		return
 	}
-	if rest, found := strings.CutPrefix(hostVariable.ReplaceAllString(text, ownHost), "$scheme://"+ownHost); found {
-		text = "https://" + ownHost + rest // the check goes directly to a Service, so the scheme does not matter
+	text = hostVariable.ReplaceAllString(text, ownHost)
+	if _, rest, _ := strings.Cut(text, "://"); strings.HasPrefix(rest, ownHost) {
+		text = "http://" + rest // the check goes directly to a Service, so the host's scheme does not matter
 	}
-	u, err := policyapi.ParseAuthURL(hostVariable.ReplaceAllString(text, ownHost))
+	u, err := policyapi.ParseAuthURL(text)
 	switch {
 	case err != nil:
 		s.report(Blocked, "auth-url", "The value %v.", err)
@@ -191,6 +193,9 @@ func (s *source) parseCORS() {
 		s.cors.AllowOrigins, s.cors.AllowCredentials = []string{"*"}, false
 		s.report(Note, "enable-cors", "Credentials are not allowed with the origin *; browsers refuse them with ingress-nginx too.")
 	}
+	if slices.ContainsFunc(s.cors.AllowOrigins, func(origin string) bool { return strings.Contains(origin, "*.") }) {
+		s.report(Partial, "cors-allow-origin", "A wildcard covers any number of labels, not just one. List the origins if deeper names are untrusted.")
+	}
 }
 
 // resolveAuthServer returns the location that serves an authentication URL with $host, or nil.
@@ -206,11 +211,13 @@ func (h *host) resolveAuthServer(s *source) *location {
 		return nil
 	}
 	l := h.locate(s.authURL.url.EscapedPath())
-	if l == nil || l.backend == nil || l.source.protected() || l.rewrites() || l.source.redirect != nil {
-		s.report(Blocked, "auth-url", "On %s, no Ingress forwards this path unchanged and without access control. "+
+	// A catch-all path is probably the application's, which may respond with 200 to anything.
+	if l == nil || l.backend == nil || len(l.pattern.start) <= len("/") || l.source.protected() || l.rewrites() || l.source.redirect != nil {
+		s.report(Blocked, "auth-url", "On %s, no Ingress forwards this path unchanged, without access control and with a path other than /. "+
 			"Add the one for the authentication server to the input, or use the URL of its Service.", h.name)
 		return nil
 	}
+	s.report(Note, "auth-url", "On %s, the server is the Service %s of the Ingress %s.", h.name, l.backend.name, l.source.id())
 	return l
 }
 

@@ -56,12 +56,12 @@ var annotations = []annotation{
 	{"auth-type auth-secret auth-secret-type auth-realm", converted, "Basic authentication with apr1 or `{SHA}` hashes. The backend " +
 		"does not get `Authorization`. Digest authentication, bcrypt, `auth-map` and a Secret in another namespace block."},
 	{"auth-url auth-method auth-response-headers enable-global-auth", converted, "Forward authentication with GET. " +
-		"`$host` as the server means the Service that serves that path. Other variables and methods block."},
+		"`$host` as the server means the Service of a matching path other than `/`. Other variables and methods block."},
 	{"auth-signin auth-signin-redirect-param", converted, "A 401 redirects there, with the whole requested URL in `rd`. " +
 		"Another parameter name is partial. Variables block, except for the scheme, the host and the value of `rd`."},
 	{
 		"enable-cors cors-allow-origin cors-allow-methods cors-allow-headers cors-expose-headers cors-allow-credentials cors-max-age",
-		converted, "CORS with the defaults of ingress-nginx. The origin `*` never allows credentials.",
+		converted, "CORS with the defaults of ingress-nginx. The origin `*` never allows credentials. A wildcard such as `*.example.com` is partial, because it covers several labels.",
 	},
 	{
 		"canary canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie canary-weight canary-weight-total",
@@ -163,6 +163,8 @@ func classify(name string) annotation {
 }
 
 var (
+	accessName = regexp.MustCompile(`^(auth-(url|type|secret|tls-secret)|.*list-source-range|(configuration|server|modsecurity)-snippet|` +
+		`enable-modsecurity|ssl-passthrough)$`)
 	otherController = regexp.MustCompile(`(?i)ingress\.|nginx|haproxy|konghq|traefik|projectcontour|apisix|citrix|pomerium|zalando|higress|cilium`)
 	controlsAccess  = regexp.MustCompile(`(?i)auth|allow-?list|white-?list|deny|black-?list|block|cidr|source-range|middleware|plugin|` +
 		`snippet|jwt|oidc|waf|polic|filter|security-group|client-c`)
@@ -179,6 +181,8 @@ func classifyForeign(key string) (annotation, bool) {
 	switch domain, name, _ := strings.Cut(key, "/"); {
 	case otherController.MatchString(domain) && controlsAccess.MatchString(name):
 		return annotation{effect: Blocked, text: "This annotation of another controller may control access, and is not converted."}, true
+	case accessName.MatchString(name):
+		return annotation{effect: Blocked, text: "With --annotations-prefix, ingress-nginx reads this to control access. If so, give it the default prefix."}, true
 	case strings.HasSuffix(domain, "cert-manager.io") || key == "kubernetes.io/tls-acme":
 		return annotation{effect: Note, text: "cert-manager renews the certificate only while this Ingress exists, and its HTTP-01 " +
 			"Ingresses are not served. Create a Certificate whose issuer uses the solver `gatewayHTTPRoute` or DNS."}, true

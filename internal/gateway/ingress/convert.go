@@ -5,8 +5,8 @@
 // gets a finding. If access control or routing cannot be reproduced, the Ingress is blocked. Its paths
 // then keep their place and respond with 500, so that no other rule serves them.
 //
-// [Convert] is a pure function, which goroutines may call concurrently. Findings never quote the value
-// of an annotation, which may be a credential. The package does not import the translator, so that the
+// [Convert] is a pure function, which goroutines may call concurrently. Its findings never quote the
+// text of an annotation, which may be a credential. The package does not import the translator, so that the
 // translator can import it.
 package ingress
 

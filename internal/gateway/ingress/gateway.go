@@ -86,10 +86,10 @@ func (c *converter) emitGateway() {
 // emitClientPolicy emits the policy that replaces the headers with which a client could lie to a backend.
 func (c *converter) emitClientPolicy(scheme, listener string, port int32) {
 	early := &policyapi.HeaderChanges{Remove: []string{
-		"Proxy", "X-Real-IP", "X-Original-Forwarded-For",
+		"Proxy", "X-Real-IP", "X-Original-Forwarded-For", "X-Auth-Request-Redirect", "X-Sent-From",
 		"Ssl-Client-Cert", "Ssl-Client-Verify", "Ssl-Client-Subject-Dn", "Ssl-Client-Issuer-Dn",
 	}}
-	if c.trustedProxies == nil {
+	if c.trustedProxies == nil && !c.trustsScheme {
 		early.Remove = append(early.Remove, "X-Forwarded-For") // Envoy then adds the client's address
 	}
 	if c.trustsScheme {
@@ -131,7 +131,8 @@ func Differences() []string {
 		"Repeated slashes are not merged, and %2F is not a separator. On a host that lacks the path /, or whose paths differ in " +
 			"access control, rewrites, redirects or limits, paths with //, %2F or %5C get 400. With access control, so do paths with a semicolon. " +
 			"The paths of a wildcard host, and those without a host, count for every host that they cover.",
-		"Backends get the path without dot segments. Rewrites keep percent-encoding, and redirects keep the query.",
+		"Envoy resolves backslashes and dot segments, also ..; in recent versions, and then matches and forwards the resolved path. " +
+			"Rewrites keep percent-encoding, and redirects keep the query.",
 		"A host with its own certificate needs SNI. Requests for it on other TLS connections get 421.",
 		"A rate limit responds with 429 instead of 503.",
 		"A failed connection to a backend is retried twice; other failures are not. A request may be idle for 5 minutes instead of 1.",

@@ -132,11 +132,15 @@ func (h *host) mayChange(s *source, field string) bool {
 
 // addPath adds a path unless an older Ingress has it.
 func (h *host) addPath(l *location) {
-	if winner := h.claims[l.claim()]; winner != nil {
+	switch winner := h.claims[l.claim()]; {
+	case winner == nil:
+		h.claims[l.claim()], h.paths = l, append(h.paths, l)
+	case winner.pathType != l.pathType && winner.source != l.source && l.source.protected():
+		l.source.add(Blocked, l.field, "The Ingress %s has the same path with another type, so the path could lose its protection. "+
+			"Remove one of them.", winner.source.id())
+	default:
 		l.loseTo(winner)
-		return
 	}
-	h.claims[l.claim()], h.paths = l, append(h.paths, l)
 }
 
 // resolveHost decides how a host responds to each request.

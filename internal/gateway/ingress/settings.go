@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // settings apply to the whole Gateway.
@@ -17,7 +19,7 @@ type settings struct {
 	underscores, proxyProtocol bool
 	// trustedProxies may name the client in X-Forwarded-For.
 	trustedProxies []string
-	// trustsScheme means that X-Forwarded-Proto says whether the client uses HTTPS.
+	// trustsScheme means that a load balancer sets X-Forwarded-For, and X-Forwarded-Proto for the client's scheme.
 	trustsScheme bool
 }
 
@@ -61,6 +63,11 @@ func (c *converter) readSettings() Findings {
 		default:
 			keys.report(Partial, key, "This setting is not converted. Check whether you need a policy for it.")
 		}
+	}
+	own, _ := kinds.ParseGateway(c.Gateway.Annotations) // the translator reports the errors
+	c.trustsScheme = c.trustsScheme || own.TrustedHops > 0
+	if own.AllowRepeatedSlashes || own.AllowEscapedSlashes {
+		keys.add(Blocked, annotationAt(kinds.AnnotationAllow), "With this, //admin or /%%2Fadmin evades the access control of /admin. Remove the values for slashes.")
 	}
 	for key, text := range c.Gateway.Annotations {
 		if name, ours := strings.CutPrefix(key, prefix); ours {

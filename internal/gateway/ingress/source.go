@@ -76,19 +76,26 @@ func (c *converter) newSource(in *Ingress) *source {
 
 // inherit adds the defaults that the Ingress does not override.
 func (s *source) inherit(defaults map[string]*value) {
-	// The settings of forward authentication belong together, and are never mixed.
-	global := s.flag("enable-global-auth", true) && s.text("auth-url") == ""
+	// The global authentication applies as a whole, or not at all.
+	own, enable := s.values["auth-url"], s.values["enable-global-auth"]
+	global := defaults["auth-url"] != nil && (own == nil || own.text == "") && (enable == nil || !isFalse(enable.text))
+	for _, name := range slices.Sorted(maps.Keys(s.values)) {
+		if global && isForwardAuth(name) && classify(name).effect != Blocked {
+			s.add(Note, s.values[name].field, "This has no effect, because the global authentication applies.")
+			delete(s.values, name)
+		}
+	}
+	hasAllowList := s.values["allowlist-source-range"] != nil || s.values["whitelist-source-range"] != nil
 	for name, v := range defaults {
-		switch {
-		case isForwardAuth(name) && defaults["auth-url"] != nil && !global:
-		case isAllowList(name) && (s.values["allowlist-source-range"] != nil || s.values["whitelist-source-range"] != nil):
-		case s.values[name] == nil || isForwardAuth(name) && global && defaults["auth-url"] != nil:
-			if own := s.values[name]; own != nil {
-				s.add(Note, own.field, "This has no effect, because the global authentication applies.")
-			}
+		if s.values[name] == nil && (!isForwardAuth(name) || global) && (!isAllowList(name) || !hasAllowList) {
 			s.values[name] = &value{text: v.text, field: annotationAt(prefix + name), inherited: true}
 		}
 	}
+}
+
+func isFalse(text string) bool {
+	on, err := strconv.ParseBool(text)
+	return err == nil && !on
 }
 
 // parse reads all values. Each is applied, or gets a finding.
@@ -101,14 +108,13 @@ func (c *converter) parse(s *source) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.values)) {
 		v := s.values[name]
-		on, err := strconv.ParseBool(v.text)
 		switch a := classify(name); {
 		case v.read:
 		case s.canary != nil:
 			s.report(Note, name, "This has no effect on a canary; the annotations of the main Ingress apply.")
 		case a.effect == converted:
 			s.report(Note, name, "This has no effect without the annotation that turns its feature on.")
-		case a.effect != Note && (v.text == "" || v.text == "off" || err == nil && !on):
+		case a.effect == Blocked && (v.text == "" || v.text == "off" || isFalse(v.text)):
 			s.report(Note, name, "The feature is turned off, as it is in the documents.")
 		default:
 			s.report(a.effect, name, "%s", a.text)

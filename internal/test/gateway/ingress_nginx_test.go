@@ -28,6 +28,8 @@ type nginxCase struct {
 	access  string
 	regex   bool
 	rewrite string
+	// snippet is a server-snippet.
+	snippet string
 }
 
 // insider is the address that allow lists admit.
@@ -53,13 +55,23 @@ func randomHost(r *rand.Rand) (cases []nginxCase) {
 			c.path, c.pathType, c.rewrite = pick(r, regexPaths...), "ImplementationSpecific", pick(r, "", "/new/$1", "/$2")
 			c.regex = c.rewrite == ""
 		}
-		cases = append(cases, c)
+		otherType := func(older nginxCase) bool {
+			return older.path == c.path && older.pathType != c.pathType && older.pathType != "Exact"
+		}
+		if c.pathType == "Exact" || !slices.ContainsFunc(cases, otherType) { // convert may refuse such a pair
+			cases = append(cases, c)
+		}
 	}
+	// Envoy would deny more than nginx if a snippet had letters, or matched an exact path.
+	cases[0].snippet = pick(r, "", "", "", `location ~ /[,3]$ { deny all; }`, "location ~ ^/@.*/ { return 403; }")
 	return cases
 }
 
 func (c nginxCase) annotations(authorizer string) string {
 	text := fmt.Sprintf("use-regex: %t\n", c.regex)
+	if c.snippet != "" {
+		text += "server-snippet: " + c.snippet + "\n"
+	}
 	if c.rewrite != "" {
 		text += "rewrite-target: " + c.rewrite + "\n"
 	}
@@ -91,6 +103,7 @@ func nginxLocations(all []nginxCase) string {
 		slices.SortStableFunc(cases, func(a, b nginxCase) int { return cmp.Or(len(b.path)-len(a.path), cmp.Compare(b.path, a.path)) })
 	}
 	var text strings.Builder
+	text.WriteString(all[0].snippet + "\n")
 	written := map[string]bool{}
 	for _, c := range cases {
 		write := func(modifier, path string) {
@@ -243,7 +256,7 @@ func TestIngressAgainstNginx(t *testing.T) {
 		}
 	}
 	nginx := startNginx(t, servers, authorizer)
-	f.migrate(t, objects...)
+	f.migrate(t, "", objects...)
 	f.eventually(t, call{url: "http://ready.test/", want: "a"})
 
 	statuses, deniedSpellings := map[int]int{}, 0
@@ -263,9 +276,9 @@ func TestIngressAgainstNginx(t *testing.T) {
 				continue
 			}
 			deniedSpellings++
-			// To Envoy, a backslash and "..;" are path syntax. It forwards the resolved path, so that is
-			// harmless only if nginx admits that path too.
-			if resolved := resolveLikeEnvoy(path); now.backend != "" && (resolved == path || sendVerbatim(t, nginx, host, resolved, false).backend != now.backend) {
+			// Envoy resolves dot segments in its own way, and forwards the resolved path. That is harmless
+			// only if nginx admits that path too.
+			if now.backend != "" && sendVerbatim(t, nginx, host, resolveLikeEnvoy(path), false).backend != now.backend {
 				t.Fatalf("%s%s: nginx denies it, but Envoy gives %v\n%v\n%s", host, path, now, cases[i], servers[i])
 			}
 		}
@@ -276,8 +289,18 @@ func TestIngressAgainstNginx(t *testing.T) {
 	}
 }
 
+// resolveLikeEnvoy removes dot segments. A backslash separates segments, and an escaped slash does not.
 func resolveLikeEnvoy(path string) string {
-	return strings.NewReplacer(`\`, "/", "/..;/", "/../").Replace(path)
+	path = strings.NewReplacer(`\`, "/", "%2e", ".", "%2E", ".").Replace(path)
+	var segments []string
+	for segment := range strings.SplitSeq(path[1:], "/") {
+		if segment == ".." || strings.HasPrefix(segment, "..;") {
+			segments = segments[:max(0, len(segments)-1)]
+		} else if segment != "." && !strings.HasPrefix(segment, ".;") {
+			segments = append(segments, segment)
+		}
+	}
+	return "/" + strings.Join(segments, "/")
 }
 
 // TestIngressComparison checks --old and --new with both real proxies.
@@ -285,7 +308,7 @@ func TestIngressComparison(t *testing.T) {
 	f := startEdgeProxy(t, "ingress-comparison", "")
 	cases := []nginxCase{{path: "/", pathType: "Prefix", backend: "a"}, {path: "/a/", pathType: "Prefix", backend: "b", access: "addresses"}}
 	nginx := startNginx(t, []string{"absolute_redirect off;\n" + nginxLocations(cases)}, "127.0.0.1:1")
-	input := f.migrate(t, ingress("web", "", "h0.test Prefix / a"), ingress("admin", cases[1].annotations(""), "h0.test Prefix /a/ b"))
+	input := f.migrate(t, "", ingress("web", "", "h0.test Prefix / a"), ingress("admin", cases[1].annotations(""), "h0.test Prefix /a/ b"))
 	f.eventually(t, call{url: "http://h0.test/", want: "a"})
 	report := output(t, filepath.Join(bin, "envoy-control-plane"), "ingress", "check", "-f", input, "--old", "http://"+nginx, "--new", "http://"+f.address(80))
 	if !strings.Contains(report, "The proxies agree on all requests (3).") {

@@ -56,11 +56,11 @@ func passwordSecret(name string) object {
 }
 
 // migrate converts objects, of which the first is the oldest, and applies the result, both with the
-// commands of the guide. It returns the name of the input file.
-func (f *fleet) migrate(t *testing.T, objects ...object) string {
+// commands of the guide. It returns the name of the input file. annotations are those of the Gateway, in YAML.
+func (f *fleet) migrate(t *testing.T, annotations string, objects ...object) string {
 	t.Helper()
 	gateway, _ := parse(`--- Gateway edge
-metadata: {annotations: {ecp.internal/ingress-classes: _}}
+metadata: {annotations: {ecp.internal/ingress-classes: _, `+annotations+`}}
 allowedListeners: {namespaces: {from: All}}
 listeners:
 - {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}
@@ -101,9 +101,9 @@ func TestIngress(t *testing.T) {
 	secure := externalService("secure", "tls-a")
 	admitted := headers{"X-Status: 200"}
 	for _, s := range []struct {
-		name    string
-		objects []object
-		calls   []call
+		name, gateway string
+		objects       []object
+		calls         []call
 	}{{
 		name:    "plain",
 		objects: []object{ingress("app", "", "x.test Prefix / a")},
@@ -116,11 +116,11 @@ func TestIngress(t *testing.T) {
 				url: "https://x.test/", want: "a", from: inside,
 				header: headers{
 					"X-Forwarded-For: 192.0.2.1", "X-Forwarded-Host: y", "X-Forwarded-Port: 1", "X-Forwarded-Proto: y", "X-Scheme: y",
-					"X-Real-IP: 192.0.2.1", "Proxy: y", "Ssl-Client-Verify: SUCCESS", "Remote_User: root",
+					"X-Real-IP: 192.0.2.1", "Proxy: y", "X-Auth-Request-Redirect: /", "Ssl-Client-Verify: SUCCESS", "Remote_User: root",
 				},
 				sawHeader: headers{
 					"X-Forwarded-For: " + inside, "X-Forwarded-Host: x.test", "X-Forwarded-Port: 443", "X-Forwarded-Proto: https", "X-Scheme: https",
-					"X-Real-IP", "Proxy", "Ssl-Client-Verify", "Remote_User",
+					"X-Real-IP", "Proxy", "X-Auth-Request-Redirect", "Ssl-Client-Verify", "Remote_User",
 				},
 			},
 		},
@@ -262,6 +262,14 @@ func TestIngress(t *testing.T) {
 			{url: "https://x.test/", from: inside, header: headers{"X-Forwarded-For: 192.0.2.1, 192.0.2.2"}, want: "403"},
 		},
 	}, {
+		name:    "settings of the Gateway",
+		gateway: `ecp.internal/trusted-hops: "1", nginx.ingress.kubernetes.io/whitelist-source-range: 127.0.0.0/8`,
+		objects: []object{ingress("app", "force-ssl-redirect: true", "x.test Prefix / a")},
+		calls: []call{
+			{url: "http://x.test/", header: headers{"X-Forwarded-For: " + inside, "X-Forwarded-Proto: https"}, want: "a"},
+			{url: "http://x.test/", header: headers{"X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https"}, want: "403"},
+		},
+	}, {
 		name: "real IP without trust in the scheme",
 		objects: []object{
 			nginxConfigMap(object{"enable-real-ip": true}), ingress("app", "force-ssl-redirect: true\nwhitelist-source-range: 192.0.2.1", "x.test Prefix / a"),
@@ -332,7 +340,7 @@ func TestIngress(t *testing.T) {
 	}} {
 		t.Run(s.name, func(t *testing.T) {
 			f := newFleet(t, proxy.name, proxy.envoy)
-			f.migrate(t, s.objects...)
+			f.migrate(t, s.gateway, s.objects...)
 			f.eventually(t, s.calls[0])
 			f.check(t, s.calls...)
 			if s.name != "traffic" {

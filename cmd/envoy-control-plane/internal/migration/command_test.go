@@ -61,6 +61,14 @@ func service(spec string) string {
 	return "---\n{apiVersion: v1, kind: Service, metadata: {namespace: a, name: app}, spec: {" + spec + "}}\n"
 }
 
+// ownGateway returns a Gateway that allows only the routes of its own namespace.
+func ownGateway(annotations, spec string) string {
+	return `---
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: g, annotations: {ecp.internal/ingress-classes: _, ` + annotations + `}},
+ spec: {gatewayClassName: x, ` + spec + `
+  listeners: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: c}]}}]}}`
+}
+
 func TestVerdicts(t *testing.T) {
 	const basic, allow = "~auth-type: basic, ~auth-secret: users", "~whitelist-source-range: 10.0.0.0/8"
 	edit := func(text string, pairs ...string) string { return strings.NewReplacer(pairs...).Replace(text) }
@@ -94,7 +102,15 @@ func TestVerdicts(t *testing.T) {
 		"variable in a redirect": {one("~permanent-redirect: https://$host/a"), "blocked", "only supported variable"},
 		"snippet":                {one(`~configuration-snippet: 'proxy_set_header A "CONFIDENTIAL $b";'`), "blocked", "proxy_set_header is not supported"},
 		"harmless snippet":       {one("~configuration-snippet: 'expires 1d;'"), "partial", "expires is dropped"},
-		"translator's error":     {one("~enable-cors: true, ~cors-allow-origin: $http_origin"), "blocked", "SecurityPolicy is invalid: spec.cors.allowOrigins"},
+		"translator's error":     {one("~enable-cors: true, ~cors-allow-origin: $http_origin"), "blocked", "generated SecurityPolicy: spec.cors.allowOrigins"},
+		"long header":            {one("~configuration-snippet: 'proxy_set_header A " + strings.Repeat("CONFIDENTIAL", 400) + ";'"), "blocked", "too long"},
+		"other prefix":           {one("edge.example.com/auth-url: http://b/"), "blocked", "--annotations-prefix"},
+		"wildcard origin":        {one("~enable-cors: true, ~cors-allow-origin: 'https://*.b.test'"), "partial", "any number of labels"},
+		"application as server":  {one("") + app("a/b", "/b", "~auth-url: https://$host/auth"), "ready blocked", "other than /"},
+		"server on the host":     {app("a/a", "/auth", "") + app("a/b", "/", "~auth-url: https://$host/auth"), "ready ready", "Service app of the Ingress a/a"},
+		"global login":           {one("~auth-signin: /in") + configMap("global-auth-url: http://b/"), "ready", "the global authentication applies"},
+		"login on a canary":      {one("") + app("a/b", "/", "~canary: true, ~auth-url: http://b/"), "ready ready", "no effect on a canary"},
+		"same path, other type":  {older(edit(one(""), "Prefix", "ImplementationSpecific")) + app("a/b", "/", allow), "ready blocked", "another type"},
 
 		"server snippet":      {one("~server-snippet: 'allow 10.0.0.1;'") + app("a/b", "/b", ""), "blocked blocked", "a/app blocks all paths"},
 		"client certificates": {one("") + app("a/b", "/b", "~auth-tls-secret: a/ca"), "blocked blocked", "a/b blocks all paths"},
@@ -164,33 +180,30 @@ func TestInputAndFlags(t *testing.T) {
 		fails       bool
 		want        string
 	}{
-		"list":            {list, "check", false, "1 ready, 0 partial, 0 blocked"},
-		"helm on Windows": {"\ufeff---\r\n# Source: a.yaml\r\n---\r\n{apiVersion: apps/v1, kind: Deployment}\r\n" + strings.ReplaceAll(plain, "\n", "\r\n"), "check", false, "1 ready"},
-		"position":        {one("~limit-rate: 1"), "check", false, "partial: stdin:7: metadata.annotations.nginx.ingress.kubernetes.io/limit-rate: "},
-		"control codes":   {one(`"x\e[2Jy": z`), "check", false, "x [2Jy"},
-		"external hosts":  {one("~auth-url: https://login.test/"), "check", false, "externalHosts: login.test"},
-		"no ConfigMap":    {plain, "check", false, "no ConfigMap"},
-		"TCP services":    {plain + configMap("") + strings.Replace(configMap("'22': a/ssh:22"), "name: c", "name: nginx-tcp", 1), "check", false, "not converted"},
-		"two ConfigMaps":  {plain + configMap("") + configMap(""), "check", true, "keep only that"},
-		"strict":          {one("~limit-rate: 1"), "check --strict", true, "1 Ingress is partial"},
-		"other class":     {class, "check", true, "--class can select: other"},
-		"selected class":  {class, "check --class other", false, "1 ready"},
-		"repeated":        {plain + plain, "check", true, "already defines the Ingress a/app"},
-		"template":        {strings.Replace(plain, "x.test", "{{ .Values.host }}", 1), "check", true, "helm template"},
-		"quoted template": {strings.Replace(plain, "x.test", `"{{ .Values.host }}"`, 1), "check", true, "helm template"},
-		"v1beta1":         {strings.Replace(plain, "networking.k8s.io/v1", "extensions/v1beta1", 1), "check", true, "kubectl convert"},
-		"old fields":      {strings.Replace(plain, "service:", "serviceName:", 1), "check", true, "kubectl convert"},
-		"nested value":    {one("~whitelist-source-range: [10.0.0.0/8]"), "check", true, "put it in quotes"},
-		"format":          {plain, "check -o xml", true, "text or json"},
-		"only one proxy":  {plain, "check --old http://127.0.0.1:1", true, "must both be URLs"},
-		"no proxies":      {plain, "check --old http://127.0.0.1:1 --new http://127.0.0.1:1", true, "old: no response"},
-		"gateway only":    {one("~satisfy: any"), "convert --gateway-only", false, "kind: Gateway"},
-		"closed gateway": {
-			plain + `---
-{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: g, annotations: {ecp.internal/ingress-classes: _}}, spec: {gatewayClassName: x,
- listeners: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: c}]}}]}}`,
-			"check", true, "allowedRoutes",
-		},
+		"list":                 {list, "check", false, "1 ready, 0 partial, 0 blocked"},
+		"helm on Windows":      {"\ufeff---\r\n# Source: a.yaml\r\n---\r\n{apiVersion: apps/v1, kind: Deployment}\r\n" + strings.ReplaceAll(plain, "\n", "\r\n"), "check", false, "1 ready"},
+		"position":             {one("~limit-rate: 1"), "check", false, "partial: stdin:7: metadata.annotations.nginx.ingress.kubernetes.io/limit-rate: "},
+		"control codes":        {one(`"x\e[2Jy": z`), "check", false, "x [2Jy"},
+		"external hosts":       {one("~auth-url: https://login.test/"), "check", false, "externalHosts: login.test"},
+		"no ConfigMap":         {plain, "check", false, "no ConfigMap"},
+		"TCP services":         {plain + configMap("") + strings.Replace(configMap("'22': a/ssh:22"), "name: c", "name: nginx-tcp", 1), "check", false, "not converted"},
+		"two ConfigMaps":       {plain + configMap("") + configMap(""), "check", true, "keep only that"},
+		"strict":               {one("~limit-rate: 1"), "check --strict", true, "1 Ingress is partial"},
+		"other class":          {class, "check", true, "--class can select: other"},
+		"selected class":       {class, "check --class other", false, "1 ready"},
+		"repeated":             {plain + plain, "check", true, "already defines the Ingress a/app"},
+		"template":             {strings.Replace(plain, "x.test", "{{ .Values.host }}", 1), "check", true, "helm template"},
+		"quoted template":      {strings.Replace(plain, "x.test", `"{{ .Values.host }}"`, 1), "check", true, "helm template"},
+		"v1beta1":              {strings.Replace(plain, "networking.k8s.io/v1", "extensions/v1beta1", 1), "check", true, "kubectl convert"},
+		"old fields":           {strings.Replace(plain, "service:", "serviceName:", 1), "check", true, "kubectl convert"},
+		"nested value":         {one("~whitelist-source-range: [10.0.0.0/8]"), "check", true, "put it in quotes"},
+		"format":               {plain, "check -o xml", true, "text or json"},
+		"only one proxy":       {plain, "check --old http://127.0.0.1:1", true, "must both be URLs"},
+		"no proxies":           {plain, "check --old http://127.0.0.1:1 --new http://127.0.0.1:1", true, "old: no response"},
+		"gateway only":         {one("~satisfy: any"), "convert --gateway-only", false, "kind: Gateway"},
+		"closed gateway":       {plain + ownGateway("", ""), "check", true, "allowedRoutes"},
+		"allowed slashes":      {plain + ownGateway("ecp.internal/allow: repeated-slashes", ""), "convert --gateway-only", true, "//admin"},
+		"translator's warning": {plain + ownGateway("", "addresses: [{value: 192.0.2.1}],"), "convert --gateway-only", false, "In the generated Gateway: spec.addresses"},
 	} {
 		if stdout, stderr, failed := run(t, c.input, c.args); failed != c.fails || !strings.Contains(stdout+stderr, c.want) {
 			t.Errorf("%s: want %q, and failure: %t; got:\n%s%s", name, c.want, c.fails, stdout, stderr)

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,10 +18,14 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// translate validates and translates the documents as a node would. Each error blocks its Ingress.
+// translate validates and translates the documents as a node would. Each error blocks its Ingress, and
+// each warning, which is about a setting without an effect, makes it partial.
 func translate(ctx context.Context, validator *document.Validator, result *ingress.Result) error {
-	block := func(findings *ingress.Findings, kind, path, detail string) {
-		f := ingress.Finding{Field: "spec", Effect: ingress.Blocked, Detail: fmt.Sprintf("The generated %s is invalid: %s: %s", kind, path, detail)}
+	add := func(findings *ingress.Findings, effect ingress.Effect, kind, path, detail string) {
+		if strings.Contains(path, "HeaderModifier") { // the detail may quote a credential
+			detail = "the header is invalid or too long"
+		}
+		f := ingress.Finding{Field: "spec", Effect: effect, Detail: fmt.Sprintf("In the generated %s: %s: %s", kind, path, detail)}
 		if !slices.Contains(*findings, f) {
 			*findings = append(*findings, f)
 		}
@@ -43,7 +48,7 @@ func translate(ctx context.Context, validator *document.Validator, result *ingre
 			return err
 		}
 		for _, e := range errs {
-			block(findings, fmt.Sprint(d.Object["kind"]), e.Path, e.Detail)
+			add(findings, ingress.Blocked, fmt.Sprint(d.Object["kind"]), e.Path, e.Detail)
 		}
 		if doc != nil {
 			documents, owners[doc.ID] = append(documents, doc), findings
@@ -67,9 +72,12 @@ func translate(ctx context.Context, validator *document.Validator, result *ingre
 		return err
 	}
 	for _, p := range translated.Problems {
-		if findings := owners[p.Document]; findings != nil && (p.Severity == gateway.Error || p.Severity == gateway.Refusal) {
-			kind, _, _ := strings.Cut(p.Document, "/")
-			block(findings, kind, p.Path, p.Detail)
+		findings := cmp.Or(owners[p.Document], &result.Settings)
+		switch kind, _, _ := strings.Cut(p.Document, "/"); p.Severity {
+		case gateway.Error, gateway.Refusal:
+			add(findings, ingress.Blocked, kind, p.Path, p.Detail)
+		case gateway.Warning:
+			add(findings, ingress.Partial, kind, p.Path, p.Detail)
 		}
 	}
 	return nil
