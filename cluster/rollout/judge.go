@@ -293,9 +293,9 @@ func (c count) waiting() string {
 	for _, p := range c.others {
 		if p.State == fsmpb.ProxySync_PENDING {
 			if c.pending == 1 {
-				return fmt.Sprintf("1 proxy has not answered; %q waits for %s", p.Proxy, p.WaitingFor)
+				return fmt.Sprintf("1 proxy has not responded; %q waits for %s", p.Proxy, p.WaitingFor)
 			}
-			return fmt.Sprintf("%d proxies have not answered; %q waits for %s", c.pending, p.Proxy, p.WaitingFor)
+			return fmt.Sprintf("%d proxies have not responded; %q waits for %s", c.pending, p.Proxy, p.WaitingFor)
 		}
 	}
 	return "no proxy has accepted it"
