@@ -398,7 +398,7 @@ func (b *bootstrapper) createCluster(rt *runtime, p *clusterpb.Promise) error {
 	if p.Seed != "" {
 		b.n.log.Warn("tokens, certificates and role bindings that were revoked after the backup are valid again until "+
 			"the leader has read the revocations from the old cluster's archive; if there is no archive, revoke them again",
-			"commands", "ecpctl token revoke, ecpctl certs revoke, ecpctl bindings delete")
+			"commands", "ecpctl token revoke, ecpctl certificates revoke, ecpctl bindings delete")
 	}
 	rt.trans.Campaign()
 	b.forgetPromise()

@@ -47,7 +47,7 @@ export function Expiries({ tenant }: { tenant: string }) {
         </table>
       ) : null}
       <Pager pages={pages} next={data?.next} />
-      <Command text="ecpctl certs expiries" />
+      <Command text="ecpctl certificates expiries" />
     </main>
   );
 }
