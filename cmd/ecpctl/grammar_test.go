@@ -207,6 +207,33 @@ func TestGuessesWriteNothing(t *testing.T) {
 	}
 }
 
+func TestCreateDeletesNoSite(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	for _, create := range []string{"sites create", "create site"} {
+		x.run(create + " shop.test 10.0.0.5:8080 --no-tls").exits(cli.ExitDone)
+		x.leavesAlone(create + " shop.test --delete").exits(cli.ExitUsage).complains("ecpctl sites delete")
+		if help := x.run(create + " --help").exits(cli.ExitDone).out; strings.Contains(help, "--delete") {
+			t.Errorf("the help of %s offers --delete:\n%s", create, help)
+		}
+	}
+}
+
+func TestMissingNameWhenTheLookupFails(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.onFunc("GET /tenants/default/fleets/create", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+		problem(w, wire.CodeUnauthenticated)
+	})
+	ecpctl(t, s.url, "", "fleets", "create").exits(cli.ExitFailed).
+		complains(string(wire.CodeUnauthenticated), "Usage: ecpctl fleets create NAME")
+}
+
+func TestReportsListIgnoresFlagsOfReports(t *testing.T) {
+	t.Parallel()
+	ecpctl(t, newCanned(t).url, "", "reports", "list", "--fleet", "edge").exits(cli.ExitDone).prints("convergence")
+}
+
 func TestDrainWaits(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)

@@ -118,6 +118,9 @@ func verbFirstCommands() []*cobra.Command {
 			Use:     "get",
 			Aliases: []string{"list", "describe"},
 			Short:   "List or show objects: get NOUN [NAME] is the same as NOUN list, or NOUN get NAME",
+			Long: `get NOUN is the same as NOUN list, and get NOUN NAME is the same as NOUN get NAME. Rollouts and
+upgrades have no names, so get always lists them; for the details of a fleet's latest one, use
+"ecpctl rollout status" or "ecpctl upgrades status".`,
 			Example: `  ecpctl get fleets
   ecpctl get resources --fleet edge --type cluster`,
 		}),

@@ -122,7 +122,7 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`^ecpctl login\b`), elsewhere: "it needs an identity provider, see TestSingleSignOn"},
 	{is: regexp.MustCompile(`--server https:`), elsewhere: "dev's nodes have no --http-cert, see TestEncryptedREST"},
 	{is: regexp.MustCompile(`shop-key\.pem|deploy/examples/https|shop\.example\.com:`), elsewhere: "it needs the rest of its walkthrough, see TestSite"},
-	{is: regexp.MustCompile(`expose .*--accept-terms`), elsewhere: "it needs a CA that the nodes trust by default, see TestExpose"},
+	{is: regexp.MustCompile(`(expose|sites create) .*--accept-terms`), elsewhere: "it needs a CA that the nodes trust by default, see TestExpose"},
 	{is: regexp.MustCompile(`apply -f deploy/examples/mistakes.yaml`), code: 1},
 	{is: regexp.MustCompile(`read-only on`), after: "ecpctl cluster read-only off"},
 	{

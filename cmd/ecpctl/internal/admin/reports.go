@@ -308,6 +308,8 @@ func reportsList(env *cli.Env, reports []*cobra.Command) *cobra.Command {
 		Short:   "List the reports",
 		Example: `  ecpctl reports list`,
 		Args:    cli.NoArguments,
+		// Scripts may pass the flags of a report, such as --fleet.
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
 		RunE: func(*cobra.Command, []string) error {
 			var all []item
 			for _, report := range reports {

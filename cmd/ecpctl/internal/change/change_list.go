@@ -108,13 +108,15 @@ func sayRadius(env *cli.Env, r *wire.Affected) {
 	for i, s := range r.Steps {
 		steps[i] = fmt.Sprint(s.Proxies)
 	}
-	last := len(steps) - 1
-	steps[last] = cli.Plural(r.Steps[last].Proxies, "proxy")
+	counts := strings.Join(steps, ", ") + " proxies"
+	if len(steps) == 1 {
+		counts = cli.Plural(r.Steps[0].Proxies, "proxy")
+	}
 	size := ""
 	if r.Bytes > 0 { // a removal sends no resource
 		size = "; " + cli.Plural(r.Bytes, "byte") + " per proxy"
 	}
-	env.Say("  steps: %s%s", strings.Join(steps, ", "), size)
+	env.Say("  steps: %s%s", counts, size)
 	if len(r.Draining) > 0 {
 		env.Say("  listeners whose connections drain: %s", cli.Clean(strings.Join(r.Draining, ", ")))
 	}

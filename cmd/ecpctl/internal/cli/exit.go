@@ -141,6 +141,9 @@ func (env *Env) report(cmd *cobra.Command, err error) int {
 	} else if hint := HintFor(err); hint != "" {
 		env.Note("%s", hint)
 	}
+	if e, ok := errors.AsType[lookupError](err); ok {
+		_, _ = fmt.Fprintln(env.err, "Also:", e.usage) // Note would treat it as a suggestion
+	}
 	return code
 }
 

@@ -108,6 +108,8 @@ func (env *Env) nameOrVerb(show func(*cobra.Command, []string) error, usage erro
 		case err == nil:
 			env.Note("notice: showing the object named %q; to list all, omit the name", args[0])
 			return nil
+		case !noSuchObject(err) && usage != nil:
+			return lookupError{err, usage}
 		case !noSuchObject(err):
 			return err
 		case usage != nil:
@@ -116,6 +118,17 @@ func (env *Env) nameOrVerb(show func(*cobra.Command, []string) error, usage erro
 		return show(cmd, nil)
 	}
 }
+
+// lookupError is a failure to look up a word that is probably a verb without its argument. The exit
+// code remains that of the failure, because the word may also be a name.
+type lookupError struct {
+	error
+
+	// usage is the verb's usage error, which is printed after the failure and its advice.
+	usage error
+}
+
+func (e lookupError) Unwrap() error { return e.error }
 
 // noSuchObject reports whether a name is invalid in its place, or names nothing that the user may see.
 func noSuchObject(err error) bool {

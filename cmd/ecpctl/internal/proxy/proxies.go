@@ -46,7 +46,10 @@ an agent, also show its uptime, memory, upstream health and last crash.`,
 			all, err := client.Collect(c.Proxies(cmd.Context(), q))
 			return cli.ShowAll(env, all, err, proxyRows)
 		}
-		if q.Status+q.Search != "" || q.Fleet != "" && cmd.HasSubCommands() { // "proxies list --fleet" always lists
+		// "proxies get" and "get proxy" have no subcommands, and check the proxy's fleet. The form without
+		// a verb refuses --fleet, so that "proxies list --fleet" lists even if a proxy is named "list".
+		withoutVerb := cmd.HasSubCommands()
+		if q.Status+q.Search != "" || q.Fleet != "" && withoutVerb {
 			return cli.Misuse("specify either a proxy ID or the filters --fleet, --status and --search, not both")
 		}
 		p, err := c.GetProxy(cmd.Context(), args[0])

@@ -11,7 +11,7 @@ import (
 )
 
 func sitesDelete(env *cli.Env) *cobra.Command {
-	f := &exposeFlags{remove: true}
+	f := &exposeFlags{remove: true, reportsMissing: true}
 	cmd := &cobra.Command{
 		Use:   "delete HOST",
 		Short: "Delete a site that expose has created",
@@ -32,7 +32,6 @@ a site that was applied from files, use "ecpctl documents delete" or "ecpctl res
 		if err != nil {
 			return err
 		}
-		env.MustExist = true
 		if err := expose(cmd.Context(), env, c, s, f); err != nil || s.Result.Change != nil || len(s.Result.Actions) > 0 {
 			return err
 		}

@@ -37,6 +37,8 @@ type exposeFlags struct {
 	without, reset                     []string
 	// These record which flags were given.
 	namesTLS, namesAccessLog, namesSetting bool
+	// reportsMissing means that the caller reports a missing site, so expose does not mention it.
+	reportsMissing bool
 }
 
 // exposed is the result of expose, as -o json prints it.
@@ -239,7 +241,7 @@ func (e *exposure) sayChange() error {
 			"which is the default when targets are given; for its previous setting, add " + keep})
 	}
 	e.sayActions()
-	if done.Change == nil && !e.MustExist {
+	if done.Change == nil && !e.f.reportsMissing {
 		e.Say("%s is not exposed in fleet %s", e.Host, e.Fleet)
 	}
 	applied := &wire.Applied{FleetCreated: done.FleetCreated, Change: done.Change}

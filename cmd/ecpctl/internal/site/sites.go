@@ -18,6 +18,7 @@ import (
 
 const sitesHelp = `List the hostnames that the tenant's fleets serve, worst first, with their traffic, backends,
 certificates and protection. With HOST, show that site and the figures of each of its rules.
+Several fleets can serve the same hostname, so -o json and -o yaml print a list even with HOST.
 
 HEALTH is failing with an unusable certificate, without a healthy backend, or if half of the latest
 requests get errors: 5xx, cut-off responses or gRPC server errors. It is degraded from 1% of errors,
@@ -88,9 +89,23 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		}
 		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
-	create := cli.Synonym(ExposeCommand(env), "create HOST [TARGET...]")
-	create.Args = cobra.MinimumNArgs(1)
-	return env.AddVerbs(cmd, create, sitesDelete(env))
+	return env.AddVerbs(cmd, sitesCreate(env), sitesDelete(env))
+}
+
+// sitesCreate returns expose under another name, except that it never deletes a site.
+func sitesCreate(env *cli.Env) *cobra.Command {
+	cmd := cli.Synonym(ExposeCommand(env), "create HOST [TARGET...]")
+	cmd.Example = `  ecpctl sites create shop.example.com 10.0.0.5:8080 10.0.0.6:8080 --accept-terms`
+	cmd.Args = cobra.MinimumNArgs(1)
+	remove, run := cmd.Flag("delete"), cmd.RunE
+	remove.Hidden = true
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if remove.Value.String() == "true" {
+			return cli.Misuse(`create does not accept --delete; to delete a site, use "ecpctl sites delete"`)
+		}
+		return run(cmd, args)
+	}
+	return cmd
 }
 
 // maxCheckedFleets limits the requests that a list of sites makes for its notices.
