@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 const (
@@ -15,13 +16,20 @@ const (
 	// maxSaving limits the memory that is saved compared with Go's default. A large heap usually
 	// holds many streams, whose updates would be delayed by more collections.
 	maxSaving = 64 << 20
+	// busyHeap is the size that a small heap may reach while it fills minHeadroom more than once a
+	// second, on average over rateWindow. A stream of small writes does that.
+	busyHeap   = 72 << 20
+	rateWindow = 2 * time.Second
 )
 
 // gcPercent returns the value for GOGC that lets a live heap grow by half, within the limits above. It
 // is a multiple of ten, because each change briefly stops the world.
-func gcPercent(live int64) int {
+func gcPercent(live int64, busy bool) int {
 	live = max(live, 4<<20) // the runtime's smallest heap
 	headroom := max(minHeadroom, live/2, live-maxSaving)
+	if busy {
+		headroom = max(headroom, busyHeap-live)
+	}
 	return int((10*headroom+live/2)/live) * 10
 }
 
@@ -33,12 +41,17 @@ func tuneGC(ctx context.Context) {
 	}
 	percent := 100
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(heap)
+	since, allocated, busy := time.Now(), heap[1].Value.Uint64(), false
 	for {
 		collected := make(chan struct{})
 		runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected) // pointers are never batched
-		metrics.Read(live)
-		if next := gcPercent(int64(live[0].Value.Uint64())); next != percent {
+		metrics.Read(heap)
+		if elapsed, total := time.Since(since), heap[1].Value.Uint64(); elapsed >= rateWindow {
+			since, allocated, busy = time.Now(), total, float64(total-allocated) > minHeadroom*elapsed.Seconds()
+		}
+		if next := gcPercent(int64(heap[0].Value.Uint64()), busy); next != percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}

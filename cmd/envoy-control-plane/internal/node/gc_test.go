@@ -11,8 +11,13 @@ import (
 
 func TestGCPercent(t *testing.T) {
 	for mib, want := range map[int64]int{0: 600, 12: 200, 48: 50, 128: 50, 320: 80, 4096: 100} {
-		if got := gcPercent(mib << 20); got != want {
+		if got := gcPercent(mib<<20, false); got != want {
 			t.Errorf("%d MiB get %d%%, want %d%%", mib, got, want)
+		}
+	}
+	for mib, want := range map[int64]int{12: 500, 24: 200, 48: 50, 320: 80} {
+		if got := gcPercent(mib<<20, true); got != want {
+			t.Errorf("%d busy MiB get %d%%, want %d%%", mib, got, want)
 		}
 	}
 }
@@ -31,7 +36,8 @@ func TestGCFollowsTheLiveHeap(t *testing.T) {
 		testkit.Until(t, "the percentage fits the heap", func() bool {
 			runtime.GC()
 			metrics.Read(now)
-			return int(now[0].Value.Uint64()) == gcPercent(int64(now[1].Value.Uint64()))
+			got, live := int(now[0].Value.Uint64()), int64(now[1].Value.Uint64())
+			return got == gcPercent(live, false) || got == gcPercent(live, true)
 		})
 		runtime.KeepAlive(held)
 	}
