@@ -165,6 +165,10 @@ func (s *source) parseSignIn() {
 	if name := s.text("auth-signin-redirect-param"); name != "" && name != "rd" {
 		s.report(Partial, "auth-signin-redirect-param", "The requested URL is always in the parameter rd.")
 	}
+	if rest, found := strings.CutSuffix(text, "?rm=$request_method"); found { // from Authelia's manual
+		text = rest
+		s.report(Note, "auth-signin", "The parameter rm is omitted.")
+	}
 	if returnParameter.MatchString(text) {
 		s.report(Note, "auth-signin", "The parameter rd has the whole requested URL, so the server must allow redirects to this host. "+
 			"For oauth2-proxy, set --whitelist-domain.")

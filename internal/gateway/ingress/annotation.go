@@ -159,7 +159,7 @@ func classify(name string) annotation {
 	if strings.HasPrefix(name, "auth-") {
 		return annotation{effect: Blocked, text: "This unknown annotation may control access. Correct its name, or remove it."}
 	}
-	return annotation{effect: Note, text: "ingress-nginx has no such annotation, so it has no effect."}
+	return annotation{effect: Note, text: "Current ingress-nginx has no such annotation, so it has no effect."}
 }
 
 var (

@@ -138,6 +138,9 @@ func (h *host) addPath(l *location) {
 	case winner.pathType != l.pathType && winner.source != l.source && l.source.protected():
 		l.source.add(Blocked, l.field, "The Ingress %s has the same path with another type, so the path could lose its protection. "+
 			"Remove one of them.", winner.source.id())
+	case winner.pathType != l.pathType && l.pathType == segmentPrefix:
+		l.source.add(Partial, l.field, "The path gets no requests, because the Ingress %s has it with another type. "+
+			"ingress-nginx may prefer this one, so remove one of them.", winner.source.id())
 	default:
 		l.loseTo(winner)
 	}

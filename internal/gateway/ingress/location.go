@@ -235,15 +235,13 @@ func (h *host) setMatches() {
 			l.match = l.plainMatch()
 		}
 	}
-	// A backend that is exposed only below /a could resolve /a/..%2Fb to /b. Unless "/" forwards, the
-	// translator refuses such paths. Otherwise they go there, since a rule that refuses them would make
-	// the translator refuse every escaped slash.
+	// A backend that is exposed only below /a could resolve /a/..%2Fb to /b. The translator refuses
+	// such paths if "/" does not forward, or if access control differs. Otherwise they go to "/", since a
+	// rule that refuses them would make the translator refuse every escaped slash.
 	if n := len(h.locations); n > 1 && h.locations[n-1].declared == "/" && h.locations[n-1].backend != nil {
 		root := *h.locations[n-1]
 		root.match, root.pattern = nil, pattern{regex: escapedParent}
-		if !guarded && !root.rewrites() {
-			h.locations = slices.Insert(h.locations, 0, &root)
-		}
+		h.locations = slices.Insert(h.locations, 0, &root)
 	}
 	orderPatterns(h.locations)
 	for _, l := range h.locations {

@@ -33,6 +33,10 @@ var (
 		`(max-)?worker-.*|.*-hash-(max|bucket)-size|.*buffer.*|.*keep-?alive.*|error-log-level|lua-shared-dicts|reuse-port|server-tokens)$`)
 )
 
+// keptHeaders is the finding for a trusted load balancer.
+const keptHeaders = "Address rules see the client, but backends get X-Forwarded-For with all its entries, of which clients can forge " +
+	"the first. Except with enable-real-ip, X-Forwarded-Host and -Port are passed on too, so the load balancer must set them."
+
 // readSettings reads the ConfigMap and the Gateway's defaults, and returns the findings about them.
 func (c *converter) readSettings() Findings {
 	report := &Report{Ingress: &Ingress{}}
@@ -65,7 +69,10 @@ func (c *converter) readSettings() Findings {
 		}
 	}
 	own, _ := kinds.ParseGateway(c.Gateway.Annotations) // the translator reports the errors
-	c.trustsScheme = c.trustsScheme || own.TrustedHops > 0
+	if own.TrustedHops > 0 {
+		c.trustsScheme = true
+		keys.add(Partial, annotationAt(kinds.AnnotationTrustedHops), keptHeaders)
+	}
 	if own.AllowRepeatedSlashes || own.AllowEscapedSlashes {
 		keys.add(Blocked, annotationAt(kinds.AnnotationAllow), "With this, //admin or /%%2Fadmin evades the access control of /admin. Remove the values for slashes.")
 	}
@@ -116,6 +123,5 @@ func (c *converter) readClientSettings(keys *source) {
 	if forwarded {
 		cause = "use-forwarded-headers"
 	}
-	keys.report(Partial, cause, "Address rules see the client, but backends get X-Forwarded-For with all its entries, "+
-		"of which clients can forge the first. With use-forwarded-headers, only the load balancer sets X-Forwarded-Host and -Port.")
+	keys.report(Partial, cause, keptHeaders)
 }

@@ -78,7 +78,8 @@ func (c *converter) newSource(in *Ingress) *source {
 func (s *source) inherit(defaults map[string]*value) {
 	// The global authentication applies as a whole, or not at all.
 	own, enable := s.values["auth-url"], s.values["enable-global-auth"]
-	global := defaults["auth-url"] != nil && (own == nil || own.text == "") && (enable == nil || !isFalse(enable.text))
+	hasGlobal := defaults["auth-url"] != nil
+	global := hasGlobal && (own == nil || own.text == "") && (enable == nil || !isFalse(enable.text))
 	for _, name := range slices.Sorted(maps.Keys(s.values)) {
 		if global && isForwardAuth(name) && classify(name).effect != Blocked {
 			s.add(Note, s.values[name].field, "This has no effect, because the global authentication applies.")
@@ -87,7 +88,7 @@ func (s *source) inherit(defaults map[string]*value) {
 	}
 	hasAllowList := s.values["allowlist-source-range"] != nil || s.values["whitelist-source-range"] != nil
 	for name, v := range defaults {
-		if s.values[name] == nil && (!isForwardAuth(name) || global) && (!isAllowList(name) || !hasAllowList) {
+		if s.values[name] == nil && (!isForwardAuth(name) || global == hasGlobal) && (!isAllowList(name) || !hasAllowList) {
 			s.values[name] = &value{text: v.text, field: annotationAt(prefix + name), inherited: true}
 		}
 	}

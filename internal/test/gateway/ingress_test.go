@@ -145,12 +145,16 @@ func TestIngress(t *testing.T) {
 			{url: "https://z.test/", want: "c"},
 		},
 	}, {
-		name:    "an escaped parent segment does not leave a path",
-		objects: []object{ingress("app", "", "x.test Prefix /api a", "x.test Prefix / b", "y.test Prefix /api a")},
+		name: "an escaped parent segment does not leave a path",
+		objects: []object{
+			ingress("app", "", "x.test Prefix /api a", "x.test Prefix / b", "y.test Prefix /api a", "z.test Prefix /api a"),
+			ingress("page", "rewrite-target: /index.html", "z.test Prefix / b"),
+		},
 		calls: []call{
 			{url: "http://x.test/api/..%2Fadmin", want: "b"},
 			{url: "http://x.test/api/a%2Fb//c", want: "a"},
 			{url: "http://y.test/api/..%2Fadmin", want: "400"},
+			{url: "http://z.test/api/..%2Fadmin", want: "400"},
 		},
 	}, {
 		name:    "a path without a host",

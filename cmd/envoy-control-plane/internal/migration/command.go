@@ -3,7 +3,6 @@
 package migration
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -196,7 +195,11 @@ func (m *migration) printFindings(w io.Writer, withNotes bool) {
 		}
 		for _, f := range findings {
 			if withNotes || f.Effect != ingress.Note {
-				say(w, "  %s: %s: %s", f.Effect, cmp.Or(manifest.Position(m.origins[object(f.Field)].Locate(f.Field)), "Gateway"), f.Detail)
+				position := "the assumed Gateway"
+				if origin, inFile := m.origins[object(f.Field)]; inFile {
+					position = manifest.Position(origin.Locate(f.Field))
+				}
+				say(w, "  %s: %s: %s", f.Effect, position, f.Detail)
 			}
 		}
 	}
