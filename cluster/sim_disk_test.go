@@ -196,7 +196,7 @@ func (i *simImage) cut(first, last uint64) {
 	case last >= i.last:
 		i.last = first - 1
 	case first <= i.first:
-		i.first = last + 1
+		i.first = max(i.first, last+1) // a late compaction may follow the installation of a snapshot
 	}
 }
 
