@@ -115,6 +115,12 @@ func (n *Node) transferTarget(ctx context.Context, rt *runtime, nodeID string) (
 	})
 	voters := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 	infos := n.probeAll(ctx, rt, voters)
+	if len(infos) == 0 { // the connection to a node that has just restarted may still be in backoff
+		for _, s := range voters {
+			rt.peers.redial(string(s.ID))
+		}
+		infos = n.probeAll(ctx, rt, voters)
+	}
 	best := successorOf(voters, infos, func(info *clusterpb.NodeInfo) bool { return info.Voter })
 	for _, s := range voters {
 		if id := string(s.ID); id == best || nodeID != "" && infos[id] != nil {

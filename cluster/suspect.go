@@ -48,6 +48,7 @@ func (n *Node) suspectLeader(ctx context.Context) error {
 			_ = rt.checkLeaderNow()
 		case leader == "":
 			// Raft may be a candidate that waits for its own timeout, so it must become a follower first.
+			// A candidate that Campaign has created ignores that, and leaves the retry to the other voters.
 			if time.Now().After(electedBy) && n.winPreVote(ctx, rt, term, &requests) && rt.trans.Unfollow(term) {
 				rt.trans.Campaign()
 			}

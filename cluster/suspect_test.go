@@ -180,6 +180,10 @@ func TestTransferAvoidsDeadVoters(t *testing.T) {
 		if took := time.Since(began); leader(t, sites) != sites[2] || took > time.Second {
 			t.Errorf("after %s, %s leads", took, sites[0].node.LeaderID())
 		}
+		time.Sleep(10 * time.Second) // the connections to n2 reach their longest backoff
+		sites[1].up()
+		awaitReady(t, sites[1])
+		must(t, sites[2].node.TransferLeadership(t.Context(), "n2"))
 	})
 }
 
