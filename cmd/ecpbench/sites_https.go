@@ -38,7 +38,7 @@ func putCertificates(ctx context.Context, api *client.Client, count int) error {
 		if err != nil {
 			return err
 		}
-		if _, err := api.PutSecret(ctx, siteName(i), fmt.Appendf(nil, certificateSecret, pair.Certificate, pair.Key)); err != nil {
+		if _, err := api.PutSecret(ctx, siteName(i), fmt.Appendf(nil, certificateFormat, pair.Certificate, pair.Key)); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (s *sites) httpsSite(i int) []json.RawMessage {
 }
 
 const (
-	certificateSecret   = `{"tls_certificate":{"certificate_chain":{"inline_string":%q},"private_key":{"inline_string":%q}}}`
+	certificateFormat   = `{"tls_certificate":{"certificate_chain":{"inline_string":%q},"private_key":{"inline_string":%q}}}`
 	listenerSetDocument = `{"apiVersion":"gateway.networking.k8s.io/v1","kind":"ListenerSet","metadata":{"name":%[1]q},
 		"spec":{"parentRef":{"name":"sites"},"listeners":[
 			{"name":"https","protocol":"HTTPS","port":%d,"hostname":%[1]q,"tls":{"certificateRefs":[{"name":%[1]q}]}}]}}`

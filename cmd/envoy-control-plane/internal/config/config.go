@@ -270,9 +270,8 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 		"their failed and slow requests, shared equally among tenants and then fleets, or 0 for none. Further proxies "+
 		"log nothing, and the figures of their sites are estimated")
 	flags.DurationVar(&c.StopTimeout, "stop-timeout", 25*time.Second, "timeout for graceful shutdown after SIGTERM")
-	flags.DurationVar(&c.DrainTime, "drain-time", 10*time.Second, "period over which a stopping node moves its "+
-		"xDS streams to other nodes; capped at half of the remaining --stop-timeout. "+
-		"While the other nodes are congested, the period is doubled, up to three quarters of that timeout")
+	flags.DurationVar(&c.DrainTime, "drain-time", 10*time.Second, "period over which a stopping node moves its xDS streams to other nodes; "+
+		"capped at half of the remaining --stop-timeout. While they are congested, it is doubled, up to three quarters of that timeout")
 	flags.StringVar(&c.XDSBalance, "xds-balance", "on", "whether to move xDS streams to other nodes while this node has more than its share: on or off")
 	flags.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	flags.StringVar(&c.LogFormat, "log-format", "", "log format: json or text (default: text on a terminal, otherwise json)")

@@ -68,8 +68,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	}
 	s.cluster, err = cluster.New(settings, cluster.Deps{
 		Log: log.With("part", "cluster"), Metrics: s.registry, Observers: observers,
-		Answerer: s.answer, Streams: s.xds.Streams, Queued: s.xds.Queued,
-		Draining: s.xds.Draining, SetDraining: s.xds.SetDraining,
+		Answerer: s.answer, Streams: s.xds.Streams, Queued: s.xds.Queued, Draining: s.xds.Draining, SetDraining: s.xds.SetDraining,
 		Backup: s.backupReport, Archive: s.archiveReport, PeerTLS: c.Identity.Peers(), Signer: restoreSigner,
 		CertificateExpiry: c.Identity.Expiry, Traffic: s.answerTraffic,
 	})
