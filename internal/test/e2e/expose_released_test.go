@@ -36,8 +36,8 @@ func TestExposeMatchesRelease(t *testing.T) {
 		})
 	}
 	// Newer nodes generate more resources and preview the affected sites, and newer Gateways have
-	// another label.
-	ignored := regexp.MustCompile(`(?m)^.*(generated resources|ecp.internal/pass-through|lastTransitionTime).*\n` +
+	// another label. The release's hunk headers are wrong.
+	ignored := regexp.MustCompile(`(?m)^.*(generated resources|ecp.internal/pass-through|lastTransitionTime|@@ -).*\n` +
 		`|^\nSITE +RULE .*\n(a\.test .*\n)+`)
 	for _, args := range []string{
 		"a.test 10.0.0.5:80 --print --secret infra/all --https-port 8443 --bind ::",
