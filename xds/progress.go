@@ -22,6 +22,9 @@ type goal struct {
 	revision uint64
 	// ignores tells which streams do not count, nil for none.
 	ignores func(*stream) bool
+	// liveSentBy keeps a stream pending until it has responded to the endpoints and secrets that were
+	// sent by that time. The zero time requires no responses.
+	liveSentBy time.Time
 }
 
 func (g goal) counts(st *stream) bool {
@@ -32,6 +35,8 @@ func (g goal) counts(st *stream) bool {
 type progress struct {
 	proxies map[string]*fsmpb.ProxySync
 	pending []*stream
+	// responding counts the pending streams that lack only a response to recently sent live data.
+	responding int
 }
 
 func (p progress) count(state fsmpb.ProxySync_State) (n uint32) {
@@ -52,9 +57,12 @@ func (s *Server) progress(g goal) progress {
 	streams, now := s.hub.streams(g.fleet.tenant, g.fleet.fleet), time.Now()
 	out := progress{proxies: make(map[string]*fsmpb.ProxySync, len(streams))}
 	for _, st := range streams {
-		p := st.towards(g, now)
+		p, responding := st.towards(g, now)
 		if p == nil {
 			continue
+		}
+		if responding {
+			out.responding++
 		}
 		if p.State == fsmpb.ProxySync_PENDING {
 			out.pending = append(out.pending, st)
@@ -64,16 +72,22 @@ func (s *Server) progress(g goal) progress {
 	return out
 }
 
-// towards returns how far the stream is, nil if it does not count.
-func (st *stream) towards(g goal, now time.Time) *fsmpb.ProxySync {
+// towards returns how far the stream is, nil if it does not count. For responding, see [progress].
+func (st *stream) towards(g goal, now time.Time) (p *fsmpb.ProxySync, responding bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.closed || !g.counts(st) {
-		return nil
+		return nil, false
 	}
-	p := st.at(now).Sync(g.revision)
+	at := st.at(now)
+	p = at.Sync(g.revision)
 	p.Proxy = st.id.Proxy
-	return p
+	sent := at.LiveInFlightSince()
+	if p.State != fsmpb.ProxySync_SYNCED || sent.IsZero() || sent.After(g.liveSentBy) {
+		return p, false
+	}
+	p.State, p.WaitingFor = fsmpb.ProxySync_PENDING, at.WaitingFor()
+	return p, now.Sub(sent) < liveResponseWait
 }
 
 // changesAfter returns when the stream's progress may change by time alone, zero for never.
@@ -120,7 +134,7 @@ func (w *waiter) sleep(ctx context.Context, pending []*stream) {
 		w.next.Store(st)
 		for !w.over.Load() {
 			now := time.Now()
-			if st.towards(w.goal, now).GetState() != fsmpb.ProxySync_PENDING {
+			if p, _ := st.towards(w.goal, now); p.GetState() != fsmpb.ProxySync_PENDING {
 				break
 			}
 			var changes <-chan time.Time
@@ -196,9 +210,23 @@ func (h *hub) addWaiter(w *waiter) (end func()) {
 	}
 }
 
-// answerFleet returns how far each proxy with a stream here is with a revision.
-func (s *Server) answerFleet(q *fsmpb.FleetQuery) *fsmpb.FleetAnswer {
-	p := s.progress(goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision()})
+// liveResponseWait is how long a fleet query waits for responses to endpoints and secrets.
+const liveResponseWait = time.Second
+
+// answerFleet returns how far each proxy with a stream here is with a revision. A proxy that may still
+// reject endpoints or secrets is pending. In a busy fleet some proxy always may, so if nothing else
+// is pending, the query waits for the responses to the data that was current when it arrived.
+func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.FleetAnswer {
+	g := goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision(), liveSentBy: time.Now()}
+	p := s.progress(g)
+	if p.responding > 0 && p.responding == len(p.pending) {
+		ctx, cancel := context.WithTimeout(ctx, liveResponseWait)
+		defer cancel()
+		s.await(ctx, g)
+		// A type has one response in flight at a time, so the current data may only just have been sent.
+		g.liveSentBy = time.Now()
+		p = s.await(ctx, g)
+	}
 	return &fsmpb.FleetAnswer{Proxies: byProxy(maps.Values(p.proxies))}
 }
 

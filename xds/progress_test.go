@@ -79,3 +79,70 @@ func TestRejectionsOfOthersWakeNobody(t *testing.T) {
 		t.Errorf("woken: %v and %v, want only the second", others.over.Load(), all.over.Load())
 	}
 }
+
+// The status of a fleet must not say that a proxy is synced while it may still reject new endpoints.
+func TestStatusAwaitsTheResponseToEndpoints(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		f := newFixture(t)
+		c, one := f.asksForEndpoints(method)
+		c.accept("endpoints a")
+		f.wantSync("p1", one, "SYNCED", one)
+		want := func(what, state string, limit time.Duration) {
+			t.Helper()
+			began := time.Now() // simulated
+			if p := f.sync("p1", one); p.GetState().String() != state || time.Since(began) > limit {
+				t.Errorf("%s: %v after %s, want %s", what, p, time.Since(began), state)
+			}
+		}
+		const delay = 100 * time.Millisecond
+
+		f.endpoints("a", 2)
+		unanswered := c.want("endpoints a")
+		want("no response", "PENDING", liveResponseWait+delay)
+		want("still no response", "PENDING", delay)
+		c.ack(unanswered)
+		f.wantSync("p1", one, "SYNCED", one)
+
+		f.endpoints("a", 3)
+		first := c.want("endpoints a")
+		f.endpoints("a", 4) // It is sent only after the response to the first.
+		time.AfterFunc(delay, func() { c.ack(first) })
+		time.AfterFunc(2*delay, func() { c.nack(c.want("endpoints a"), "malformed", "a") })
+		want("a rejection after an ACK", "REJECTED", 3*delay)
+	})
+}
+
+func TestStatusIgnoresEndpointsAfterTheLastSubscription(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		f := newFixture(t)
+		c, one := f.asksForEndpoints(adsDelta)
+		c.accept("endpoints a")
+		f.endpoints("a", 2)
+		c.want("endpoints a")
+		c.unsubscribe(fsm.TypeEndpoints, "a")
+		f.wantSync("p1", one, "SYNCED", one)
+	})
+}
+
+// With constant changes, a response is always in flight. That must not keep the proxy pending.
+func TestStatusConvergesWhileEndpointsChange(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		f := newFixture(t)
+		c, one := f.asksForEndpoints(method)
+		inFlight, done := c.want("endpoints a"), make(chan struct{})
+		go func() {
+			defer close(done)
+			for n := range uint32(30) {
+				f.endpoints("a", n+2)
+				time.Sleep(100 * time.Millisecond)
+				c.ack(inFlight)
+				inFlight = c.want("endpoints a")
+			}
+		}()
+		time.Sleep(time.Second / 4)
+		if p := f.sync("p1", one); p.GetState() != fsmpb.ProxySync_SYNCED {
+			t.Errorf("the proxy accepts every change, but is %v", p)
+		}
+		<-done
+	})
+}

@@ -300,7 +300,7 @@ func (f *fixture) wantSyncAt(elsewhere bool, state string) {
 		s = f.others[0]
 	}
 	testkit.Until(f.t, state, func() bool {
-		for _, p := range s.answerFleet(&fsmpb.FleetQuery{Tenant: "default", Fleet: "web"}).Proxies {
+		for _, p := range s.answerFleet(f.t.Context(), &fsmpb.FleetQuery{Tenant: "default", Fleet: "web"}).Proxies {
 			if p.State.String() == state {
 				return true
 			}

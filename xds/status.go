@@ -23,7 +23,7 @@ func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, err
 	case *fsmpb.Query_Streams:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Streams{Streams: s.answerStreams(q.Streams)}}, nil
 	case *fsmpb.Query_Fleet:
-		return &fsmpb.Answer{Answer: &fsmpb.Answer_Fleet{Fleet: s.answerFleet(q.Fleet)}}, nil
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Fleet{Fleet: s.answerFleet(ctx, q.Fleet)}}, nil
 	case *fsmpb.Query_Progress:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Progress{Progress: s.answerProgress(ctx, q.Progress)}}, nil
 	case *fsmpb.Query_Config:

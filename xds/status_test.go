@@ -175,7 +175,7 @@ func TestSynced(t *testing.T) {
 		f.wantSync("p1", two, "SYNCED", two)
 		f.endpoints("a", 2)
 		r = c.want("endpoints a")
-		f.wantSync("p1", two, "SYNCED", two)
+		f.wantSync("p1", two, "PENDING", two)
 		c.nack(r, "no", "a")
 		f.wantSync("p1", two, "REJECTED", two)
 		f.endpoints("a", 3)
@@ -230,7 +230,7 @@ func TestANewRevisionMayMendARejection(t *testing.T) {
 		f.apply = false // as if the stream's turn were yet to come
 		f.mu.Unlock()
 		two := f.replace(cluster(t, "a", 2))
-		if p := f.server.answerFleet(&fsmpb.FleetQuery{Tenant: "default", Fleet: "web", Revision: two}).Proxies[0]; p.State != fsmpb.ProxySync_PENDING {
+		if p := f.server.answerFleet(t.Context(), &fsmpb.FleetQuery{Tenant: "default", Fleet: "web", Revision: two}).Proxies[0]; p.State != fsmpb.ProxySync_PENDING {
 			t.Errorf("before the revision was sent: %v", p)
 		}
 		f.mu.Lock()
@@ -261,7 +261,7 @@ func TestEndpointsThatAreAboutToBeSent(t *testing.T) {
 			f.endpoints("a", uint32(n+2))
 			live := map[liveKey]struct{}{{fsm.TypeEndpoints, "default", "a"}: {}}
 			affected, _ := f.server.hub.update(changes{state: f.current(), live: live})
-			if p := f.server.answerFleet(&fsmpb.FleetQuery{Tenant: "default", Fleet: "web", Revision: one}).Proxies[0]; p.State != fsmpb.ProxySync_PENDING {
+			if p := f.server.answerFleet(t.Context(), &fsmpb.FleetQuery{Tenant: "default", Fleet: "web", Revision: one}).Proxies[0]; p.State != fsmpb.ProxySync_PENDING {
 				t.Errorf("before they are sent: %v", p)
 			}
 			f.set(func() { f.apply = true })

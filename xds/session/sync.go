@@ -119,6 +119,25 @@ func (m Moment) Settled() bool {
 	})
 }
 
+// LiveInFlightSince returns the send time of the oldest change to endpoints or secrets that awaits an
+// ACK or NACK. It returns the zero time if there is none. Sync ignores such changes, because a rollout
+// must not stall while endpoints keep changing.
+func (m Moment) LiveInFlightSince() (since time.Time) {
+	for _, t := range m.types {
+		if !t.kind.Live || t.state() != stateInFlight {
+			continue
+		}
+		// Envoy does not acknowledge a type after it has unsubscribed from all of its resources.
+		subscribed := t.sub.Wildcard || len(t.sub.Names) > 0
+		// Unchanged endpoints are sent again with their cluster.
+		changed := t.acked == nil || t.rejected != nil || t.acked.Digest() != t.inFlight.frame.To.Digest()
+		if subscribed && changed && (since.IsZero() || t.inFlight.since.Before(since)) {
+			since = t.inFlight.since
+		}
+	}
+	return since
+}
+
 // Lags reports whether the proxy has not answered a response for longer than GateTimeout.
 func (m Moment) Lags() bool {
 	return slices.ContainsFunc(m.types, func(t *typeState) bool {

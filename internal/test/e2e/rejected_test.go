@@ -31,21 +31,16 @@ func TestEveryPlaceTellsOfARejection(t *testing.T) {
 			t.Errorf("apply does not print %q:\n%s", want, out)
 		}
 	}
-	// Endpoints belong to no revision, so --wait reports their rejection but does not wait for the proxy's response.
-	putEndpoints := func(files string, rejected bool) {
+	listed := func(rejected bool) {
 		t.Helper()
-		c.ecpctl(0, files, "apply", "-f", "-", "--fleet", "edge")
-		testkit.Eventually(t, "the list of proxies shows the response to the endpoints", func() error {
-			if out := c.ecpctl(0, "", "proxies"); strings.Contains(out, "rejected") != rejected {
-				return errors.New(out)
-			}
-			return nil
-		})
+		if out := c.ecpctl(0, "", "proxies"); strings.Contains(out, "rejected") != rejected {
+			t.Errorf("the list of proxies is wrong:\n%s", out)
+		}
 	}
-	putEndpoints(named, true)
 	apply(4, named, "malformed IP address")
-	putEndpoints(good, false)
+	listed(true)
 	apply(0, good, "all synced")
+	listed(false)
 	apply(4, good+httpListener("bad", ports[1], adsSource, "cors.v3.Cors"), "terminal filter")
 	testkit.Eventually(t, "the rejection is in the report", func() error {
 		var report struct {
@@ -62,7 +57,5 @@ func TestEveryPlaceTellsOfARejection(t *testing.T) {
 		return nil
 	})
 	apply(0, good, "all synced")
-	if out := c.ecpctl(0, "", "proxies"); strings.Contains(out, "rejected") {
-		t.Errorf("the list of proxies is wrong:\n%s", out)
-	}
+	listed(false)
 }
