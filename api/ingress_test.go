@@ -83,3 +83,13 @@ func TestIngressAccessRules(t *testing.T) {
 	contains(t, decoded[wire.Changed](r.post(fleetPath+"/rollback", `{"to":2}`), http.StatusCreated).Warnings,
 		"reverts the access annotations of Ingress/default/app")
 }
+
+func TestSiteDoesNotTakeTheAliasOfAnIngress(t *testing.T) {
+	t.Parallel()
+	r := newIngressRig(t)
+	const aliases = `"nginx.ingress.kubernetes.io/server-alias":"a.example.org b.example.org, C.Example.NET"`
+	r.post(changePath, withDocuments("", ingressFor("app", aliases, "web"))).is(http.StatusCreated)
+	for _, host := range []string{"shop.example.com", "b.example.org", "c.example.net"} {
+		r.send(http.MethodPatch, fleetPath+"/sites/"+host, plainSite).refused(wire.CodeHostInUse, "path.host")
+	}
+}

@@ -96,7 +96,7 @@ func checkDocumentLevel(st *fsm.State, upsert []*fsmpb.Resource) error {
 			object, _ := translation.Object(res) // the plan has just encoded it
 			need = max(need, policyapi.RequiredLevel(object))
 		}
-		if hasSiteCheck(res) {
+		if hasAnnotation(res, kinds.AnnotationSiteCheck) {
 			need = max(need, fsm.LevelSites)
 		}
 		if concernsIngresses(res) {
@@ -109,16 +109,15 @@ func checkDocumentLevel(st *fsm.State, upsert []*fsmpb.Resource) error {
 	return nil
 }
 
-func hasSiteCheck(res *fsmpb.Resource) bool {
-	return res.GetTypeUrl() == fsm.TypeDocument && bytes.Contains(res.GetBody(), []byte(`"`+kinds.AnnotationSiteCheck+`"`))
+func hasAnnotation(res *fsmpb.Resource, key string) bool {
+	return res.GetTypeUrl() == fsm.TypeDocument && bytes.Contains(res.GetBody(), []byte(`"`+key+`"`))
 }
 
 // concernsIngresses reports whether a resource is an Ingress, or a Gateway with an annotation for them.
 func concernsIngresses(res *fsmpb.Resource) bool {
-	has := func(key string) bool { return bytes.Contains(res.GetBody(), []byte(`"`+key+`"`)) }
 	kind, _, _ := strings.Cut(res.GetName(), "/")
-	return res.GetTypeUrl() == fsm.TypeDocument &&
-		(kind == kinds.Ingress || kind == "Gateway" && (has(kinds.AnnotationIngressClasses) || has(kinds.AnnotationIngressStatus)))
+	return res.GetTypeUrl() == fsm.TypeDocument && kind == kinds.Ingress ||
+		kind == "Gateway" && (hasAnnotation(res, kinds.AnnotationIngressClasses) || hasAnnotation(res, kinds.AnnotationIngressStatus))
 }
 
 // checkFleet repeats the first checks of Apply. If the change is for the wrong fleet or revision,

@@ -159,15 +159,15 @@ func (p *Plan) checkIngressHosts() error {
 	host := p.change.Host
 	_, parent, _ := strings.Cut(host, ".")
 	for _, id := range p.ids {
-		if !kinds.IsIngressID(id) || !bytes.Contains(p.stored[id], []byte(parent)) {
+		if !kinds.IsIngressID(id) || !bytes.Contains(bytes.ToLower(p.stored[id]), []byte(parent)) {
 			continue
 		}
 		d := p.before.find(id)
-		names := strings.Split(d.Metadata.Annotations["nginx.ingress.kubernetes.io/server-alias"], ",")
+		names := kinds.ServerAliases(d.Metadata.Annotations[kinds.AnnotationServerAlias])
 		for _, r := range d.Spec.Rules {
 			names = append(names, r.Host)
 		}
-		if slices.ContainsFunc(names, func(name string) bool { return strings.TrimSpace(name) == host || name == "*."+parent }) {
+		if slices.Contains(names, host) || slices.Contains(names, "*."+parent) {
 			return refuse(wire.CodeHostInUse, PathHost, "the site would take %s from %s", host, id)
 		}
 	}

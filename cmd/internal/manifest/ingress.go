@@ -160,11 +160,6 @@ func (l *loader) checkSkippedIngresses(skipped []*object) error {
 	return err
 }
 
-// accessKey matches the keys of ingress-nginx's ConfigMap that control access, or that determine the
-// address that access rules see.
-var accessKey = regexp.MustCompile(`^((white|allow|deny)list-source-range|global-auth-.*|block-.*|.*-snippet|enable-(owasp-)?modsecurity.*|` +
-	`plugins|bind-address|no-auth-locations|use-proxy-protocol|use-forwarded-headers|enable-real-ip|proxy-real-ip-cidr|forwarded-for-header)$`)
-
 func (o *object) isNginxSettings() bool {
 	return o.is("ConfigMap") && o.child("metadata").child("labels").text("app.kubernetes.io/name") == "ingress-nginx"
 }
@@ -177,10 +172,10 @@ func (l *loader) checkNginxSettings(objects, gateways []*object) {
 		}
 		for _, key := range slices.Sorted(maps.Keys(o.child("data"))) {
 			value := strings.TrimSpace(fmt.Sprint(cmp.Or[any](o.child("data")[key], "")))
-			if !accessKey.MatchString(key) || value == "" || value == "false" || o.ignores(key) {
+			if !kinds.IsAccessKey(key) || value == "" || value == "false" || o.ignores(key) {
 				continue
 			}
-			name := nginxPrefix + strings.TrimPrefix(key, "global-")
+			name := kinds.NginxPrefix + strings.TrimPrefix(key, "global-")
 			for _, g := range gateways {
 				switch carried := strings.TrimSpace(g.annotation(name)); {
 				case l.Gateway != "" && g.id() != gatewayID(l.Gateway):

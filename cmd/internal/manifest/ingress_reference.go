@@ -13,22 +13,19 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// nginxPrefix starts the names of ingress-nginx's annotations.
-const nginxPrefix = "nginx.ingress.kubernetes.io/"
-
 // ignores reports whether the user has chosen to drop an annotation, or a key of a ConfigMap.
 func (o *object) ignores(name string) bool {
 	return slices.ContainsFunc(strings.Split(o.annotation(kinds.AnnotationIgnore), ","), func(item string) bool {
-		return strings.TrimPrefix(strings.TrimSpace(item), nginxPrefix) == name
+		return strings.TrimPrefix(strings.TrimSpace(item), kinds.NginxPrefix) == name
 	})
 }
 
 // setting returns an annotation of an Ingress, or else the Gateway's default.
 func (o *object) setting(name string, gateway *object) string {
-	if o.annotations()[nginxPrefix+name] == nil || o.ignores(name) {
+	if o.annotations()[kinds.NginxPrefix+name] == nil || o.ignores(name) {
 		o = gateway
 	}
-	return strings.TrimSpace(o.annotation(nginxPrefix + name))
+	return strings.TrimSpace(o.annotation(kinds.NginxPrefix + name))
 }
 
 // findIngressReferences records the Gateways that may serve an Ingress, and the objects that it needs.
@@ -55,7 +52,7 @@ func (o *object) findIngressReferences(gateways []*object, byID map[string]*obje
 	for i, tls := range spec.list("tls") {
 		need(reference{path: fmt.Sprintf("spec.tls[%d]", i), kind: "Secret", name: asFields(tls).text("secretName"), optional: true})
 	}
-	const annotation = "metadata.annotations." + nginxPrefix
+	const annotation = "metadata.annotations." + kinds.NginxPrefix
 	for _, g := range gateways {
 		o.references = append(o.references, reference{relation: attachesTo, path: "spec", kind: g.kind, namespace: g.namespace, name: g.name})
 		// The nodes block the other forms, and say why.

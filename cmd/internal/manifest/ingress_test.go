@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // ingress returns an Ingress of the class nginx. In annotations, "~" stands for ingress-nginx's prefix.
@@ -15,7 +17,7 @@ func ingress(name, annotations, spec string) string {
 }
 
 func annotated(object, annotations string) string {
-	return strings.Replace(object, "}\n", ", annotations: {"+strings.ReplaceAll(annotations, "~", nginxPrefix)+"}}\n", 1)
+	return strings.Replace(object, "}\n", ", annotations: {"+strings.ReplaceAll(annotations, "~", kinds.NginxPrefix)+"}}\n", 1)
 }
 
 func ingressGateway(annotations string) string {
@@ -43,6 +45,11 @@ func TestLoadIngresses(t *testing.T) {
 		},
 		"Gateway in the input": {files: files{"a.yaml": edge + secure + tlsSecret("cert")}, sent: "Gateway/edge Ingress/shop secret:cert"},
 		"Gateway in the fleet": {in: inFleet, files: files{"a.yaml": shop}, sent: "Ingress/shop"},
+		"list from the API server": {
+			in: inFleet, sent: "Ingress/shop",
+			files: files{"a.json": `{"kind": "IngressList", "apiVersion": "networking.k8s.io/v1", "items": [
+  {"metadata": {"name": "shop"}, "spec": {"ingressClassName": "nginx"}}]}`},
+		},
 		"unreadable fleet": {
 			in:    Input{FleetKind: func(string) ([]json.RawMessage, error) { return nil, errors.New("no leader") }},
 			files: files{"a.yaml": shop + web}, messages: []string{hint, "error: ...no leader"},

@@ -181,7 +181,29 @@ func listItems(raw []byte) (field string, items []json.RawMessage) {
 		_ = json.Unmarshal(raw, &items) // a scalar has no items
 		return "", items
 	case e.Type == "" && (e.ObjectKind == "" || strings.HasSuffix(e.ObjectKind, "List")):
-		return "items", e.Items
+		return "items", inheritType(raw, e)
 	}
 	return "", nil
+}
+
+// inheritType returns the items of a list. In a typed list, such as an IngressList from the API server,
+// they have no kind and apiVersion of their own, so they get those of the list.
+func inheritType(raw []byte, list *envelope) []json.RawMessage {
+	kind := strings.TrimSuffix(list.ObjectKind, "List")
+	if kind == "" {
+		return list.Items
+	}
+	var header struct {
+		APIVersion json.RawMessage `json:"apiVersion"`
+	}
+	_ = json.Unmarshal(raw, &header) // the list is a valid object
+	for i, item := range list.Items {
+		var object map[string]json.RawMessage
+		if json.Unmarshal(item, &object) == nil && object["metadata"] != nil && object["kind"] == nil && object["apiVersion"] == nil {
+			object["kind"], _ = json.Marshal(kind)
+			object["apiVersion"] = header.APIVersion
+			list.Items[i], _ = json.Marshal(object) // all its values were decoded from JSON
+		}
+	}
+	return list.Items
 }

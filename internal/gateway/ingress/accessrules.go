@@ -9,11 +9,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// accessSetting matches the names that decide who may reach a backend, or that block an Ingress because they may.
-var accessSetting = regexp.MustCompile(`^(auth-|block-|(enable-)?global-auth|satisfy|ssl-passthrough|proxy-real-ip-cidr|forwarded-for-header|` +
-	`use-forwarded-headers|use-proxy-protocol|enable-real-ip)|source-range|snippet|modsecurity|owasp`)
+var otherAccessName = regexp.MustCompile(`^((enable-)?global-auth|satisfy|ssl-passthrough)|snippet|modsecurity|owasp`)
+
+// concernsAccess reports whether an annotation decides who may reach a backend, or blocks an Ingress
+// because it may. The name has no prefix.
+func concernsAccess(name string) bool {
+	return authOrRange.MatchString(name) || kinds.IsAccessKey(name) || otherAccessName.MatchString(name)
+}
 
 // AccessRules returns the annotations of an Ingress or Gateway that concern access, as text to compare.
 // It is empty if there are none.
@@ -21,7 +26,7 @@ func AccessRules(annotations map[string]string) string {
 	var rules []string
 	for key, text := range annotations {
 		name, ours := strings.CutPrefix(key, prefix)
-		if a, _ := classifyForeign(key); ours && accessSetting.MatchString(name) || !ours && a.effect == Blocked {
+		if a, _ := classifyForeign(key); ours && concernsAccess(name) || !ours && a.effect == Blocked {
 			rules = append(rules, key+"="+text)
 		}
 	}

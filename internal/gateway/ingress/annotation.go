@@ -8,10 +8,10 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// prefix starts the names of ingress-nginx's annotations.
-const prefix = "nginx.ingress.kubernetes.io/"
-
-const ignoreAnnotation = kinds.AnnotationIgnore
+const (
+	prefix           = kinds.NginxPrefix
+	ignoreAnnotation = kinds.AnnotationIgnore
+)
 
 // converted is the effect of an annotation that the converter applies. Its value can still cause a finding.
 const converted Effect = ""
@@ -162,7 +162,7 @@ func classify(name string) annotation {
 			}
 		}
 	}
-	if misspelledAccess.MatchString(name) {
+	if authOrRange.MatchString(name) {
 		return annotation{effect: Blocked, text: "This unknown annotation may control access. Correct its name, or remove it."}
 	}
 	return annotation{effect: Note, text: "Current ingress-nginx has no such annotation, so it has no effect."}
@@ -171,9 +171,10 @@ func classify(name string) annotation {
 var (
 	accessName = regexp.MustCompile(`^(auth-(url|type|secret|tls-secret)|.*list-source-range|(configuration|server|modsecurity)-snippet|` +
 		`enable-modsecurity|ssl-passthrough)$`)
-	misspelledAccess = regexp.MustCompile(`(?i)^auth[-_]|source.?range`)
-	otherController  = regexp.MustCompile(`(?i)ingress\.|nginx|haproxy|konghq|traefik|projectcontour|apisix|citrix|pomerium|zalando|higress|cilium`)
-	controlsAccess   = regexp.MustCompile(`(?i)auth|allow-?list|white-?list|deny|black-?list|block|cidr|source-range|middleware|plugin|` +
+	// authOrRange matches the names for logins and address rules, also if they are misspelled.
+	authOrRange     = regexp.MustCompile(`(?i)^auth[-_]|source.?range`)
+	otherController = regexp.MustCompile(`(?i)ingress\.|nginx|haproxy|konghq|traefik|projectcontour|apisix|citrix|pomerium|zalando|higress|cilium`)
+	controlsAccess  = regexp.MustCompile(`(?i)auth|allow-?list|white-?list|deny|black-?list|block|cidr|source-range|middleware|plugin|` +
 		`snippet|jwt|oidc|waf|polic|filter|security-group|client-c`)
 )
 

@@ -82,6 +82,18 @@ func TestNoAnnotationIsIgnoredSilently(t *testing.T) {
 	}
 }
 
+// If an annotation blocks because it may control access, rollbacks and the controller must treat it as an access rule.
+func TestBlockingNamesAreAccessRules(t *testing.T) {
+	for name := range strings.FieldsSeq("whitelist_source_range Auth-URL auth_type allowlist-sourcerange plugins no-auth-locations block-cidrs") {
+		if AccessRules(map[string]string{prefix + name: "x"}) == "" {
+			t.Errorf("%s is not an access rule", name)
+		}
+	}
+	if rules := AccessRules(map[string]string{prefix + "proxy-body-size": "1m"}); rules != "" {
+		t.Errorf("a size limit is an access rule: %s", rules)
+	}
+}
+
 // A blocked Ingress forwards nothing, whatever its annotations and its path are.
 func FuzzConvert(f *testing.F) {
 	f.Add("rewrite-target", "/$2${1}", "/a(/|$)(.*)")

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // Partition splits the Ingresses of a Gateway into groups that cannot affect each other, so that a change
@@ -58,11 +60,11 @@ func (in *Ingress) names(defaults map[string]string) (names []string) {
 	if len(in.Spec.Rules) == 0 {
 		return []string{""}
 	}
-	const alias, www = prefix + "server-alias", prefix + "from-to-www-redirect"
+	const alias, www = kinds.AnnotationServerAlias, prefix + "from-to-www-redirect"
 	for _, r := range in.Spec.Rules {
 		if names = append(names, r.Host); in.Annotations[www] != "" || defaults[www] != "" {
 			names = append(names, toggleWWW(r.Host))
 		}
 	}
-	return append(append(names, parseAliases(in.Annotations[alias])...), parseAliases(defaults[alias])...)
+	return append(append(names, kinds.ServerAliases(in.Annotations[alias])...), kinds.ServerAliases(defaults[alias])...)
 }

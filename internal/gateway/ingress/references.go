@@ -43,7 +43,7 @@ func ReferencesOf(gateway *gatewayv1.Gateway, in *Ingress) (r References) {
 	}
 	r.Aliases, r.Regex, r.Protected = s.aliases, s.useRegex || s.rewriteTarget != "", AccessRules(in.Annotations) != ""
 	for name := range s.values {
-		r.Protected = r.Protected || accessSetting.MatchString(name)
+		r.Protected = r.Protected || concernsAccess(name)
 		r.HostWide = r.HostWide || slices.Contains(hostWide, name)
 	}
 	return r
@@ -69,7 +69,7 @@ func StubAnnotations(r References) map[string]string {
 	// With an access rule, no automatic rollback returns to a revision without the stand-in.
 	annotations := map[string]string{prefix + "denylist-source-range": "0.0.0.0/0,::/0"}
 	if len(r.Aliases) > 0 {
-		annotations[prefix+"server-alias"] = strings.Join(r.Aliases, ",")
+		annotations[kinds.AnnotationServerAlias] = strings.Join(r.Aliases, ",")
 	}
 	if r.HostWide {
 		annotations[prefix+"server-snippet"] = "closed;" // like any unknown directive

@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -38,17 +39,13 @@ func (s *source) parseRouting() {
 	default:
 		s.appRoot = object{"statusCode": http.StatusFound, "path": fullPath(root)}
 	}
-	for _, alias := range parseAliases(s.text("server-alias")) {
+	for _, alias := range kinds.ServerAliases(s.text("server-alias")) {
 		if validation.IsDNS1123Subdomain(alias) != nil {
 			s.report(Blocked, "server-alias", "Only plain hostnames are supported. Add a rule for each other host.")
 		} else {
 			s.aliases = append(s.aliases, alias)
 		}
 	}
-}
-
-func parseAliases(text string) []string {
-	return splitList(strings.ReplaceAll(strings.ToLower(text), " ", ","))
 }
 
 func (s *source) parseRewrite() {

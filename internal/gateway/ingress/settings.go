@@ -35,8 +35,7 @@ var (
 	// gatewayKey matches the keys that keep their meaning as annotations of the Gateway.
 	gatewayKey = regexp.MustCompile(`^(hsts(-.*)?|enable-underscores-in-headers|use-proxy-protocol|use-forwarded-headers|enable-real-ip|` +
 		`proxy-real-ip-cidr|forwarded-for-header|block-.*)$`)
-	blockingKey = regexp.MustCompile(`^block-|-snippet$|^enable-(owasp-)?modsecurity|^(plugins|bind-address|no-auth-locations)$`)
-	tuningKey   = regexp.MustCompile(`^(allow-snippet-annotations|allow-cross-namespace-resources|annotations?-.*|strict-validate-path-type|` +
+	tuningKey = regexp.MustCompile(`^(allow-snippet-annotations|allow-cross-namespace-resources|annotations?-.*|strict-validate-path-type|` +
 		`(max-)?worker-.*|.*-hash-(max|bucket)-size|.*buffer.*|.*keep-?alive.*|error-log-level|lua-shared-dicts|reuse-port|server-tokens)$`)
 )
 
@@ -70,7 +69,7 @@ func (c *converter) readSettings() Findings {
 		v := &value{text: strings.TrimSpace(c.Gateway.Annotations[key]), field: annotationAt(key)}
 		switch name, ours := strings.CutPrefix(key, prefix); {
 		case !ours:
-		case gatewayKey.MatchString(name), blockingKey.MatchString(name) && classify(name).effect == Note:
+		case gatewayKey.MatchString(name), kinds.IsBlockingKey(name) && classify(name).effect == Note:
 			keys.values[name] = v
 		case defaultKey.MatchString(name):
 			c.defaults[strings.TrimPrefix(name, "global-")] = v
@@ -82,9 +81,9 @@ func (c *converter) readSettings() Findings {
 	for _, key := range slices.Sorted(maps.Keys(keys.values)) {
 		switch v := keys.values[key]; {
 		case v.read:
-		case blockingKey.MatchString(key) && v.text != "false":
+		case kinds.IsBlockingKey(key) && v.text != "false":
 			keys.report(Blocked, key, "This setting may control access, and is not converted. Replace it, and then remove it.")
-		case blockingKey.MatchString(key) || tuningKey.MatchString(key):
+		case kinds.IsBlockingKey(key) || tuningKey.MatchString(key):
 			keys.report(Note, key, "Envoy does not need this setting.")
 		default:
 			keys.report(Partial, key, "This setting is not converted. Check whether you need a policy for it.")

@@ -139,7 +139,7 @@ func (c *comparison) changesIngressAccess(id string) bool {
 		res, _ := rev.Resource(fsm.TypeDocument, id)
 		return ingress.StoredAccessRules(res.GetBody())
 	}
-	return strings.HasPrefix(id, kinds.Ingress+"/") && rules(c.before.revision) != rules(c.after.revision)
+	return kinds.IsIngressID(id) && rules(c.before.revision) != rules(c.after.revision)
 }
 
 // findCalledClusters searches the old revision for the names of the changed clusters, everywhere but in

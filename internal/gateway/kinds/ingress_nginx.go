@@ -1,0 +1,35 @@
+package kinds
+
+import (
+	"regexp"
+	"strings"
+)
+
+// NginxPrefix starts the names of ingress-nginx's annotations.
+const NginxPrefix = "nginx.ingress.kubernetes.io/"
+
+// AnnotationServerAlias lists further names for the hosts of an Ingress.
+const AnnotationServerAlias = NginxPrefix + "server-alias"
+
+// ServerAliases returns the names in a value of [AnnotationServerAlias].
+func ServerAliases(value string) (names []string) {
+	for name := range strings.FieldsFuncSeq(strings.ToLower(value), func(r rune) bool { return r == ',' || r == ' ' }) {
+		if name = strings.TrimSpace(name); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+var (
+	blockingKey  = regexp.MustCompile(`^block-|-snippet$|^enable-(owasp-)?modsecurity|^(plugins|bind-address|no-auth-locations)$`)
+	supportedKey = regexp.MustCompile(`^((white|allow|deny)list-source-range|global-auth-.*|` +
+		`use-proxy-protocol|use-forwarded-headers|enable-real-ip|proxy-real-ip-cidr|forwarded-for-header)$`)
+)
+
+// IsBlockingKey reports whether a key of ingress-nginx's ConfigMap may control access, and has no equivalent.
+func IsBlockingKey(key string) bool { return blockingKey.MatchString(key) }
+
+// IsAccessKey reports whether a key of ingress-nginx's ConfigMap may control access, or determines the
+// address that access rules see.
+func IsAccessKey(key string) bool { return IsBlockingKey(key) || supportedKey.MatchString(key) }
