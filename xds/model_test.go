@@ -31,7 +31,10 @@ type model struct {
 	log   []string
 	// past are the bodies of each resource, oldest first. "" means that it did not exist.
 	past map[string][]string
-	ends []func()
+	// absentFor counts the consecutive revisions without each cluster. It is not reset once the
+	// cluster is forgotten.
+	absentFor map[string]int
+	ends      []func()
 
 	// rejects: some content is invalid. partial: clients may apply part of what they reject. moves:
 	// clients reconnect. slow: time passes before answers.
@@ -49,6 +52,7 @@ const modelTTL = 20 * time.Second
 
 func newModel(t *testing.T, seed uint64) *model {
 	m := &model{t: t, rnd: rand.New(rand.NewPCG(seed, 7)), state: fsm.New(), past: map[string][]string{}}
+	m.absentFor = map[string]int{}
 	switch seed / 2 % 6 {
 	case 0:
 		m.moves = true
@@ -172,6 +176,11 @@ func (m *model) change() {
 			}
 			clusters = append(clusters, name)
 			rs = append(rs, m.withTTL(cluster(m.t, name, timeout)))
+			if !m.forgotten(name) {
+				m.absentFor[name] = 0
+			}
+		} else {
+			m.absentFor[name]++
 		}
 	}
 	for _, name := range []string{"l", "m"} {
@@ -192,6 +201,9 @@ func (m *model) change() {
 	}}})
 	m.remember(fsm.TypeCluster, fsm.TypeListener, fsm.TypeRoute)
 }
+
+// forgotten reports whether a cluster was ever missing from all the revisions that a node searches.
+func (m *model) forgotten(cluster string) bool { return m.absentFor[cluster] > maxHistoryRevisions }
 
 // settle creates a last revision without invalid content.
 func (m *model) settle() {
@@ -374,7 +386,7 @@ func (m *model) checkNothingIsSent() {
 
 // TestModel runs random schedules. To repeat one of them, use -run 'TestModel/seed=7$'.
 func TestModel(t *testing.T) {
-	seeds := []uint64{203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 791038571} // these have found bugs
+	seeds := []uint64{203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 14100, 791038571} // these have found bugs
 	seeds = slices.AppendSeq(seeds, testkit.Seeds(t, 50))
 	for _, seed := range seeds {
 		t.Run("seed="+strconv.FormatUint(seed, 10), func(t *testing.T) {

@@ -458,7 +458,10 @@ func (p *modelPeer) checkRoutes() {
 	for name, body := range p.have[fsm.TypeRoute] {
 		r := &routev3.RouteConfiguration{}
 		check(p.m.t, proto.Unmarshal([]byte(body), r))
-		if to := r.VirtualHosts[0].Name; p.have[fsm.TypeCluster][to] == "" {
+		to := r.VirtualHosts[0].Name
+		// After a reconnection, a node knows only a digest of a state-of-the-world client's clusters.
+		unknown := p.protocol == content.StateOfTheWorld && p.m.moves && p.m.forgotten(to)
+		if p.have[fsm.TypeCluster][to] == "" && !unknown {
 			p.m.fail("%s: route %s leads to cluster %s, which it does not have", p.name, name, to)
 		}
 	}

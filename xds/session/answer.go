@@ -41,6 +41,7 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 		return Outcome{}
 	}
 	delete(s.lateNacks, t)
+	delete(s.abandonedNames, t)
 	done, size := t.finish(r.Rejected)
 	s.unanswered -= size
 	f := done.frame

@@ -145,6 +145,9 @@ func (s *Session) handleDelta(t *typeState, r *Request) error {
 	s.forceAsked(t, plus, minus)
 	if plusStar && !old.Wildcard {
 		t.forceForgotten(old)
+		if names := s.abandonedNames[t]; names != nil {
+			t.force(names)
+		}
 	}
 	if plusStar {
 		t.requireResponse()

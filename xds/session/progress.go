@@ -95,7 +95,8 @@ type flight struct {
 	frame  *content.Frame
 	number uint64 // the number in its nonce, never 0
 	since  time.Time
-	// before is the value of progress.sent before the response. It is nil for a heartbeat.
+	// before is the value of progress.sent before the response, unless distrust has replaced it. It is
+	// nil for a heartbeat.
 	before *content.Content
 }
 
@@ -300,6 +301,9 @@ func (p *progress) distrust(k *content.Kind, sub *content.Subscription, r *fsmpb
 	p.earlierRejection, p.answeredOnce = r, false
 	p.doubtInFlight()
 	p.sent = content.Distrusted(k, sub, p.sent, names)
+	if p.state() == stateInFlight {
+		p.inFlight.before = p.sent // or abandoning the response would forget the rejected names
+	}
 }
 
 // forgetRevisions discards all revision numbers when a new epoch begins. The state does not change.
