@@ -159,6 +159,9 @@ simulate: ## Run SCHEDULES=1000 random fault schedules against simulated cluster
 	ECP_SCHEDULES=$$((($(SCHEDULES) + 39) / 40)) $(TEST) -timeout 12h -run 'TestSimulation$$' ./cluster/rollout
 	ECP_SEED=0 ECP_SCHEDULES=10 $(TEST) -run 'TestSimulation$$|TestDetection' -v ./internal/traffic/sitecheck
 
+# scaled sets ECP_SCHEDULES in proportion to SCHEDULES. Its argument is the value for the default, 20000.
+scaled = ECP_SCHEDULES=$$((($(1) * $(SCHEDULES) + 19999) / 20000))
+
 # Each run draws a new seed and prints it; ECP_SEED=n repeats the schedules of an earlier run.
 .PHONY: soak
 soak: export ECP_SEED := $(or $(ECP_SEED),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))))
@@ -170,12 +173,12 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'Keycloak|Gitea' ./internal/test/e2e
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'QuickStart|SelfManagedProxies' ./internal/test/kubernetes
-	ECP_SCHEDULES=30 $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./internal/test/gateway
-	ECP_SCHEDULES=30 $(TEST) -timeout 1h -run 'AdmitsNobody|NamespacesDoNotAffectEachOther' ./internal/kubernetes/controller
+	$(call scaled,30) $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./internal/test/gateway
+	$(call scaled,30) $(TEST) -timeout 1h -run 'AdmitsNobody|NamespacesDoNotAffectEachOther' ./internal/kubernetes/controller
 	@$(MAKE) --no-print-directory simulate SCHEDULES=$(SCHEDULES)
 	RAPID_CHECKS=$$((5 * $(SCHEDULES))) $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
-	ECP_SCHEDULES=280 $(TEST) -timeout 1h -run '^TestModel$$' ./xds
-	ECP_SCHEDULES=70 $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
+	$(call scaled,280) $(TEST) -timeout 1h -run '^TestModel$$' ./xds
+	$(call scaled,70) $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
 	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./api/resource ./archive ./internal/test/statefulset
 	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./internal/test/faults
 	@$(MAKE) --no-print-directory node-test
