@@ -72,6 +72,9 @@ type modelPeer struct {
 	node     int
 	seen     uint64 // index of the newest state from which it may have something
 
+	// nackLost means that a lagging node may have replaced the record of a NACK with an older one.
+	nackLost bool
+
 	pipe  *pipe
 	end   func()
 	inbox []*response // not processed yet
@@ -127,7 +130,19 @@ func (p *modelPeer) wants(url, name string) bool {
 	return p.subs[url].all || slices.Contains(p.subs[url].names, name)
 }
 
+// recordedRejection returns the version of the clusters that the client has rejected according to a state.
+func (p *modelPeer) recordedRejection(st *fsm.State) string {
+	if row, ok := st.Proxy("default", p.name); ok && len(row.GetRejections()) > 0 {
+		return row.GetRejections()[0].GetVersion()
+	}
+	return ""
+}
+
 func (p *modelPeer) disconnect() {
+	if p.pipe != nil {
+		known := p.recordedRejection(p.m.nodes[p.node].state)
+		p.nackLost = p.nackLost || known != "" && known != p.recordedRejection(p.m.newest())
+	}
 	p.end()
 	p.end = func() {}
 	if p.pipe == nil {
@@ -413,6 +428,13 @@ func (p *modelPeer) want(url string, w *wish) {
 		return
 	}
 	p.subs[url] = w
+	if len(content.Without(old.names, w.names)) > 0 || old.all && !w.all {
+		for _, r := range p.unread() {
+			if r.url == url {
+				r.version = "" // it may drop a part of this response, so it must not claim the whole
+			}
+		}
+	}
 	for name := range p.have[url] {
 		if !p.wants(url, name) {
 			p.accepted[url] = "" // otherwise it would claim what it forgets
@@ -552,8 +574,12 @@ func (p *modelPeer) checkConverged() {
 				}
 			}
 		}
-		if !maps.Equal(p.have[url], want) {
-			p.m.fail("%s, %s: has %v, want %v; it waits for %q", p.name, url, keys(p.have[url]), keys(want), p.serverStream().report(time.Now()).WaitingFor)
+		have := maps.Clone(p.have[url])
+		if p.nackLost && p.protocol == content.Delta && url == fsm.TypeCluster {
+			maps.DeleteFunc(have, func(name, _ string) bool { return want[name] == "" })
+		}
+		if !maps.Equal(have, want) {
+			p.m.fail("%s, %s: has %v, want %v; it waits for %q", p.name, url, keys(have), keys(want), p.serverStream().report(time.Now()).WaitingFor)
 		}
 	}
 	rev, _ := p.m.newest().Revision("default", "web", 0)
@@ -586,6 +612,9 @@ func (p *modelPeer) checkReconnect(node int) {
 	s := &p.serverStream().session
 	for url := range s.Subscriptions() {
 		settled[url] = !p.m.rejects && (p.protocol == content.Delta || p.accepted[url] == s.Sent(url).Digest())
+	}
+	if clusters, asked := settled[fsm.TypeCluster]; asked && !clusters {
+		settled[fsm.TypeEndpoints] = false // they are sent again with their clusters
 	}
 	p.connect(node)
 	for _, r := range p.unread() {

@@ -41,7 +41,7 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 		return Outcome{}
 	}
 	delete(s.lateNacks, t)
-	delete(s.abandonedNames, t)
+	delete(s.unsubscribed, t)
 	done, size := t.finish(r.Rejected)
 	s.unanswered -= size
 	f := done.frame
@@ -110,7 +110,9 @@ func (s *Session) nack(t *typeState, done flight, r *Request, now time.Time) {
 // node's own reports if they are not replicated yet. This may happen after the stream has begun.
 //
 // A NACK is lost if the node crashes before reporting it, or if the stream breaks before the proxy
-// sends it. In that case the proxy's claims are trusted.
+// sends it. In that case the proxy's claims are trusted. A node that has not learnt of a NACK by the end
+// of the next stream may also replace it with an older one. A delta proxy then keeps the resources
+// that only the lost NACK named, even if they have been removed.
 
 // distrust stops trusting the versions that the proxy claims for a type, so that all resources are
 // sent again. Resources from the rejected response are removed if the proxy should not have them.

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -175,13 +174,7 @@ func (g *gates) overtake(t *typeState) bool {
 		g.wakeBy(opens)
 		return false
 	}
-	if f := t.inFlight.frame; g.Protocol == content.Delta && t.kind.SentWhole && !f.To.Exhaustive {
-		if g.abandonedNames == nil {
-			g.abandonedNames = map[*typeState]*content.Subscription{}
-		}
-		names := slices.DeleteFunc(f.Unsure(nil), func(name string) bool { return f.To.VersionOf(name) == "" })
-		g.abandonedNames[t] = content.SubscriptionTo(names).With(g.abandonedNames[t])
-	}
+	g.rememberUnsubscribed(t)
 	t.abandon()
 	return true
 }

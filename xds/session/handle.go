@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -145,9 +146,7 @@ func (s *Session) handleDelta(t *typeState, r *Request) error {
 	s.forceAsked(t, plus, minus)
 	if plusStar && !old.Wildcard {
 		t.forceForgotten(old)
-		if names := s.abandonedNames[t]; names != nil {
-			t.force(names)
-		}
+		t.force(s.unsubscribed[t])
 	}
 	if plusStar {
 		t.requireResponse()
@@ -183,6 +182,19 @@ func (t *typeState) forceForgotten(old *content.Subscription) {
 	if forgotten := t.sent.NamesBeside(old); len(forgotten) > 0 {
 		t.force(content.SubscriptionTo(forgotten))
 	}
+}
+
+// rememberUnsubscribed adds to Session.unsubscribed, before the response in flight is abandoned. It omits
+// names that do not exist, because a client could invent any number of them.
+func (s *Session) rememberUnsubscribed(t *typeState) {
+	if s.Protocol != content.Delta || !t.kind.SentWhole || t.sub.Wildcard {
+		return
+	}
+	if s.unsubscribed == nil {
+		s.unsubscribed = map[*typeState]*content.Subscription{}
+	}
+	names := slices.DeleteFunc(t.sent.NamesBeside(t.sub), func(name string) bool { return t.sent.Find(name).State == content.Absent })
+	s.unsubscribed[t] = content.SubscriptionTo(names).With(s.unsubscribed[t])
 }
 
 // resume starts a type on a delta stream with the versions that the proxy claims to have.

@@ -90,10 +90,10 @@ type Session struct {
 	// lateNacks has the errors of NACKs for abandoned responses, until the next ACK or NACK of the
 	// type. If the stream ends first, the next stream must not trust the proxy's claims.
 	lateNacks map[*typeState]string
-	// abandonedNames has the clusters and listeners in the abandoned responses to a delta subscription by
-	// name, until the next ACK or NACK of the type. A proxy that has switched to "*" by the time it reads
-	// them applies them, even if it had unsubscribed.
-	abandonedNames map[*typeState]*content.Subscription
+	// unsubscribed has the clusters and listeners that abandoned delta responses may contain, but that
+	// the proxy no longer subscribes to. If it switches to "*" before it reads those responses, it
+	// applies them after all. The next ACK or NACK of the type clears the entry.
+	unsubscribed map[*typeState]*content.Subscription
 	// again: something was learnt that may make another response due.
 	again bool
 	// resumed is true if any type is resumed.
