@@ -387,7 +387,7 @@ func (m *model) checkNothingIsSent() {
 // TestModel runs random schedules. To repeat one of them, use -run 'TestModel/seed=7$'.
 func TestModel(t *testing.T) {
 	seeds := []uint64{ // these have found bugs
-		203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 791038571, 900002921,
+		203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 32999, 791038571, 900002921,
 	}
 	seeds = slices.AppendSeq(seeds, testkit.Seeds(t, 50))
 	for _, seed := range seeds {

@@ -72,9 +72,6 @@ type modelPeer struct {
 	node     int
 	seen     uint64 // index of the newest state from which it may have something
 
-	// nackLost means that a lagging node may have replaced the record of a NACK with an older one.
-	nackLost bool
-
 	pipe  *pipe
 	end   func()
 	inbox []*response // not processed yet
@@ -130,19 +127,7 @@ func (p *modelPeer) wants(url, name string) bool {
 	return p.subs[url].all || slices.Contains(p.subs[url].names, name)
 }
 
-// recordedRejection returns the version of the clusters that the client has rejected according to a state.
-func (p *modelPeer) recordedRejection(st *fsm.State) string {
-	if row, ok := st.Proxy("default", p.name); ok && len(row.GetRejections()) > 0 {
-		return row.GetRejections()[0].GetVersion()
-	}
-	return ""
-}
-
 func (p *modelPeer) disconnect() {
-	if p.pipe != nil {
-		known := p.recordedRejection(p.m.nodes[p.node].state)
-		p.nackLost = p.nackLost || known != "" && known != p.recordedRejection(p.m.newest())
-	}
 	p.end()
 	p.end = func() {}
 	if p.pipe == nil {
@@ -574,12 +559,8 @@ func (p *modelPeer) checkConverged() {
 				}
 			}
 		}
-		have := maps.Clone(p.have[url])
-		if p.nackLost && p.protocol == content.Delta && url == fsm.TypeCluster {
-			maps.DeleteFunc(have, func(name, _ string) bool { return want[name] == "" })
-		}
-		if !maps.Equal(have, want) {
-			p.m.fail("%s, %s: has %v, want %v; it waits for %q", p.name, url, keys(have), keys(want), p.serverStream().report(time.Now()).WaitingFor)
+		if !maps.Equal(p.have[url], want) {
+			p.m.fail("%s, %s: has %v, want %v; it waits for %q", p.name, url, keys(p.have[url]), keys(want), p.serverStream().report(time.Now()).WaitingFor)
 		}
 	}
 	rev, _ := p.m.newest().Revision("default", "web", 0)

@@ -210,27 +210,38 @@ func (h *hub) addWaiter(w *waiter) (end func()) {
 	}
 }
 
-// liveResponseWait is how long a fleet query waits for responses to endpoints and secrets.
-const liveResponseWait = time.Second
+// liveResponseWait is how long a fleet query waits for one response to endpoints or secrets. It may wait
+// for two, which must fit the timeouts of its callers.
+const liveResponseWait = 900 * time.Millisecond
 
 // answerFleet returns how far each proxy with a stream here is with a revision. A proxy that may still
 // reject endpoints or secrets is pending. In a busy fleet some proxy always may, so if nothing else
 // is pending, the query waits for the responses to the data that was current when it arrived.
 func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.FleetAnswer {
-	g := goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision(), liveSentBy: time.Now()}
-	p := s.progress(g)
-	if p.responding > 0 && p.responding == len(p.pending) {
+	g := goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision()}
+	awaitResponses := func() progress {
 		ctx, cancel := context.WithTimeout(ctx, liveResponseWait)
 		defer cancel()
-		s.await(ctx, g)
-		// A type has one response in flight at a time, so the current data may only just have been sent.
 		g.liveSentBy = time.Now()
-		p = s.await(ctx, g)
+		return s.await(ctx, g)
+	}
+	g.liveSentBy = time.Now().Add(time.Hour) // the fan-out may send during the first look
+	p := s.progress(g)
+	if p.responding > 0 && p.responding == len(p.pending) {
+		p = awaitResponses()
+		// A type has one response in flight at a time, so the current data may only just have been sent.
+		// Only rejections count now, or a slow proxy could never keep up with constant changes.
+		if len(p.pending) == 0 {
+			if next := awaitResponses(); next.count(fsmpb.ProxySync_REJECTED) > 0 {
+				p = next
+			}
+		}
 	}
 	return &fsmpb.FleetAnswer{Proxies: byProxy(maps.Values(p.proxies))}
 }
 
-// answerProgress waits until the answer to a FleetQuery may be another one.
+// answerProgress waits until the answer to a FleetQuery may be another one, except for responses to
+// endpoints and secrets, for which that query waits itself.
 func (s *Server) answerProgress(ctx context.Context, q *fsmpb.ProgressQuery) *fsmpb.ProgressAnswer {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.GetWaitMs())*time.Millisecond)
 	defer cancel()

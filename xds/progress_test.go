@@ -109,6 +109,14 @@ func TestStatusAwaitsTheResponseToEndpoints(t *testing.T) {
 		time.AfterFunc(delay, func() { c.ack(first) })
 		time.AfterFunc(2*delay, func() { c.nack(c.want("endpoints a"), "malformed", "a") })
 		want("a rejection after an ACK", "REJECTED", 3*delay)
+
+		f.endpoints("a", 5)
+		c.accept("endpoints a")
+		f.replace(cluster(t, "a", 2))
+		c.accept("cluster a")
+		c.want("endpoints a") // unchanged
+		f.endpoints("a", 6)
+		want("a change behind unchanged endpoints", "PENDING", liveResponseWait+delay)
 	})
 }
 
@@ -132,14 +140,14 @@ func TestStatusConvergesWhileEndpointsChange(t *testing.T) {
 		inFlight, done := c.want("endpoints a"), make(chan struct{})
 		go func() {
 			defer close(done)
-			for n := range uint32(30) {
+			for n := range uint32(5) {
 				f.endpoints("a", n+2)
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(time.Second) // longer than liveResponseWait
 				c.ack(inFlight)
 				inFlight = c.want("endpoints a")
 			}
 		}()
-		time.Sleep(time.Second / 4)
+		time.Sleep(1250 * time.Millisecond)
 		if p := f.sync("p1", one); p.GetState() != fsmpb.ProxySync_SYNCED {
 			t.Errorf("the proxy accepts every change, but is %v", p)
 		}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/xds/content"
@@ -110,13 +112,17 @@ func (s *Session) nack(t *typeState, done flight, r *Request, now time.Time) {
 // node's own reports if they are not replicated yet. This may happen after the stream has begun.
 //
 // A NACK is lost if the node crashes before reporting it, or if the stream breaks before the proxy
-// sends it. In that case the proxy's claims are trusted. A node that has not learnt of a NACK by the end
-// of the next stream may also replace it with an older one. A delta proxy then keeps the resources
-// that only the lost NACK named, even if they have been removed.
+// sends it. In that case the proxy's claims are trusted.
 
 // distrust stops trusting the versions that the proxy claims for a type, so that all resources are
 // sent again. Resources from the rejected response are removed if the proxy should not have them.
 func (s *Session) distrust(t *typeState, r *fsmpb.Rejection) {
+	// A lagging node may learn of an older rejection last. If the stream ends before the proxy responds,
+	// only one is reported again, so it must have the names of both.
+	if known := t.earlierRejection; known != nil && known != r && !t.answeredOnce {
+		r = proto.CloneOf(r)
+		r.Resources = content.SubscriptionTo(slices.Concat(r.Resources, known.Resources)).Names
+	}
 	// The state stores only the first few names of a large response; the revision has all of them.
 	names := slices.Concat(r.Resources, s.host.NamesOf(r.Revision, t.kind.URL))
 	t.distrust(t.kind, t.sub, r, names)

@@ -199,11 +199,14 @@ func inheritType(raw []byte, list *envelope) []json.RawMessage {
 	_ = json.Unmarshal(raw, &header) // the list is a valid object
 	for i, item := range list.Items {
 		var object map[string]json.RawMessage
-		if json.Unmarshal(item, &object) == nil && object["metadata"] != nil && object["kind"] == nil && object["apiVersion"] == nil {
-			object["kind"], _ = json.Marshal(kind)
-			object["apiVersion"] = header.APIVersion
-			list.Items[i], _ = json.Marshal(object) // all its values were decoded from JSON
+		if json.Unmarshal(item, &object) != nil || object["metadata"] == nil || object["kind"] != nil || object["@type"] != nil {
+			continue
 		}
+		object["kind"], _ = json.Marshal(kind)
+		if object["apiVersion"] == nil {
+			object["apiVersion"] = header.APIVersion
+		}
+		list.Items[i], _ = json.Marshal(object) // all its values were decoded from JSON
 	}
 	return list.Items
 }
