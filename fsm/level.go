@@ -58,8 +58,11 @@ const (
 	LevelChunks = 19
 	// LevelIngresses allows Ingresses as documents, and the settings in policies that they need.
 	LevelIngresses = 20
+	// LevelTime can rewind the log time after a wrong clock has moved it into the future. It keeps
+	// expired revocations and redeemed invitations, which such a clock would otherwise prune.
+	LevelTime = 21
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 20
+	SupportedLevel = 21
 )
 
 // FeatureLevel returns the level that decides how commands behave.
