@@ -73,6 +73,9 @@ func cutting(which func(h string, rest []string) []simLink) func(*simulation, *s
 				rest = append(rest, s.hosts[i].id)
 			}
 		}
+		if len(rest) == 0 {
+			return func() {}
+		}
 		links := which(h.id, rest)
 		s.net.change(links, func(w *simWeather) { w.cut = true })
 		return func() { s.net.change(links, func(w *simWeather) { w.cut = false }) }
@@ -133,7 +136,7 @@ func (s *simulation) each(hosts []*simHost, do func(*simHost)) {
 // wipe crashes a node and gives it an empty disk, if a majority keeps theirs.
 func (h *simHost) wipe() {
 	h.crash()
-	if h.sim.mayWipe() {
+	if len(h.sim.hosts) > 1 && h.sim.mayWipe() {
 		h.wipes++
 		h.disk.Store(newSimDisk(h.sim.net, h.sim.plan.forgets))
 		h.sim.trace.note(h.id, "has an empty disk")

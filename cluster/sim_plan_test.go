@@ -37,11 +37,13 @@ func planOf(seed uint64) simPlan {
 	upTo := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
 	// An idle leader sends most of its messages for Commit.
 	p := simPlan{hosts: 3, founders: 3, timers: Timers{Commit: 150 * time.Millisecond}}
-	switch r.IntN(5) {
+	switch r.IntN(6) {
 	case 0:
 		p.hosts = 4
 	case 1:
 		p.hosts, p.founders = 5, 5
+	case 2:
+		p.hosts, p.founders = 1, 1
 	}
 	if r.IntN(2) == 0 {
 		p.timers.SnapshotInterval, p.timers.SnapshotThreshold, p.timers.TrailingLogs = 2*time.Second, 10, 4
