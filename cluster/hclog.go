@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -48,8 +48,15 @@ func (r *raftLog) Log(level hclog.Level, msg string, args ...any) {
 	r.log.Log(context.Background(), to, "raft: "+msg, attrs...) //nolint:sloglint // the text is Raft's
 }
 
+// key returns the name of an attribute. The names that slog's handlers write themselves get a
+// prefix, because a duplicate key makes log parsers reject the record or overwrite its timestamp.
 func key(k any) string {
-	return string(bytes.ReplaceAll([]byte(fmt.Sprint(k)), []byte{'-'}, []byte{'_'}))
+	name := strings.ReplaceAll(fmt.Sprint(k), "-", "_")
+	switch name {
+	case slog.TimeKey, slog.LevelKey, slog.MessageKey, slog.SourceKey:
+		return "raft_" + name
+	}
+	return name
 }
 
 func value(v any) any {
