@@ -50,22 +50,28 @@ func (f *forwarder) send(ctx context.Context, batch []*proposal) {
 		answerAll(batch, fmt.Errorf("%w: %w", errNoLeader, err))
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, forwardLimit)
-	defer cancel()
-	defer background(ctx, func(ctx context.Context) { f.n.watchSuccessor(ctx, leader, cancel) })()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer background(ctx, func(ctx context.Context) { f.n.watchSuccessor(ctx, leader, func() { cancel(nil) }) })()
+	request := newUpload(rt, leader, batch)
+	defer background(ctx, func(ctx context.Context) {
+		if request.expired(ctx) {
+			cancel(context.DeadlineExceeded)
+		}
+	})()
 	if len(batch) == 1 {
 		f.sendOne(ctx, client, batch[0])
 	} else {
 		f.sendMany(ctx, client, batch)
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		rt.peers.redial(leader)
 	}
 }
 
-// forwardLimit is the timeout of one request to the leader. A healthy leader responds much faster,
-// even with a slow disk. gRPC closes an unresponsive connection only after 13 s, and this node
-// could forward no writes until then.
+// forwardLimit is how long a request to the leader may go without progress. A healthy leader
+// responds much faster, even with a slow disk. gRPC closes an unresponsive connection only after
+// 13 s, and this node could forward no writes until then.
 const forwardLimit = 5 * time.Second
 
 func (f *forwarder) sendOne(ctx context.Context, client clusterpb.PeerClient, x *proposal) {

@@ -97,6 +97,7 @@ func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessT
 	m.measureSkew(infos)
 	m.n.watchDiskSpace(ctx, rt, servers, infos)
 	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
+	seen.excuseTransfers(rt.streams, infos)
 	m.markScaledDown(statuses, seen)
 	m.seen.Store(&statuses)
 	due := plan(statuses)
@@ -343,6 +344,17 @@ func (t *livenessTracker) observe(term uint64, now time.Time, servers []serverSt
 	}
 	t.servers = next
 	return servers
+}
+
+// excuseTransfers resets the silence of the servers that missed a probe but are receiving a slow
+// transfer. Their probes time out in the queue behind that transfer, which a removal would end.
+func (t *livenessTracker) excuseTransfers(streams *transport.Streams, infos map[string]*clusterpb.NodeInfo) {
+	for id, server := range t.servers {
+		if infos[id] == nil && streams.Transferring(id) {
+			server.silent = 0
+			t.servers[id] = server
+		}
+	}
 }
 
 // serverStatuses combines the Raft configuration with the responses to a probe.

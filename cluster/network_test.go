@@ -27,13 +27,17 @@ type network struct {
 
 	pausedUntil map[int]time.Time
 	unreachable map[[2]int]bool // from, to
+
+	// shaping slows the links; nil: it does not. Set it before the first site starts.
+	shaping *shaping
+	callers map[string]int // site by the local address of a dialled connection
 }
 
 func newNetwork() *network {
 	return &network{
 		of: map[int]int{}, group: map[int]int{}, conns: map[net.Conn][2]int{},
 		frozen: map[int]bool{}, dialed: map[int][]*frozenConn{},
-		pausedUntil: map[int]time.Time{}, unreachable: map[[2]int]bool{},
+		pausedUntil: map[int]time.Time{}, unreachable: map[[2]int]bool{}, callers: map[string]int{},
 	}
 }
 
@@ -107,7 +111,19 @@ func (l *siteListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &frozenConn{Conn: conn, w: l.w, ends: [2]int{l.site, l.site}}, nil
+	return l.w.shape(&frozenConn{Conn: conn, w: l.w, ends: [2]int{l.site, l.site}}, func() (from, to int) {
+		l.w.mu.Lock()
+		defer l.w.mu.Unlock()
+		return l.site, l.w.callers[conn.RemoteAddr().String()]
+	}), nil
+}
+
+// shape applies w.shaping, if any, to a connection.
+func (w *network) shape(conn net.Conn, ends func() (from, to int)) net.Conn {
+	if w.shaping == nil {
+		return conn
+	}
+	return &shapedConn{Conn: conn, shaping: w.shaping, ends: ends}
 }
 
 // plug connects site i.
@@ -188,5 +204,6 @@ func (w *network) dial(ctx context.Context, from int, netw, address string) (net
 	w.conns[conn] = [2]int{from, to}
 	c := &frozenConn{Conn: conn, w: w, ends: [2]int{from, to}}
 	w.dialed[from] = append(w.dialed[from], c)
-	return c, nil
+	w.callers[conn.LocalAddr().String()] = from
+	return w.shape(c, func() (int, int) { return from, to }), nil
 }

@@ -39,7 +39,8 @@ const (
 	fetchChunk = 256 << 10
 	// fetchAgain is the time between two searches for a backup that no node has.
 	fetchAgain = 200 * time.Millisecond
-	// stageTimeout bounds the copy of a backup to one node.
+	// stageTimeout limits the copy of a backup to all nodes before a restore, and the wait for one
+	// chunk when a node fetches the backup later.
 	stageTimeout = 2 * time.Minute
 )
 
@@ -174,13 +175,16 @@ func (n *Node) fetch(ctx context.Context, rt *runtime, sum checksum, from string
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, stageTimeout)
+	// A node cannot catch up without the backup, so the timeout counts from the last chunk.
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stalled := time.AfterFunc(stageTimeout, cancel)
+	defer stalled.Stop()
 	stream, err := client.Fetch(ctx, &clusterpb.FetchRequest{Sha256: sum[:]})
 	if err != nil {
 		return err
 	}
-	got, err := n.backups.add(&chunkReader{stream: stream})
+	got, err := n.backups.add(&chunkReader{stream: stream, received: func() { stalled.Reset(stageTimeout) }})
 	if err == nil && got.SHA256 != sum {
 		err = fmt.Errorf("the node sent a backup with an unexpected checksum, %x", got.SHA256)
 	}
@@ -189,8 +193,9 @@ func (n *Node) fetch(ctx context.Context, rt *runtime, sum checksum, from string
 
 // chunkReader reads the answer to Fetch.
 type chunkReader struct {
-	stream grpc.ServerStreamingClient[clusterpb.Chunk]
-	rest   []byte
+	stream   grpc.ServerStreamingClient[clusterpb.Chunk]
+	received func() // called after each chunk
+	rest     []byte
 }
 
 func (c *chunkReader) Read(p []byte) (int, error) {
@@ -199,6 +204,7 @@ func (c *chunkReader) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err // io.EOF at the end
 		}
+		c.received()
 		c.rest = chunk.GetData()
 	}
 	n := copy(p, c.rest)

@@ -275,11 +275,17 @@ func (p *peers) connect(key string) (rpcConn, error) {
 	if p.rpc != nil {
 		return p.rpc(func() (string, []string) { return p.resolve(key) }), nil
 	}
+	conn := &grpcConn{}
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		target, addresses := p.resolve(key)
-		return p.dialer.ConnectAny(ctx, clusterpb.Hello_RPC, target, addresses)
+		socket, err := p.dialer.ConnectAny(ctx, clusterpb.Hello_RPC, target, addresses)
+		if err == nil {
+			conn.socket.Store(&socket)
+		}
+		return socket, err
 	}
-	conn, err := grpc.NewClient("passthrough:///"+key,
+	var err error
+	conn.ClientConn, err = grpc.NewClient("passthrough:///"+key,
 		grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the dialer has done TLS
 		grpc.WithConnectParams(grpc.ConnectParams{

@@ -18,8 +18,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 )
 
-// raftTimeout bounds one message between Raft servers. Raft adds time for large
-// snapshots.
+// raftTimeout is how long a request between Raft servers may go without progress. Raft adds time
+// for large snapshots, which the follower must also load before it responds.
 const raftTimeout = 10 * time.Second
 
 // Run runs the node until ctx ends, Leave is called or an error is fatal. When ctx

@@ -13,7 +13,9 @@
 // While Raft's main loop is busy, the transport responds to heartbeats itself, but only to those
 // that change no state. It calls into Raft only from Raft's own goroutine. It validates messages
 // before Raft sees them, because some malformed messages would make Raft panic. It delays the
-// requests of an idle leader that would tell a follower nothing new.
+// requests of an idle leader that would tell a follower nothing new. It splits large batches of
+// entries, and counts the timeout of a request from its last progress, so that a follower on a slow
+// link catches up.
 //
 // The package never stores an IP address: it resolves names on every dial.
 package transport

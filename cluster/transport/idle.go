@@ -46,8 +46,11 @@ func (t *Raft) Appending(lastIndex uint64) {
 func (t *Raft) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
+	if len(req.Entries) > 0 {
+		return t.appendBatch(id, to, req, resp)
+	}
 	// Heartbeats have no commit index.
-	if len(req.Entries) > 0 || req.LeaderCommitIndex == 0 || req.LeaderCommitIndex != req.PrevLogEntry {
+	if req.LeaderCommitIndex == 0 || req.LeaderCommitIndex != req.PrevLogEntry {
 		return t.Carrier.AppendEntries(id, to, req, resp)
 	}
 	if appending := t.idle.repeats(id, req); appending != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/progress"
 )
 
 // ErrCut is the error of every dial after Cut(true).
@@ -48,13 +50,15 @@ type Streams struct {
 	closed   bool
 	accepted map[net.Conn]struct{}
 	dialed   map[net.Conn]struct{}
+	// progressed is when a slow transfer to each server last made progress.
+	progressed map[string]time.Time
 }
 
 // NewStreams makes the stream layer of the server with the address local.
 func NewStreams(in net.Listener, dialer *Dialer, local raft.ServerAddress, lookup func(serverID string) []string) *Streams {
 	return &Streams{
 		in: in, dialer: dialer, local: local, lookup: lookup,
-		accepted: map[net.Conn]struct{}{}, dialed: map[net.Conn]struct{}{},
+		accepted: map[net.Conn]struct{}{}, dialed: map[net.Conn]struct{}{}, progressed: map[string]time.Time{},
 	}
 }
 
@@ -73,7 +77,24 @@ func (s *Streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	if err != nil {
 		return nil, err
 	}
-	return s.track(conn, s.dialed, true)
+	return s.track(progress.NewConn(conn, func() { s.noteProgress(id) }), s.dialed, true)
+}
+
+// transferGap is how long a slow transfer may pause, as between two requests, and still be active.
+const transferGap = 5 * time.Second
+
+func (s *Streams) noteProgress(serverID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.progressed, func(_ string, at time.Time) bool { return time.Since(at) > transferGap })
+	s.progressed[serverID] = time.Now()
+}
+
+// Transferring reports whether a slow transfer to a server is making progress.
+func (s *Streams) Transferring(serverID string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.progressed[serverID]) <= transferGap
 }
 
 // Accept implements net.Listener.
