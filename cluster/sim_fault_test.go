@@ -43,6 +43,7 @@ func simFaults() []simFault {
 		{"bad weather", weather(simWeather{latency: 20 * time.Millisecond, lost: 150, again: 300, late: 100})},
 		{"repetition", weather(simWeather{latency: 5 * time.Millisecond, again: 800, late: 50})},
 		{"slow network", weather(simWeather{latency: 150 * time.Millisecond, again: 100})},
+		{"limited bandwidth", limitBandwidth},
 		{"slow disk", onDisk(func(d *simDisk) { d.delay = 300 * time.Millisecond })},
 		{"hanging disk", onDisk(func(d *simDisk) { d.hang = make(chan struct{}) })},
 		{"full disk", onDisk(func(d *simDisk) { d.full = fmt.Errorf("simulated: %w", syscall.ENOSPC) })},

@@ -32,11 +32,16 @@ type simWeather struct {
 	latency time.Duration
 	// Of a thousand messages, so many are lost, repeated, or late by up to simLate.
 	lost, again, late int
+	// rate is the bandwidth in bytes per second; 0: unlimited. The link is busy until free.
+	rate int
+	free time.Time
 }
 
 const (
 	simLatency = 2 * time.Millisecond
 	simLate    = 3 * time.Second
+	// simPacket is how many bytes a message sends before it lets the others on its link take a turn.
+	simPacket = 256
 )
 
 func newSimNet(r *rand.Rand, trace *simTrace) *simNet {
@@ -132,6 +137,46 @@ func (n *simNet) travel(l simLink) bool {
 	lost := n.rand.IntN(1000) < w.lost
 	n.mu.Unlock()
 	return n.pause(delay) && !lost && n.past(l)
+}
+
+// transmit waits until a link has had the bandwidth for a message, and calls progress after each
+// packet. It reports false if the simulation ends first.
+func (n *simNet) transmit(l simLink, size int, progress func(bytes int)) bool {
+	for ; size > 0; size -= simPacket {
+		packet := min(size, simPacket)
+		wait, limited := n.reserve(l, packet)
+		if !limited {
+			progress(size)
+			return true
+		}
+		if !n.pause(wait) {
+			return false
+		}
+		progress(packet)
+	}
+	return true
+}
+
+// reserve returns how long a packet takes to leave, including its wait for earlier packets. A cut
+// link is not limited, because it holds back whole messages.
+func (n *simNet) reserve(l simLink, bytes int) (wait time.Duration, limited bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	w := n.on(l)
+	if w.rate == 0 || w.cut {
+		return 0, false
+	}
+	wait = max(0, time.Until(w.free)) + time.Duration(bytes)*time.Second/time.Duration(w.rate)
+	w.free = time.Now().Add(wait)
+	return wait, true
+}
+
+// limitBandwidth is the fault that limits the links of a host to between 1 and 32 KiB/s. The
+// simulation's commands are small, so that is slow enough for a backlog to take many seconds.
+func limitBandwidth(s *simulation, h *simHost, salt uint64) (end func()) {
+	links := linksBetween([]string{h.id}, s.ids())
+	s.net.change(links, func(w *simWeather) { w.rate = 1 << (10 + salt%6) })
+	return func() { s.net.change(links, func(w *simWeather) { w.rate = 0 }) }
 }
 
 // past waits until a link is not cut. Half of the messages that wait are lost.

@@ -52,6 +52,20 @@ type simMessage struct {
 	hello   *clusterpb.Hello
 	command any
 	body    []byte // of a snapshot
+	// progress is signalled when a packet of the message has been sent.
+	progress chan struct{}
+}
+
+// size estimates the encoded size of the message.
+func (m *simMessage) size() int {
+	const header, entryHeader = 150, 60
+	size := header + len(m.body)
+	if r, ok := m.command.(*raft.AppendEntriesRequest); ok {
+		for _, e := range r.Entries {
+			size += entryHeader + len(e.Data)
+		}
+	}
+	return size
 }
 
 type simAnswer struct {
@@ -59,7 +73,8 @@ type simAnswer struct {
 	err      error
 }
 
-// call sends a request and waits for the answer, with the timeout of the real transport.
+// call sends a request and waits for the answer, with the timeout of the real transport, which
+// counts from the last progress.
 func (c *simCarrier) call(target raft.ServerAddress, command any, body []byte) (any, error) {
 	id, hostPort := transport.SplitAddress(target)
 	host, _, _ := strings.Cut(hostPort, ":")
@@ -70,6 +85,7 @@ func (c *simCarrier) call(target raft.ServerAddress, command any, body []byte) (
 	m := &simMessage{link: simLink{c.x.host.id, host}, command: command, body: body, hello: &clusterpb.Hello{
 		Kind: clusterpb.Hello_RAFT, ClusterId: self.ClusterId, Source: self.ServerId, Target: id, Recoveries: self.Recoveries,
 	}}
+	m.progress = make(chan struct{}, 1)
 	c.x.sim.checks.sent(m)
 	answer := make(chan simAnswer, 1)
 	n.wg.Go(func() { c.send(m, answer) })
@@ -83,13 +99,17 @@ func (c *simCarrier) call(target raft.ServerAddress, command any, body []byte) (
 	}
 	timeout := time.NewTimer(raftTimeout)
 	defer timeout.Stop()
-	select {
-	case a := <-answer:
-		return a.response, a.err
-	case <-timeout.C:
-		return nil, errSimTimeout
-	case <-c.hungUp:
-		return nil, raft.ErrTransportShutdown
+	for {
+		select {
+		case a := <-answer:
+			return a.response, a.err
+		case <-m.progress:
+			timeout.Reset(raftTimeout)
+		case <-timeout.C:
+			return nil, errSimTimeout
+		case <-c.hungUp:
+			return nil, raft.ErrTransportShutdown
+		}
 	}
 }
 
@@ -101,7 +121,13 @@ func (c *simCarrier) send(m *simMessage, answer chan<- simAnswer) {
 		return
 	}
 	n.trace.message("send", m)
-	a, ok := simAnswer{}, n.travel(m.link)
+	sent := n.transmit(m.link, m.size(), func(int) {
+		select {
+		case m.progress <- struct{}{}:
+		default:
+		}
+	})
+	a, ok := simAnswer{}, sent && n.travel(m.link)
 	if ok {
 		a, ok = c.deliver(m)
 	}

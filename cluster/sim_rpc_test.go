@@ -27,7 +27,11 @@ type simRPC struct {
 	resolve func() (target string, addresses []string)
 	done    chan struct{}
 	once    sync.Once
+	sent    atomic.Uint64 // bytes
 }
+
+// acked replaces the kernel's counter for the forwarder.
+func (c *simRPC) acked() uint64 { return c.sent.Load() }
 
 var _ rpcConn = (*simRPC)(nil)
 
@@ -85,8 +89,15 @@ func (c *simRPC) carry(ctx context.Context, l simLink, target, method string, ar
 	if c.x.crashed() {
 		return
 	}
-	if n.travel(l) {
-		if err, ok := c.serve(ctx, l, target, method, args, got); ok && n.travel(simLink{l.to, l.from}) {
+	sent := n.transmit(l, proto.Size(args), func(bytes int) {
+		if !n.cut(l) {
+			c.sent.Add(uint64(bytes))
+		}
+	})
+	if sent && n.travel(l) {
+		back := simLink{l.to, l.from}
+		err, ok := c.serve(ctx, l, target, method, args, got)
+		if ok && n.transmit(back, proto.Size(got), func(int) {}) && n.travel(back) {
 			answer <- err
 			return
 		}
