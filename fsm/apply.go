@@ -173,6 +173,8 @@ func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
 		return t.configureArchive(op.ConfigureArchive)
 	case *fsmpb.Command_AckArchived:
 		return t.ackArchived(op.AckArchived)
+	case *fsmpb.Command_RecordRevert:
+		return t.recordRevert(op.RecordRevert)
 	case *fsmpb.Command_RestoreState:
 		return t.restoreState(op.RestoreState)
 	case *fsmpb.Command_SetReadOnly:

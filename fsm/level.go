@@ -109,6 +109,8 @@ func knownFrom(c *fsmpb.Command) uint32 {
 		return LevelReadOnly
 	case *fsmpb.Command_RecordMembership:
 		return LevelMembership
+	case *fsmpb.Command_RecordRevert:
+		return LevelTime
 	case *fsmpb.Command_SetBudget:
 		return LevelBudget
 	case *fsmpb.Command_RevokeCertificate:

@@ -16,7 +16,7 @@ info:
     node never returns a stale 404 or 409: it checks with the leader first, and returns 503 if there is no leader. A node that
     is cut off from the leader, or behind it, marks its responses to reads with `Ecp-Stale: true`; another node may have newer data.
 
-    `Ecp-Epoch` identifies the epoch of the index. A restore or disaster recovery starts a new epoch and may undo earlier writes.
+    `Ecp-Epoch` identifies the epoch of the index. A restore, disaster recovery or reverted disk starts a new epoch and may undo earlier writes.
     A read that sends `Ecp-Epoch` is served from that epoch or fails with 410 `epoch_changed`.
 
     **Pagination.** Lists accept `limit` and `cursor`, and return `items` and `next`. A page ends after `limit` items or 8 MB, but
@@ -4934,7 +4934,7 @@ components:
           type: object
           description: "The cluster was initialised (cluster event)"
           additionalProperties: false
-          properties: {identity: &identity {type: object, additionalProperties: false, properties: {cluster_id: {type: string}, epoch: {type: string}, parent_cluster_id: {type: string}, parent_epoch: {type: string}, parent_seq: {type: integer}}}}
+          properties: {identity: &identity {type: object, additionalProperties: false, properties: {cluster_id: {type: string}, epoch: {type: string}, parent_cluster_id: {type: string}, parent_epoch: {type: string}, parent_seq: {type: integer}, revert: {type: object, additionalProperties: false, properties: {at: {type: string, format: date-time}, lost_events: {type: integer}}}}}}
         tenant_put:
           type: object
           description: "A tenant was created or changed"
@@ -5143,6 +5143,11 @@ components:
           description: "A backup was restored and a new epoch started (cluster event)"
           additionalProperties: false
           properties: {identity: *identity, from: *identity, from_index: {type: integer}, from_seq: {type: integer}, sha256: {type: string}}
+        state_reverted:
+          type: object
+          description: "The archive showed that the nodes' data was reverted to an earlier copy, and a new epoch started (cluster event, since feature level 21)"
+          additionalProperties: false
+          properties: {identity: *identity}
         read_only_set:
           type: object
           description: "An operator enabled or disabled read-only mode (cluster event)"
@@ -5448,7 +5453,7 @@ components:
         last_seq: {type: integer, minimum: 0}
         archived_seq: {type: integer, minimum: 0}
         outbox_bytes: {type: integer, minimum: 0}
-        reason: {type: string}
+        reason: {type: string, description: "Why the archive is down. In other states, a notice that the nodes' data was reverted in the last seven days"}
     Archive:
       type: object
       additionalProperties: false

@@ -132,7 +132,7 @@ func (x RolloutVerdict_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RolloutVerdict_Action.Descriptor instead.
 func (RolloutVerdict_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49, 0}
 }
 
 type ControlRollout_Action int32
@@ -197,7 +197,7 @@ func (x ControlRollout_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ControlRollout_Action.Descriptor instead.
 func (ControlRollout_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50, 0}
 }
 
 // Entry is the payload of one Raft log entry: commands of concurrent
@@ -317,6 +317,7 @@ type Command struct {
 	//	*Command_CancelUpgrade
 	//	*Command_AdvanceUpgrade
 	//	*Command_Reseal
+	//	*Command_RecordRevert
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -848,6 +849,15 @@ func (x *Command) GetReseal() *Reseal {
 	return nil
 }
 
+func (x *Command) GetRecordRevert() *RecordRevert {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RecordRevert); ok {
+			return x.RecordRevert
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1060,6 +1070,10 @@ type Command_Reseal struct {
 	Reseal *Reseal `protobuf:"bytes,67,opt,name=reseal,proto3,oneof"`
 }
 
+type Command_RecordRevert struct {
+	RecordRevert *RecordRevert `protobuf:"bytes,69,opt,name=record_revert,json=recordRevert,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_PutTenant) isCommand_Op() {}
@@ -1163,6 +1177,8 @@ func (*Command_CancelUpgrade) isCommand_Op() {}
 func (*Command_AdvanceUpgrade) isCommand_Op() {}
 
 func (*Command_Reseal) isCommand_Op() {}
+
+func (*Command_RecordRevert) isCommand_Op() {}
 
 type PutSource struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3756,6 +3772,79 @@ func (x *AckArchived) GetThroughSeq() uint64 {
 	return 0
 }
 
+// RecordRevert starts a new epoch, because the archive shows that the nodes' data was reverted to
+// an earlier copy. The configuration does not change.
+type RecordRevert struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The epoch that was reverted. The command is rejected in any other.
+	Epoch    string `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	NewEpoch string `protobuf:"bytes,2,opt,name=new_epoch,json=newEpoch,proto3" json:"new_epoch,omitempty"`
+	// The last event that the state shares with the archive.
+	SharedSeq uint64 `protobuf:"varint,3,opt,name=shared_seq,json=sharedSeq,proto3" json:"shared_seq,omitempty"`
+	// The number of events that the archive has after shared_seq.
+	LostEvents    uint64 `protobuf:"varint,4,opt,name=lost_events,json=lostEvents,proto3" json:"lost_events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordRevert) Reset() {
+	*x = RecordRevert{}
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordRevert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordRevert) ProtoMessage() {}
+
+func (x *RecordRevert) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordRevert.ProtoReflect.Descriptor instead.
+func (*RecordRevert) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *RecordRevert) GetEpoch() string {
+	if x != nil {
+		return x.Epoch
+	}
+	return ""
+}
+
+func (x *RecordRevert) GetNewEpoch() string {
+	if x != nil {
+		return x.NewEpoch
+	}
+	return ""
+}
+
+func (x *RecordRevert) GetSharedSeq() uint64 {
+	if x != nil {
+		return x.SharedSeq
+	}
+	return 0
+}
+
+func (x *RecordRevert) GetLostEvents() uint64 {
+	if x != nil {
+		return x.LostEvents
+	}
+	return 0
+}
+
 // SetReadOnly begins or ends the mode in which writes of tenants are refused.
 // Commands of the cluster itself, and reports of proxies, are still applied.
 type SetReadOnly struct {
@@ -3768,7 +3857,7 @@ type SetReadOnly struct {
 
 func (x *SetReadOnly) Reset() {
 	*x = SetReadOnly{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3869,7 @@ func (x *SetReadOnly) String() string {
 func (*SetReadOnly) ProtoMessage() {}
 
 func (x *SetReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3882,7 @@ func (x *SetReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnly.ProtoReflect.Descriptor instead.
 func (*SetReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetReadOnly) GetReadOnly() bool {
@@ -3821,7 +3910,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3922,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3935,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3869,7 +3958,7 @@ type RecordMembership struct {
 
 func (x *RecordMembership) Reset() {
 	*x = RecordMembership{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3881,7 +3970,7 @@ func (x *RecordMembership) String() string {
 func (*RecordMembership) ProtoMessage() {}
 
 func (x *RecordMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3894,7 +3983,7 @@ func (x *RecordMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordMembership.ProtoReflect.Descriptor instead.
 func (*RecordMembership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecordMembership) GetMembership() *Membership {
@@ -3922,7 +4011,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3934,7 +4023,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3947,7 +4036,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetBudget) GetBytes() uint64 {
@@ -3972,7 +4061,7 @@ type PutBinding struct {
 
 func (x *PutBinding) Reset() {
 	*x = PutBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4073,7 @@ func (x *PutBinding) String() string {
 func (*PutBinding) ProtoMessage() {}
 
 func (x *PutBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4086,7 @@ func (x *PutBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBinding.ProtoReflect.Descriptor instead.
 func (*PutBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PutBinding) GetName() string {
@@ -4044,7 +4133,7 @@ type DeleteBinding struct {
 
 func (x *DeleteBinding) Reset() {
 	*x = DeleteBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4145,7 @@ func (x *DeleteBinding) String() string {
 func (*DeleteBinding) ProtoMessage() {}
 
 func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4158,7 @@ func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBinding.ProtoReflect.Descriptor instead.
 func (*DeleteBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteBinding) GetName() string {
@@ -4092,7 +4181,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4104,7 +4193,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4117,7 +4206,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PutToken) GetName() string {
@@ -4157,7 +4246,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4169,7 +4258,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4182,7 +4271,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -4205,7 +4294,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4306,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4319,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RevokeCertificate) GetFingerprint() string {
@@ -4271,7 +4360,7 @@ type StepRollouts struct {
 
 func (x *StepRollouts) Reset() {
 	*x = StepRollouts{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4372,7 @@ func (x *StepRollouts) String() string {
 func (*StepRollouts) ProtoMessage() {}
 
 func (x *StepRollouts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4385,7 @@ func (x *StepRollouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRollouts.ProtoReflect.Descriptor instead.
 func (*StepRollouts) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StepRollouts) GetVerdicts() []*RolloutVerdict {
@@ -4343,7 +4432,7 @@ type RolloutVerdict struct {
 
 func (x *RolloutVerdict) Reset() {
 	*x = RolloutVerdict{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4444,7 @@ func (x *RolloutVerdict) String() string {
 func (*RolloutVerdict) ProtoMessage() {}
 
 func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4457,7 @@ func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutVerdict.ProtoReflect.Descriptor instead.
 func (*RolloutVerdict) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RolloutVerdict) GetTenant() string {
@@ -4512,7 +4601,7 @@ type ControlRollout struct {
 
 func (x *ControlRollout) Reset() {
 	*x = ControlRollout{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4613,7 @@ func (x *ControlRollout) String() string {
 func (*ControlRollout) ProtoMessage() {}
 
 func (x *ControlRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4626,7 @@ func (x *ControlRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlRollout.ProtoReflect.Descriptor instead.
 func (*ControlRollout) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ControlRollout) GetTenant() string {
@@ -4588,7 +4677,7 @@ type Reseal_Item struct {
 
 func (x *Reseal_Item) Reset() {
 	*x = Reseal_Item{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4600,7 +4689,7 @@ func (x *Reseal_Item) String() string {
 func (*Reseal_Item) ProtoMessage() {}
 
 func (x *Reseal_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4747,7 @@ type ProxyReport_Connected struct {
 
 func (x *ProxyReport_Connected) Reset() {
 	*x = ProxyReport_Connected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4759,7 @@ func (x *ProxyReport_Connected) String() string {
 func (*ProxyReport_Connected) ProtoMessage() {}
 
 func (x *ProxyReport_Connected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4781,7 +4870,7 @@ type ProxyReport_Disconnected struct {
 
 func (x *ProxyReport_Disconnected) Reset() {
 	*x = ProxyReport_Disconnected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4882,7 @@ func (x *ProxyReport_Disconnected) String() string {
 func (*ProxyReport_Disconnected) ProtoMessage() {}
 
 func (x *ProxyReport_Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +4946,7 @@ type ProxyReport_Rejected struct {
 
 func (x *ProxyReport_Rejected) Reset() {
 	*x = ProxyReport_Rejected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4869,7 +4958,7 @@ func (x *ProxyReport_Rejected) String() string {
 func (*ProxyReport_Rejected) ProtoMessage() {}
 
 func (x *ProxyReport_Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4931,7 +5020,7 @@ type ProxyReport_Recovered struct {
 
 func (x *ProxyReport_Recovered) Reset() {
 	*x = ProxyReport_Recovered{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4943,7 +5032,7 @@ func (x *ProxyReport_Recovered) String() string {
 func (*ProxyReport_Recovered) ProtoMessage() {}
 
 func (x *ProxyReport_Recovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4982,7 +5071,7 @@ type ProxyReport_Restarted struct {
 
 func (x *ProxyReport_Restarted) Reset() {
 	*x = ProxyReport_Restarted{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4994,7 +5083,7 @@ func (x *ProxyReport_Restarted) String() string {
 func (*ProxyReport_Restarted) ProtoMessage() {}
 
 func (x *ProxyReport_Restarted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5109,7 @@ type ProxyReport_Asks struct {
 
 func (x *ProxyReport_Asks) Reset() {
 	*x = ProxyReport_Asks{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5121,7 @@ func (x *ProxyReport_Asks) String() string {
 func (*ProxyReport_Asks) ProtoMessage() {}
 
 func (x *ProxyReport_Asks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5152,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"N\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x03R\x05stamp\x12/\n" +
-	"\bcommands\x18\x02 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\"\x82\x1b\n" +
+	"\bcommands\x18\x02 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\"\xc3\x1b\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02by\x18\x01 \x01(\tR\x02by\x12<\n" +
 	"\vidempotency\x18\x02 \x01(\v2\x1a.ecp.fsm.v1.IdempotencyKeyR\vidempotency\x12*\n" +
@@ -5130,7 +5219,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\rstart_upgrade\x18> \x01(\v2\x18.ecp.fsm.v1.StartUpgradeH\x00R\fstartUpgrade\x12B\n" +
 	"\x0ecancel_upgrade\x18? \x01(\v2\x19.ecp.fsm.v1.CancelUpgradeH\x00R\rcancelUpgrade\x12E\n" +
 	"\x0fadvance_upgrade\x18@ \x01(\v2\x1a.ecp.fsm.v1.AdvanceUpgradeH\x00R\x0eadvanceUpgrade\x12,\n" +
-	"\x06reseal\x18C \x01(\v2\x12.ecp.fsm.v1.ResealH\x00R\x06resealB\x04\n" +
+	"\x06reseal\x18C \x01(\v2\x12.ecp.fsm.v1.ResealH\x00R\x06reseal\x12?\n" +
+	"\rrecord_revert\x18E \x01(\v2\x18.ecp.fsm.v1.RecordRevertH\x00R\frecordRevertB\x04\n" +
 	"\x02op\"\x8d\x01\n" +
 	"\tPutSource\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
@@ -5382,7 +5472,14 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\vAckArchived\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x1f\n" +
 	"\vthrough_seq\x18\x02 \x01(\x04R\n" +
-	"throughSeq\"D\n" +
+	"throughSeq\"\x81\x01\n" +
+	"\fRecordRevert\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\tR\x05epoch\x12\x1b\n" +
+	"\tnew_epoch\x18\x02 \x01(\tR\bnewEpoch\x12\x1d\n" +
+	"\n" +
+	"shared_seq\x18\x03 \x01(\x04R\tsharedSeq\x12\x1f\n" +
+	"\vlost_events\x18\x04 \x01(\x04R\n" +
+	"lostEvents\"D\n" +
 	"\vSetReadOnly\x12\x1b\n" +
 	"\tread_only\x18\x01 \x01(\bR\breadOnly\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"\"\n" +
@@ -5478,7 +5575,7 @@ func file_fsm_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(ChangeFleet_Mode)(0),            // 0: ecp.fsm.v1.ChangeFleet.Mode
 	(RolloutVerdict_Action)(0),       // 1: ecp.fsm.v1.RolloutVerdict.Action
@@ -5521,64 +5618,65 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*DeleteProxy)(nil),              // 38: ecp.fsm.v1.DeleteProxy
 	(*ConfigureArchive)(nil),         // 39: ecp.fsm.v1.ConfigureArchive
 	(*AckArchived)(nil),              // 40: ecp.fsm.v1.AckArchived
-	(*SetReadOnly)(nil),              // 41: ecp.fsm.v1.SetReadOnly
-	(*RaiseLevel)(nil),               // 42: ecp.fsm.v1.RaiseLevel
-	(*RecordMembership)(nil),         // 43: ecp.fsm.v1.RecordMembership
-	(*SetBudget)(nil),                // 44: ecp.fsm.v1.SetBudget
-	(*PutBinding)(nil),               // 45: ecp.fsm.v1.PutBinding
-	(*DeleteBinding)(nil),            // 46: ecp.fsm.v1.DeleteBinding
-	(*PutToken)(nil),                 // 47: ecp.fsm.v1.PutToken
-	(*RevokeToken)(nil),              // 48: ecp.fsm.v1.RevokeToken
-	(*RevokeCertificate)(nil),        // 49: ecp.fsm.v1.RevokeCertificate
-	(*StepRollouts)(nil),             // 50: ecp.fsm.v1.StepRollouts
-	(*RolloutVerdict)(nil),           // 51: ecp.fsm.v1.RolloutVerdict
-	(*ControlRollout)(nil),           // 52: ecp.fsm.v1.ControlRollout
-	(*Reseal_Item)(nil),              // 53: ecp.fsm.v1.Reseal.Item
-	nil,                              // 54: ecp.fsm.v1.PutTenant.LabelsEntry
-	nil,                              // 55: ecp.fsm.v1.PutFleet.LabelsEntry
-	(*ProxyReport_Connected)(nil),    // 56: ecp.fsm.v1.ProxyReport.Connected
-	(*ProxyReport_Disconnected)(nil), // 57: ecp.fsm.v1.ProxyReport.Disconnected
-	(*ProxyReport_Rejected)(nil),     // 58: ecp.fsm.v1.ProxyReport.Rejected
-	(*ProxyReport_Recovered)(nil),    // 59: ecp.fsm.v1.ProxyReport.Recovered
-	(*ProxyReport_Restarted)(nil),    // 60: ecp.fsm.v1.ProxyReport.Restarted
-	(*ProxyReport_Asks)(nil),         // 61: ecp.fsm.v1.ProxyReport.Asks
-	nil,                              // 62: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	(*Origin)(nil),                   // 63: ecp.fsm.v1.Origin
-	(*PutJoinToken)(nil),             // 64: ecp.fsm.v1.PutJoinToken
-	(*RevokeJoinToken)(nil),          // 65: ecp.fsm.v1.RevokeJoinToken
-	(*JoinAgent)(nil),                // 66: ecp.fsm.v1.JoinAgent
-	(*RemoveAgent)(nil),              // 67: ecp.fsm.v1.RemoveAgent
-	(*RecordCrash)(nil),              // 68: ecp.fsm.v1.RecordCrash
-	(*RedeemInvitation)(nil),         // 69: ecp.fsm.v1.RedeemInvitation
-	(*DrainAgent)(nil),               // 70: ecp.fsm.v1.DrainAgent
-	(*StartUpgrade)(nil),             // 71: ecp.fsm.v1.StartUpgrade
-	(*CancelUpgrade)(nil),            // 72: ecp.fsm.v1.CancelUpgrade
-	(*AdvanceUpgrade)(nil),           // 73: ecp.fsm.v1.AdvanceUpgrade
-	(*SourceSpec)(nil),               // 74: ecp.fsm.v1.SourceSpec
-	(*SourceStatus)(nil),             // 75: ecp.fsm.v1.SourceStatus
-	(*IssuerSpec)(nil),               // 76: ecp.fsm.v1.IssuerSpec
-	(*CertificateSpec)(nil),          // 77: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),      // 78: ecp.fsm.v1.CertificateProgress
-	(*Identity)(nil),                 // 79: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),            // 80: ecp.fsm.v1.FleetSettings
-	(*Resource)(nil),                 // 81: ecp.fsm.v1.Resource
-	(*Strategy)(nil),                 // 82: ecp.fsm.v1.Strategy
-	(EndpointsPart_Place)(0),         // 83: ecp.fsm.v1.EndpointsPart.Place
-	(*SecretInfo)(nil),               // 84: ecp.fsm.v1.SecretInfo
-	(*Convergence)(nil),              // 85: ecp.fsm.v1.Convergence
-	(*ArchiveSettings)(nil),          // 86: ecp.fsm.v1.ArchiveSettings
-	(*Membership)(nil),               // 87: ecp.fsm.v1.Membership
-	(*Grant)(nil),                    // 88: ecp.fsm.v1.Grant
-	(*Gate)(nil),                     // 89: ecp.fsm.v1.Gate
-	(Rollout_Cause)(0),               // 90: ecp.fsm.v1.Rollout.Cause
-	(*SiteCheck)(nil),                // 91: ecp.fsm.v1.SiteCheck
-	(*Locality)(nil),                 // 92: ecp.fsm.v1.Locality
-	(*Certificate)(nil),              // 93: ecp.fsm.v1.Certificate
+	(*RecordRevert)(nil),             // 41: ecp.fsm.v1.RecordRevert
+	(*SetReadOnly)(nil),              // 42: ecp.fsm.v1.SetReadOnly
+	(*RaiseLevel)(nil),               // 43: ecp.fsm.v1.RaiseLevel
+	(*RecordMembership)(nil),         // 44: ecp.fsm.v1.RecordMembership
+	(*SetBudget)(nil),                // 45: ecp.fsm.v1.SetBudget
+	(*PutBinding)(nil),               // 46: ecp.fsm.v1.PutBinding
+	(*DeleteBinding)(nil),            // 47: ecp.fsm.v1.DeleteBinding
+	(*PutToken)(nil),                 // 48: ecp.fsm.v1.PutToken
+	(*RevokeToken)(nil),              // 49: ecp.fsm.v1.RevokeToken
+	(*RevokeCertificate)(nil),        // 50: ecp.fsm.v1.RevokeCertificate
+	(*StepRollouts)(nil),             // 51: ecp.fsm.v1.StepRollouts
+	(*RolloutVerdict)(nil),           // 52: ecp.fsm.v1.RolloutVerdict
+	(*ControlRollout)(nil),           // 53: ecp.fsm.v1.ControlRollout
+	(*Reseal_Item)(nil),              // 54: ecp.fsm.v1.Reseal.Item
+	nil,                              // 55: ecp.fsm.v1.PutTenant.LabelsEntry
+	nil,                              // 56: ecp.fsm.v1.PutFleet.LabelsEntry
+	(*ProxyReport_Connected)(nil),    // 57: ecp.fsm.v1.ProxyReport.Connected
+	(*ProxyReport_Disconnected)(nil), // 58: ecp.fsm.v1.ProxyReport.Disconnected
+	(*ProxyReport_Rejected)(nil),     // 59: ecp.fsm.v1.ProxyReport.Rejected
+	(*ProxyReport_Recovered)(nil),    // 60: ecp.fsm.v1.ProxyReport.Recovered
+	(*ProxyReport_Restarted)(nil),    // 61: ecp.fsm.v1.ProxyReport.Restarted
+	(*ProxyReport_Asks)(nil),         // 62: ecp.fsm.v1.ProxyReport.Asks
+	nil,                              // 63: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	(*Origin)(nil),                   // 64: ecp.fsm.v1.Origin
+	(*PutJoinToken)(nil),             // 65: ecp.fsm.v1.PutJoinToken
+	(*RevokeJoinToken)(nil),          // 66: ecp.fsm.v1.RevokeJoinToken
+	(*JoinAgent)(nil),                // 67: ecp.fsm.v1.JoinAgent
+	(*RemoveAgent)(nil),              // 68: ecp.fsm.v1.RemoveAgent
+	(*RecordCrash)(nil),              // 69: ecp.fsm.v1.RecordCrash
+	(*RedeemInvitation)(nil),         // 70: ecp.fsm.v1.RedeemInvitation
+	(*DrainAgent)(nil),               // 71: ecp.fsm.v1.DrainAgent
+	(*StartUpgrade)(nil),             // 72: ecp.fsm.v1.StartUpgrade
+	(*CancelUpgrade)(nil),            // 73: ecp.fsm.v1.CancelUpgrade
+	(*AdvanceUpgrade)(nil),           // 74: ecp.fsm.v1.AdvanceUpgrade
+	(*SourceSpec)(nil),               // 75: ecp.fsm.v1.SourceSpec
+	(*SourceStatus)(nil),             // 76: ecp.fsm.v1.SourceStatus
+	(*IssuerSpec)(nil),               // 77: ecp.fsm.v1.IssuerSpec
+	(*CertificateSpec)(nil),          // 78: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),      // 79: ecp.fsm.v1.CertificateProgress
+	(*Identity)(nil),                 // 80: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),            // 81: ecp.fsm.v1.FleetSettings
+	(*Resource)(nil),                 // 82: ecp.fsm.v1.Resource
+	(*Strategy)(nil),                 // 83: ecp.fsm.v1.Strategy
+	(EndpointsPart_Place)(0),         // 84: ecp.fsm.v1.EndpointsPart.Place
+	(*SecretInfo)(nil),               // 85: ecp.fsm.v1.SecretInfo
+	(*Convergence)(nil),              // 86: ecp.fsm.v1.Convergence
+	(*ArchiveSettings)(nil),          // 87: ecp.fsm.v1.ArchiveSettings
+	(*Membership)(nil),               // 88: ecp.fsm.v1.Membership
+	(*Grant)(nil),                    // 89: ecp.fsm.v1.Grant
+	(*Gate)(nil),                     // 90: ecp.fsm.v1.Gate
+	(Rollout_Cause)(0),               // 91: ecp.fsm.v1.Rollout.Cause
+	(*SiteCheck)(nil),                // 92: ecp.fsm.v1.SiteCheck
+	(*Locality)(nil),                 // 93: ecp.fsm.v1.Locality
+	(*Certificate)(nil),              // 94: ecp.fsm.v1.Certificate
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	4,  // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
 	18, // 1: ecp.fsm.v1.Command.idempotency:type_name -> ecp.fsm.v1.IdempotencyKey
-	63, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
+	64, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
 	19, // 3: ecp.fsm.v1.Command.init_cluster:type_name -> ecp.fsm.v1.InitCluster
 	20, // 4: ecp.fsm.v1.Command.put_tenant:type_name -> ecp.fsm.v1.PutTenant
 	21, // 5: ecp.fsm.v1.Command.delete_tenant:type_name -> ecp.fsm.v1.DeleteTenant
@@ -5598,17 +5696,17 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	32, // 19: ecp.fsm.v1.Command.delete_secret:type_name -> ecp.fsm.v1.DeleteSecret
 	37, // 20: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
 	36, // 21: ecp.fsm.v1.Command.restore_state:type_name -> ecp.fsm.v1.RestoreState
-	41, // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
-	42, // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
-	43, // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
-	44, // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
-	45, // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
-	46, // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
-	47, // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
-	48, // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
-	49, // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
-	50, // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
-	52, // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
+	42, // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
+	43, // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
+	44, // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
+	45, // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
+	46, // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
+	47, // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
+	48, // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
+	49, // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
+	50, // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
+	51, // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
+	53, // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
 	17, // 33: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
 	10, // 34: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
 	11, // 35: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
@@ -5620,64 +5718,65 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	6,  // 41: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
 	7,  // 42: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
 	8,  // 43: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
-	64, // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
-	65, // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
-	66, // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
-	67, // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
-	68, // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
-	69, // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
-	70, // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
-	71, // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
-	72, // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
-	73, // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
+	65, // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
+	66, // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
+	67, // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
+	68, // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
+	69, // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
+	70, // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
+	71, // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
+	72, // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
+	73, // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
+	74, // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
 	16, // 54: ecp.fsm.v1.Command.reseal:type_name -> ecp.fsm.v1.Reseal
-	74, // 55: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
-	9,  // 56: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	75, // 57: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
-	76, // 58: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	77, // 59: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	78, // 60: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	31, // 61: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
-	53, // 62: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
-	79, // 63: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
-	54, // 64: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
-	55, // 65: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
-	80, // 66: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	23, // 67: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
-	0,  // 68: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
-	81, // 69: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
-	27, // 70: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
-	82, // 71: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	4,  // 72: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
-	82, // 73: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	83, // 74: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	84, // 75: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
-	34, // 76: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
-	85, // 77: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
-	56, // 78: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
-	57, // 79: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
-	58, // 80: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
-	59, // 81: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
-	60, // 82: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
-	61, // 83: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
-	86, // 84: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	87, // 85: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
-	88, // 86: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
-	88, // 87: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
-	51, // 88: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
-	1,  // 89: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
-	89, // 90: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
-	90, // 91: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	91, // 92: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
-	2,  // 93: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	92, // 94: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	62, // 95: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	93, // 96: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	97, // [97:97] is the sub-list for method output_type
-	97, // [97:97] is the sub-list for method input_type
-	97, // [97:97] is the sub-list for extension type_name
-	97, // [97:97] is the sub-list for extension extendee
-	0,  // [0:97] is the sub-list for field type_name
+	41, // 55: ecp.fsm.v1.Command.record_revert:type_name -> ecp.fsm.v1.RecordRevert
+	75, // 56: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
+	9,  // 57: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	76, // 58: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
+	77, // 59: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	78, // 60: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	79, // 61: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	31, // 62: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
+	54, // 63: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
+	80, // 64: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
+	55, // 65: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
+	56, // 66: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
+	81, // 67: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	23, // 68: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
+	0,  // 69: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
+	82, // 70: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
+	27, // 71: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
+	83, // 72: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,  // 73: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
+	83, // 74: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	84, // 75: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	85, // 76: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
+	34, // 77: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
+	86, // 78: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
+	57, // 79: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
+	58, // 80: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
+	59, // 81: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
+	60, // 82: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
+	61, // 83: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
+	62, // 84: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
+	87, // 85: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	88, // 86: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
+	89, // 87: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
+	89, // 88: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
+	52, // 89: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
+	1,  // 90: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
+	90, // 91: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
+	91, // 92: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	92, // 93: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
+	2,  // 94: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	93, // 95: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	63, // 96: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	94, // 97: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	98, // [98:98] is the sub-list for method output_type
+	98, // [98:98] is the sub-list for method input_type
+	98, // [98:98] is the sub-list for extension type_name
+	98, // [98:98] is the sub-list for extension extendee
+	0,  // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }
@@ -5741,6 +5840,7 @@ func file_fsm_fsmpb_command_proto_init() {
 		(*Command_CancelUpgrade)(nil),
 		(*Command_AdvanceUpgrade)(nil),
 		(*Command_Reseal)(nil),
+		(*Command_RecordRevert)(nil),
 	}
 	file_fsm_fsmpb_command_proto_msgTypes[22].OneofWrappers = []any{}
 	file_fsm_fsmpb_command_proto_msgTypes[25].OneofWrappers = []any{}
@@ -5758,7 +5858,7 @@ func file_fsm_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_command_proto_rawDesc), len(file_fsm_fsmpb_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -60,6 +60,7 @@ type Event struct {
 	//	*Event_SecretPut
 	//	*Event_SecretDeleted
 	//	*Event_StateRestored
+	//	*Event_StateReverted
 	//	*Event_BudgetSet
 	//	*Event_BindingPut
 	//	*Event_BindingDeleted
@@ -356,6 +357,15 @@ func (x *Event) GetStateRestored() *StateRestored {
 	if x != nil {
 		if x, ok := x.Data.(*Event_StateRestored); ok {
 			return x.StateRestored
+		}
+	}
+	return nil
+}
+
+func (x *Event) GetStateReverted() *StateReverted {
+	if x != nil {
+		if x, ok := x.Data.(*Event_StateReverted); ok {
+			return x.StateReverted
 		}
 	}
 	return nil
@@ -777,6 +787,10 @@ type Event_StateRestored struct {
 	StateRestored *StateRestored `protobuf:"bytes,45,opt,name=state_restored,json=stateRestored,proto3,oneof"`
 }
 
+type Event_StateReverted struct {
+	StateReverted *StateReverted `protobuf:"bytes,90,opt,name=state_reverted,json=stateReverted,proto3,oneof"`
+}
+
 type Event_BudgetSet struct {
 	BudgetSet *BudgetSet `protobuf:"bytes,46,opt,name=budget_set,json=budgetSet,proto3,oneof"`
 }
@@ -960,6 +974,8 @@ func (*Event_SecretPut) isEvent_Data() {}
 func (*Event_SecretDeleted) isEvent_Data() {}
 
 func (*Event_StateRestored) isEvent_Data() {}
+
+func (*Event_StateReverted) isEvent_Data() {}
 
 func (*Event_BudgetSet) isEvent_Data() {}
 
@@ -2098,6 +2114,50 @@ func (x *StateRestored) GetSha256() string {
 	return ""
 }
 
+type StateReverted struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Identity      *Identity              `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateReverted) Reset() {
+	*x = StateReverted{}
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateReverted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateReverted) ProtoMessage() {}
+
+func (x *StateReverted) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateReverted.ProtoReflect.Descriptor instead.
+func (*StateReverted) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *StateReverted) GetIdentity() *Identity {
+	if x != nil {
+		return x.Identity
+	}
+	return nil
+}
+
 type ReadOnlySet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReadOnly      bool                   `protobuf:"varint,1,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
@@ -2108,7 +2168,7 @@ type ReadOnlySet struct {
 
 func (x *ReadOnlySet) Reset() {
 	*x = ReadOnlySet{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2180,7 @@ func (x *ReadOnlySet) String() string {
 func (*ReadOnlySet) ProtoMessage() {}
 
 func (x *ReadOnlySet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2193,7 @@ func (x *ReadOnlySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnlySet.ProtoReflect.Descriptor instead.
 func (*ReadOnlySet) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadOnlySet) GetReadOnly() bool {
@@ -2159,7 +2219,7 @@ type LevelRaised struct {
 
 func (x *LevelRaised) Reset() {
 	*x = LevelRaised{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2231,7 @@ func (x *LevelRaised) String() string {
 func (*LevelRaised) ProtoMessage() {}
 
 func (x *LevelRaised) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2244,7 @@ func (x *LevelRaised) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelRaised.ProtoReflect.Descriptor instead.
 func (*LevelRaised) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LevelRaised) GetLevel() uint32 {
@@ -2208,7 +2268,7 @@ type MemberChanged struct {
 
 func (x *MemberChanged) Reset() {
 	*x = MemberChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2280,7 @@ func (x *MemberChanged) String() string {
 func (*MemberChanged) ProtoMessage() {}
 
 func (x *MemberChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2293,7 @@ func (x *MemberChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberChanged.ProtoReflect.Descriptor instead.
 func (*MemberChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MemberChanged) GetNode() string {
@@ -2283,7 +2343,7 @@ type LeaderElected struct {
 
 func (x *LeaderElected) Reset() {
 	*x = LeaderElected{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2355,7 @@ func (x *LeaderElected) String() string {
 func (*LeaderElected) ProtoMessage() {}
 
 func (x *LeaderElected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2368,7 @@ func (x *LeaderElected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderElected.ProtoReflect.Descriptor instead.
 func (*LeaderElected) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LeaderElected) GetNode() string {
@@ -2341,7 +2401,7 @@ type BudgetSet struct {
 
 func (x *BudgetSet) Reset() {
 	*x = BudgetSet{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2353,7 +2413,7 @@ func (x *BudgetSet) String() string {
 func (*BudgetSet) ProtoMessage() {}
 
 func (x *BudgetSet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2366,7 +2426,7 @@ func (x *BudgetSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetSet.ProtoReflect.Descriptor instead.
 func (*BudgetSet) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BudgetSet) GetBytes() uint64 {
@@ -2385,7 +2445,7 @@ type AccountPut struct {
 
 func (x *AccountPut) Reset() {
 	*x = AccountPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2457,7 @@ func (x *AccountPut) String() string {
 func (*AccountPut) ProtoMessage() {}
 
 func (x *AccountPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2470,7 @@ func (x *AccountPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccountPut.ProtoReflect.Descriptor instead.
 func (*AccountPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AccountPut) GetThumbprint() string {
@@ -2430,7 +2490,7 @@ type IssuerPut struct {
 
 func (x *IssuerPut) Reset() {
 	*x = IssuerPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2502,7 @@ func (x *IssuerPut) String() string {
 func (*IssuerPut) ProtoMessage() {}
 
 func (x *IssuerPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2515,7 @@ func (x *IssuerPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerPut.ProtoReflect.Descriptor instead.
 func (*IssuerPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *IssuerPut) GetName() string {
@@ -2481,7 +2541,7 @@ type IssuerDeleted struct {
 
 func (x *IssuerDeleted) Reset() {
 	*x = IssuerDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2553,7 @@ func (x *IssuerDeleted) String() string {
 func (*IssuerDeleted) ProtoMessage() {}
 
 func (x *IssuerDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2566,7 @@ func (x *IssuerDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerDeleted.ProtoReflect.Descriptor instead.
 func (*IssuerDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IssuerDeleted) GetName() string {
@@ -2527,7 +2587,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2599,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2612,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CertificatePut) GetName() string {
@@ -2585,7 +2645,7 @@ type CertificateDeleted struct {
 
 func (x *CertificateDeleted) Reset() {
 	*x = CertificateDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2657,7 @@ func (x *CertificateDeleted) String() string {
 func (*CertificateDeleted) ProtoMessage() {}
 
 func (x *CertificateDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2670,7 @@ func (x *CertificateDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDeleted.ProtoReflect.Descriptor instead.
 func (*CertificateDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CertificateDeleted) GetName() string {
@@ -2631,7 +2691,7 @@ type CertificateFailed struct {
 
 func (x *CertificateFailed) Reset() {
 	*x = CertificateFailed{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2703,7 @@ func (x *CertificateFailed) String() string {
 func (*CertificateFailed) ProtoMessage() {}
 
 func (x *CertificateFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2716,7 @@ func (x *CertificateFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateFailed.ProtoReflect.Descriptor instead.
 func (*CertificateFailed) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CertificateFailed) GetName() string {
@@ -2686,7 +2746,7 @@ type SourcePut struct {
 
 func (x *SourcePut) Reset() {
 	*x = SourcePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2758,7 @@ func (x *SourcePut) String() string {
 func (*SourcePut) ProtoMessage() {}
 
 func (x *SourcePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2771,7 @@ func (x *SourcePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcePut.ProtoReflect.Descriptor instead.
 func (*SourcePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SourcePut) GetName() string {
@@ -2751,7 +2811,7 @@ type SourceDeleted struct {
 
 func (x *SourceDeleted) Reset() {
 	*x = SourceDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2823,7 @@ func (x *SourceDeleted) String() string {
 func (*SourceDeleted) ProtoMessage() {}
 
 func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2836,7 @@ func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceDeleted.ProtoReflect.Descriptor instead.
 func (*SourceDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SourceDeleted) GetName() string {
@@ -2795,7 +2855,7 @@ type SourceReleased struct {
 
 func (x *SourceReleased) Reset() {
 	*x = SourceReleased{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2867,7 @@ func (x *SourceReleased) String() string {
 func (*SourceReleased) ProtoMessage() {}
 
 func (x *SourceReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2880,7 @@ func (x *SourceReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReleased.ProtoReflect.Descriptor instead.
 func (*SourceReleased) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SourceReleased) GetName() string {
@@ -2840,7 +2900,7 @@ type EndpointsDiscovered struct {
 
 func (x *EndpointsDiscovered) Reset() {
 	*x = EndpointsDiscovered{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2852,7 +2912,7 @@ func (x *EndpointsDiscovered) String() string {
 func (*EndpointsDiscovered) ProtoMessage() {}
 
 func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2865,7 +2925,7 @@ func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsDiscovered.ProtoReflect.Descriptor instead.
 func (*EndpointsDiscovered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EndpointsDiscovered) GetSource() string {
@@ -2893,7 +2953,7 @@ type DiscoveredService struct {
 
 func (x *DiscoveredService) Reset() {
 	*x = DiscoveredService{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +2965,7 @@ func (x *DiscoveredService) String() string {
 func (*DiscoveredService) ProtoMessage() {}
 
 func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +2978,7 @@ func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredService.ProtoReflect.Descriptor instead.
 func (*DiscoveredService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DiscoveredService) GetService() string {
@@ -2949,7 +3009,7 @@ type SourceChanged struct {
 
 func (x *SourceChanged) Reset() {
 	*x = SourceChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3021,7 @@ func (x *SourceChanged) String() string {
 func (*SourceChanged) ProtoMessage() {}
 
 func (x *SourceChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3034,7 @@ func (x *SourceChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceChanged.ProtoReflect.Descriptor instead.
 func (*SourceChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SourceChanged) GetName() string {
@@ -3018,7 +3078,7 @@ type BindingPut struct {
 
 func (x *BindingPut) Reset() {
 	*x = BindingPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3090,7 @@ func (x *BindingPut) String() string {
 func (*BindingPut) ProtoMessage() {}
 
 func (x *BindingPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3103,7 @@ func (x *BindingPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingPut.ProtoReflect.Descriptor instead.
 func (*BindingPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BindingPut) GetName() string {
@@ -3090,7 +3150,7 @@ type BindingDeleted struct {
 
 func (x *BindingDeleted) Reset() {
 	*x = BindingDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3162,7 @@ func (x *BindingDeleted) String() string {
 func (*BindingDeleted) ProtoMessage() {}
 
 func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3175,7 @@ func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingDeleted.ProtoReflect.Descriptor instead.
 func (*BindingDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BindingDeleted) GetName() string {
@@ -3136,7 +3196,7 @@ type TokenPut struct {
 
 func (x *TokenPut) Reset() {
 	*x = TokenPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3208,7 @@ func (x *TokenPut) String() string {
 func (*TokenPut) ProtoMessage() {}
 
 func (x *TokenPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3221,7 @@ func (x *TokenPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenPut.ProtoReflect.Descriptor instead.
 func (*TokenPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TokenPut) GetName() string {
@@ -3199,7 +3259,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3211,7 +3271,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3224,7 +3284,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TokenRevoked) GetName() string {
@@ -3266,7 +3326,7 @@ type CertificateRevoked struct {
 
 func (x *CertificateRevoked) Reset() {
 	*x = CertificateRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +3338,7 @@ func (x *CertificateRevoked) String() string {
 func (*CertificateRevoked) ProtoMessage() {}
 
 func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +3351,7 @@ func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRevoked.ProtoReflect.Descriptor instead.
 func (*CertificateRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CertificateRevoked) GetFingerprint() string {
@@ -3333,7 +3393,7 @@ type RolloutMoved struct {
 
 func (x *RolloutMoved) Reset() {
 	*x = RolloutMoved{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3405,7 @@ func (x *RolloutMoved) String() string {
 func (*RolloutMoved) ProtoMessage() {}
 
 func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3418,7 @@ func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutMoved.ProtoReflect.Descriptor instead.
 func (*RolloutMoved) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RolloutMoved) GetFrom() uint64 {
@@ -3415,7 +3475,7 @@ var File_fsm_fsmpb_event_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\n" +
 	"\x15fsm/fsmpb/event.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\x87\x1f\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\xcb\x1f\n" +
 	"\x05Event\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -3445,7 +3505,8 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\n" +
 	"secret_put\x18# \x01(\v2\x15.ecp.fsm.v1.SecretPutH\x00R\tsecretPut\x12B\n" +
 	"\x0esecret_deleted\x18$ \x01(\v2\x19.ecp.fsm.v1.SecretDeletedH\x00R\rsecretDeleted\x12B\n" +
-	"\x0estate_restored\x18- \x01(\v2\x19.ecp.fsm.v1.StateRestoredH\x00R\rstateRestored\x126\n" +
+	"\x0estate_restored\x18- \x01(\v2\x19.ecp.fsm.v1.StateRestoredH\x00R\rstateRestored\x12B\n" +
+	"\x0estate_reverted\x18Z \x01(\v2\x19.ecp.fsm.v1.StateRevertedH\x00R\rstateReverted\x126\n" +
 	"\n" +
 	"budget_set\x18. \x01(\v2\x15.ecp.fsm.v1.BudgetSetH\x00R\tbudgetSet\x129\n" +
 	"\vbinding_put\x18/ \x01(\v2\x16.ecp.fsm.v1.BindingPutH\x00R\n" +
@@ -3568,7 +3629,9 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\n" +
 	"from_index\x18\x03 \x01(\x04R\tfromIndex\x12\x19\n" +
 	"\bfrom_seq\x18\x04 \x01(\x04R\afromSeq\x12\x16\n" +
-	"\x06sha256\x18\x05 \x01(\tR\x06sha256\"D\n" +
+	"\x06sha256\x18\x05 \x01(\tR\x06sha256\"A\n" +
+	"\rStateReverted\x120\n" +
+	"\bidentity\x18\x01 \x01(\v2\x14.ecp.fsm.v1.IdentityR\bidentity\"D\n" +
 	"\vReadOnlySet\x12\x1b\n" +
 	"\tread_only\x18\x01 \x01(\bR\breadOnly\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"#\n" +
@@ -3669,7 +3732,7 @@ func file_fsm_fsmpb_event_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_event_proto_rawDescData
 }
 
-var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_fsm_fsmpb_event_proto_goTypes = []any{
 	(*Event)(nil),               // 0: ecp.fsm.v1.Event
 	(*ClusterInitialized)(nil),  // 1: ecp.fsm.v1.ClusterInitialized
@@ -3691,59 +3754,60 @@ var file_fsm_fsmpb_event_proto_goTypes = []any{
 	(*ProxyCollapsed)(nil),      // 17: ecp.fsm.v1.ProxyCollapsed
 	(*ArchiveConfigured)(nil),   // 18: ecp.fsm.v1.ArchiveConfigured
 	(*StateRestored)(nil),       // 19: ecp.fsm.v1.StateRestored
-	(*ReadOnlySet)(nil),         // 20: ecp.fsm.v1.ReadOnlySet
-	(*LevelRaised)(nil),         // 21: ecp.fsm.v1.LevelRaised
-	(*MemberChanged)(nil),       // 22: ecp.fsm.v1.MemberChanged
-	(*LeaderElected)(nil),       // 23: ecp.fsm.v1.LeaderElected
-	(*BudgetSet)(nil),           // 24: ecp.fsm.v1.BudgetSet
-	(*AccountPut)(nil),          // 25: ecp.fsm.v1.AccountPut
-	(*IssuerPut)(nil),           // 26: ecp.fsm.v1.IssuerPut
-	(*IssuerDeleted)(nil),       // 27: ecp.fsm.v1.IssuerDeleted
-	(*CertificatePut)(nil),      // 28: ecp.fsm.v1.CertificatePut
-	(*CertificateDeleted)(nil),  // 29: ecp.fsm.v1.CertificateDeleted
-	(*CertificateFailed)(nil),   // 30: ecp.fsm.v1.CertificateFailed
-	(*SourcePut)(nil),           // 31: ecp.fsm.v1.SourcePut
-	(*SourceDeleted)(nil),       // 32: ecp.fsm.v1.SourceDeleted
-	(*SourceReleased)(nil),      // 33: ecp.fsm.v1.SourceReleased
-	(*EndpointsDiscovered)(nil), // 34: ecp.fsm.v1.EndpointsDiscovered
-	(*DiscoveredService)(nil),   // 35: ecp.fsm.v1.DiscoveredService
-	(*SourceChanged)(nil),       // 36: ecp.fsm.v1.SourceChanged
-	(*BindingPut)(nil),          // 37: ecp.fsm.v1.BindingPut
-	(*BindingDeleted)(nil),      // 38: ecp.fsm.v1.BindingDeleted
-	(*TokenPut)(nil),            // 39: ecp.fsm.v1.TokenPut
-	(*TokenRevoked)(nil),        // 40: ecp.fsm.v1.TokenRevoked
-	(*CertificateRevoked)(nil),  // 41: ecp.fsm.v1.CertificateRevoked
-	(*RolloutMoved)(nil),        // 42: ecp.fsm.v1.RolloutMoved
-	nil,                         // 43: ecp.fsm.v1.TenantPut.LabelsEntry
-	nil,                         // 44: ecp.fsm.v1.FleetPut.LabelsEntry
-	nil,                         // 45: ecp.fsm.v1.ProxyConnected.LabelsEntry
-	(*Origin)(nil),              // 46: ecp.fsm.v1.Origin
-	(*JoinTokenPut)(nil),        // 47: ecp.fsm.v1.JoinTokenPut
-	(*JoinTokenRevoked)(nil),    // 48: ecp.fsm.v1.JoinTokenRevoked
-	(*AgentJoined)(nil),         // 49: ecp.fsm.v1.AgentJoined
-	(*AgentRemoved)(nil),        // 50: ecp.fsm.v1.AgentRemoved
-	(*AgentDrained)(nil),        // 51: ecp.fsm.v1.AgentDrained
-	(*ProxyCrashed)(nil),        // 52: ecp.fsm.v1.ProxyCrashed
-	(*InvitationRedeemed)(nil),  // 53: ecp.fsm.v1.InvitationRedeemed
-	(*UpgradeMoved)(nil),        // 54: ecp.fsm.v1.UpgradeMoved
-	(*Convergence)(nil),         // 55: ecp.fsm.v1.Convergence
-	(*Resource)(nil),            // 56: ecp.fsm.v1.Resource
-	(*Identity)(nil),            // 57: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),       // 58: ecp.fsm.v1.FleetSettings
-	(*Change)(nil),              // 59: ecp.fsm.v1.Change
-	(*SecretInfo)(nil),          // 60: ecp.fsm.v1.SecretInfo
-	(*Stream)(nil),              // 61: ecp.fsm.v1.Stream
-	(*Locality)(nil),            // 62: ecp.fsm.v1.Locality
-	(*Rejection)(nil),           // 63: ecp.fsm.v1.Rejection
-	(*ArchiveSettings)(nil),     // 64: ecp.fsm.v1.ArchiveSettings
-	(Member_Role)(0),            // 65: ecp.fsm.v1.Member.Role
-	(SourceStatus_State)(0),     // 66: ecp.fsm.v1.SourceStatus.State
-	(*SourceServiceStatus)(nil), // 67: ecp.fsm.v1.SourceServiceStatus
-	(*Grant)(nil),               // 68: ecp.fsm.v1.Grant
-	(Rollout_State)(0),          // 69: ecp.fsm.v1.Rollout.State
+	(*StateReverted)(nil),       // 20: ecp.fsm.v1.StateReverted
+	(*ReadOnlySet)(nil),         // 21: ecp.fsm.v1.ReadOnlySet
+	(*LevelRaised)(nil),         // 22: ecp.fsm.v1.LevelRaised
+	(*MemberChanged)(nil),       // 23: ecp.fsm.v1.MemberChanged
+	(*LeaderElected)(nil),       // 24: ecp.fsm.v1.LeaderElected
+	(*BudgetSet)(nil),           // 25: ecp.fsm.v1.BudgetSet
+	(*AccountPut)(nil),          // 26: ecp.fsm.v1.AccountPut
+	(*IssuerPut)(nil),           // 27: ecp.fsm.v1.IssuerPut
+	(*IssuerDeleted)(nil),       // 28: ecp.fsm.v1.IssuerDeleted
+	(*CertificatePut)(nil),      // 29: ecp.fsm.v1.CertificatePut
+	(*CertificateDeleted)(nil),  // 30: ecp.fsm.v1.CertificateDeleted
+	(*CertificateFailed)(nil),   // 31: ecp.fsm.v1.CertificateFailed
+	(*SourcePut)(nil),           // 32: ecp.fsm.v1.SourcePut
+	(*SourceDeleted)(nil),       // 33: ecp.fsm.v1.SourceDeleted
+	(*SourceReleased)(nil),      // 34: ecp.fsm.v1.SourceReleased
+	(*EndpointsDiscovered)(nil), // 35: ecp.fsm.v1.EndpointsDiscovered
+	(*DiscoveredService)(nil),   // 36: ecp.fsm.v1.DiscoveredService
+	(*SourceChanged)(nil),       // 37: ecp.fsm.v1.SourceChanged
+	(*BindingPut)(nil),          // 38: ecp.fsm.v1.BindingPut
+	(*BindingDeleted)(nil),      // 39: ecp.fsm.v1.BindingDeleted
+	(*TokenPut)(nil),            // 40: ecp.fsm.v1.TokenPut
+	(*TokenRevoked)(nil),        // 41: ecp.fsm.v1.TokenRevoked
+	(*CertificateRevoked)(nil),  // 42: ecp.fsm.v1.CertificateRevoked
+	(*RolloutMoved)(nil),        // 43: ecp.fsm.v1.RolloutMoved
+	nil,                         // 44: ecp.fsm.v1.TenantPut.LabelsEntry
+	nil,                         // 45: ecp.fsm.v1.FleetPut.LabelsEntry
+	nil,                         // 46: ecp.fsm.v1.ProxyConnected.LabelsEntry
+	(*Origin)(nil),              // 47: ecp.fsm.v1.Origin
+	(*JoinTokenPut)(nil),        // 48: ecp.fsm.v1.JoinTokenPut
+	(*JoinTokenRevoked)(nil),    // 49: ecp.fsm.v1.JoinTokenRevoked
+	(*AgentJoined)(nil),         // 50: ecp.fsm.v1.AgentJoined
+	(*AgentRemoved)(nil),        // 51: ecp.fsm.v1.AgentRemoved
+	(*AgentDrained)(nil),        // 52: ecp.fsm.v1.AgentDrained
+	(*ProxyCrashed)(nil),        // 53: ecp.fsm.v1.ProxyCrashed
+	(*InvitationRedeemed)(nil),  // 54: ecp.fsm.v1.InvitationRedeemed
+	(*UpgradeMoved)(nil),        // 55: ecp.fsm.v1.UpgradeMoved
+	(*Convergence)(nil),         // 56: ecp.fsm.v1.Convergence
+	(*Resource)(nil),            // 57: ecp.fsm.v1.Resource
+	(*Identity)(nil),            // 58: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),       // 59: ecp.fsm.v1.FleetSettings
+	(*Change)(nil),              // 60: ecp.fsm.v1.Change
+	(*SecretInfo)(nil),          // 61: ecp.fsm.v1.SecretInfo
+	(*Stream)(nil),              // 62: ecp.fsm.v1.Stream
+	(*Locality)(nil),            // 63: ecp.fsm.v1.Locality
+	(*Rejection)(nil),           // 64: ecp.fsm.v1.Rejection
+	(*ArchiveSettings)(nil),     // 65: ecp.fsm.v1.ArchiveSettings
+	(Member_Role)(0),            // 66: ecp.fsm.v1.Member.Role
+	(SourceStatus_State)(0),     // 67: ecp.fsm.v1.SourceStatus.State
+	(*SourceServiceStatus)(nil), // 68: ecp.fsm.v1.SourceServiceStatus
+	(*Grant)(nil),               // 69: ecp.fsm.v1.Grant
+	(Rollout_State)(0),          // 70: ecp.fsm.v1.Rollout.State
 }
 var file_fsm_fsmpb_event_proto_depIdxs = []int32{
-	46, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
+	47, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
 	1,  // 1: ecp.fsm.v1.Event.cluster_initialized:type_name -> ecp.fsm.v1.ClusterInitialized
 	2,  // 2: ecp.fsm.v1.Event.tenant_put:type_name -> ecp.fsm.v1.TenantPut
 	3,  // 3: ecp.fsm.v1.Event.tenant_deleted:type_name -> ecp.fsm.v1.TenantDeleted
@@ -3762,70 +3826,72 @@ var file_fsm_fsmpb_event_proto_depIdxs = []int32{
 	10, // 16: ecp.fsm.v1.Event.secret_put:type_name -> ecp.fsm.v1.SecretPut
 	11, // 17: ecp.fsm.v1.Event.secret_deleted:type_name -> ecp.fsm.v1.SecretDeleted
 	19, // 18: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
-	24, // 19: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
-	37, // 20: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
-	38, // 21: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
-	39, // 22: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
-	40, // 23: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
-	41, // 24: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
-	42, // 25: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
-	25, // 26: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
-	26, // 27: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
-	27, // 28: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
-	28, // 29: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
-	29, // 30: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
-	30, // 31: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
-	31, // 32: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
-	32, // 33: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
-	33, // 34: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
-	34, // 35: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
-	36, // 36: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
-	47, // 37: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
-	48, // 38: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
-	49, // 39: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
-	50, // 40: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
-	51, // 41: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
-	52, // 42: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
-	53, // 43: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
-	54, // 44: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
-	9,  // 45: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
-	20, // 46: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
-	21, // 47: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
-	22, // 48: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
-	22, // 49: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
-	22, // 50: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
-	22, // 51: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
-	22, // 52: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
-	23, // 53: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
-	55, // 54: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
-	56, // 55: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
-	57, // 56: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
-	43, // 57: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
-	44, // 58: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
-	58, // 59: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
-	59, // 60: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
-	60, // 61: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
-	61, // 62: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
-	62, // 63: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
-	45, // 64: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
-	61, // 65: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
-	63, // 66: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
-	63, // 67: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
-	64, // 68: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	57, // 69: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
-	57, // 70: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
-	65, // 71: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
-	35, // 72: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
-	66, // 73: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	67, // 74: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	68, // 75: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
-	68, // 76: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
-	69, // 77: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	20, // 19: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
+	25, // 20: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
+	38, // 21: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
+	39, // 22: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
+	40, // 23: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
+	41, // 24: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
+	42, // 25: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
+	43, // 26: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
+	26, // 27: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
+	27, // 28: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
+	28, // 29: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
+	29, // 30: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
+	30, // 31: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
+	31, // 32: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
+	32, // 33: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
+	33, // 34: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
+	34, // 35: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
+	35, // 36: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
+	37, // 37: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
+	48, // 38: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
+	49, // 39: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
+	50, // 40: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
+	51, // 41: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
+	52, // 42: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
+	53, // 43: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
+	54, // 44: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
+	55, // 45: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
+	9,  // 46: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
+	21, // 47: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
+	22, // 48: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
+	23, // 49: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
+	23, // 50: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
+	23, // 51: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
+	23, // 52: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
+	23, // 53: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
+	24, // 54: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
+	56, // 55: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
+	57, // 56: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
+	58, // 57: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
+	44, // 58: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
+	45, // 59: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
+	59, // 60: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
+	60, // 61: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
+	61, // 62: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
+	62, // 63: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
+	63, // 64: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
+	46, // 65: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
+	62, // 66: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
+	64, // 67: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
+	64, // 68: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
+	65, // 69: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	58, // 70: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
+	58, // 71: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
+	58, // 72: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
+	66, // 73: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
+	36, // 74: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
+	67, // 75: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	68, // 76: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	69, // 77: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
+	69, // 78: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
+	70, // 79: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_event_proto_init() }
@@ -3855,6 +3921,7 @@ func file_fsm_fsmpb_event_proto_init() {
 		(*Event_SecretPut)(nil),
 		(*Event_SecretDeleted)(nil),
 		(*Event_StateRestored)(nil),
+		(*Event_StateReverted)(nil),
 		(*Event_BudgetSet)(nil),
 		(*Event_BindingPut)(nil),
 		(*Event_BindingDeleted)(nil),
@@ -3898,7 +3965,7 @@ func file_fsm_fsmpb_event_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_event_proto_rawDesc), len(file_fsm_fsmpb_event_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

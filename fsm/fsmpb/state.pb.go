@@ -678,7 +678,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52, 0}
 }
 
 // Refuse configuration writes (block) or leave an explicit gap when the
@@ -726,7 +726,7 @@ func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveSettings_Overflow.Descriptor instead.
 func (ArchiveSettings_Overflow) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54, 0}
 }
 
 // Tenant owns everything below it; nothing crosses tenants.
@@ -5573,8 +5573,10 @@ type Identity struct {
 	ParentClusterId string                 `protobuf:"bytes,3,opt,name=parent_cluster_id,json=parentClusterId,proto3" json:"parent_cluster_id,omitempty"`
 	ParentEpoch     string                 `protobuf:"bytes,4,opt,name=parent_epoch,json=parentEpoch,proto3" json:"parent_epoch,omitempty"`
 	ParentSeq       uint64                 `protobuf:"varint,5,opt,name=parent_seq,json=parentSeq,proto3" json:"parent_seq,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Absent unless RecordRevert started the epoch.
+	Revert        *Revert `protobuf:"bytes,10,opt,name=revert,proto3" json:"revert,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Identity) Reset() {
@@ -5642,6 +5644,68 @@ func (x *Identity) GetParentSeq() uint64 {
 	return 0
 }
 
+func (x *Identity) GetRevert() *Revert {
+	if x != nil {
+		return x.Revert
+	}
+	return nil
+}
+
+// Revert describes a revert of the nodes' data to an earlier copy.
+type Revert struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Log time of the detection.
+	At int64 `protobuf:"varint,1,opt,name=at,proto3" json:"at,omitempty"`
+	// The number of archived events of the parent epoch that the state no longer has.
+	LostEvents    uint64 `protobuf:"varint,2,opt,name=lost_events,json=lostEvents,proto3" json:"lost_events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revert) Reset() {
+	*x = Revert{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revert) ProtoMessage() {}
+
+func (x *Revert) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revert.ProtoReflect.Descriptor instead.
+func (*Revert) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *Revert) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *Revert) GetLostEvents() uint64 {
+	if x != nil {
+		return x.LostEvents
+	}
+	return 0
+}
+
 // Membership has the members and the leader of the control plane cluster, as the
 // leaders have recorded them.
 type Membership struct {
@@ -5657,7 +5721,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5669,7 +5733,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5682,7 +5746,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Membership) GetLeader() string {
@@ -5721,7 +5785,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5733,7 +5797,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5746,7 +5810,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Member) GetNode() string {
@@ -5792,7 +5856,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5804,7 +5868,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5817,7 +5881,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReadOnly) GetIndex() uint64 {
@@ -5861,7 +5925,7 @@ type ArchiveSettings struct {
 
 func (x *ArchiveSettings) Reset() {
 	*x = ArchiveSettings{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5873,7 +5937,7 @@ func (x *ArchiveSettings) String() string {
 func (*ArchiveSettings) ProtoMessage() {}
 
 func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5886,7 +5950,7 @@ func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSettings.ProtoReflect.Descriptor instead.
 func (*ArchiveSettings) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ArchiveSettings) GetEnabled() bool {
@@ -5933,7 +5997,7 @@ type Remembered struct {
 
 func (x *Remembered) Reset() {
 	*x = Remembered{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5945,7 +6009,7 @@ func (x *Remembered) String() string {
 func (*Remembered) ProtoMessage() {}
 
 func (x *Remembered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5958,7 +6022,7 @@ func (x *Remembered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remembered.ProtoReflect.Descriptor instead.
 func (*Remembered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Remembered) GetTenant() string {
@@ -6034,7 +6098,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6046,7 +6110,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6059,7 +6123,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Result) GetIndex() uint64 {
@@ -6184,7 +6248,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6196,7 +6260,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6209,7 +6273,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FieldError) GetPath() string {
@@ -6258,7 +6322,7 @@ type Convergence struct {
 
 func (x *Convergence) Reset() {
 	*x = Convergence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6334,7 @@ func (x *Convergence) String() string {
 func (*Convergence) ProtoMessage() {}
 
 func (x *Convergence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6347,7 @@ func (x *Convergence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convergence.ProtoReflect.Descriptor instead.
 func (*Convergence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Convergence) GetTenant() string {
@@ -6387,7 +6451,7 @@ type Reached struct {
 
 func (x *Reached) Reset() {
 	*x = Reached{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +6463,7 @@ func (x *Reached) String() string {
 func (*Reached) ProtoMessage() {}
 
 func (x *Reached) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +6476,7 @@ func (x *Reached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reached.ProtoReflect.Descriptor instead.
 func (*Reached) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Reached) GetWithinMs() uint32 {
@@ -6439,7 +6503,7 @@ type SlowProxy struct {
 
 func (x *SlowProxy) Reset() {
 	*x = SlowProxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6451,7 +6515,7 @@ func (x *SlowProxy) String() string {
 func (*SlowProxy) ProtoMessage() {}
 
 func (x *SlowProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6464,7 +6528,7 @@ func (x *SlowProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowProxy.ProtoReflect.Descriptor instead.
 func (*SlowProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SlowProxy) GetProxy() string {
@@ -6494,7 +6558,7 @@ type SiteCheck_Finding struct {
 
 func (x *SiteCheck_Finding) Reset() {
 	*x = SiteCheck_Finding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6506,7 +6570,7 @@ func (x *SiteCheck_Finding) String() string {
 func (*SiteCheck_Finding) ProtoMessage() {}
 
 func (x *SiteCheck_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +7152,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\tNodeStart\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\x04R\x05batch\"\xad\x01\n" +
+	"\x05batch\x18\x03 \x01(\x04R\x05batch\"\xd9\x01\n" +
 	"\bIdentity\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -7096,7 +7160,13 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x11parent_cluster_id\x18\x03 \x01(\tR\x0fparentClusterId\x12!\n" +
 	"\fparent_epoch\x18\x04 \x01(\tR\vparentEpoch\x12\x1d\n" +
 	"\n" +
-	"parent_seq\x18\x05 \x01(\x04R\tparentSeq\"f\n" +
+	"parent_seq\x18\x05 \x01(\x04R\tparentSeq\x12*\n" +
+	"\x06revert\x18\n" +
+	" \x01(\v2\x12.ecp.fsm.v1.RevertR\x06revert\"9\n" +
+	"\x06Revert\x12\x0e\n" +
+	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x1f\n" +
+	"\vlost_events\x18\x02 \x01(\x04R\n" +
+	"lostEvents\"f\n" +
 	"\n" +
 	"Membership\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
@@ -7190,7 +7260,7 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
-var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(Rollout_State)(0),             // 0: ecp.fsm.v1.Rollout.State
 	(Rollout_Cause)(0),             // 1: ecp.fsm.v1.Rollout.Cause
@@ -7255,25 +7325,26 @@ var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(*Origin)(nil),                 // 60: ecp.fsm.v1.Origin
 	(*NodeStart)(nil),              // 61: ecp.fsm.v1.NodeStart
 	(*Identity)(nil),               // 62: ecp.fsm.v1.Identity
-	(*Membership)(nil),             // 63: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 64: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 65: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 66: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 67: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 68: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 69: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 70: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 71: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 72: ecp.fsm.v1.SlowProxy
-	nil,                            // 73: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 74: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 75: ecp.fsm.v1.SiteCheck.Finding
-	nil,                            // 76: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 77: ecp.fsm.v1.Agent
+	(*Revert)(nil),                 // 63: ecp.fsm.v1.Revert
+	(*Membership)(nil),             // 64: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 65: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 66: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 67: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 68: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 69: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 70: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 71: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 72: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 73: ecp.fsm.v1.SlowProxy
+	nil,                            // 74: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 75: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 76: ecp.fsm.v1.SiteCheck.Finding
+	nil,                            // 77: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 78: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	73, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	74, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	74, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	75, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
 	16, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
 	15, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
 	17, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
@@ -7288,7 +7359,7 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	20, // 13: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
 	2,  // 14: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
 	3,  // 15: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	75, // 16: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	76, // 16: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
 	22, // 17: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
 	18, // 18: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
 	24, // 19: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
@@ -7316,7 +7387,7 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	49, // 41: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
 	53, // 42: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
 	52, // 43: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	76, // 44: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	77, // 44: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
 	55, // 45: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
 	54, // 46: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
 	49, // 47: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
@@ -7325,23 +7396,24 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	10, // 50: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
 	56, // 51: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
 	56, // 52: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	64, // 53: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	11, // 54: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	12, // 55: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	68, // 56: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	69, // 57: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	69, // 58: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	29, // 59: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	68, // 60: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	77, // 61: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	71, // 62: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	72, // 63: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	3,  // 64: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	65, // [65:65] is the sub-list for method output_type
-	65, // [65:65] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	63, // 53: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
+	65, // 54: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	11, // 55: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	12, // 56: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	69, // 57: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	70, // 58: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	70, // 59: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	29, // 60: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	69, // 61: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	78, // 62: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	72, // 63: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	73, // 64: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	3,  // 65: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	66, // [66:66] is the sub-list for method output_type
+	66, // [66:66] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7357,7 +7429,7 @@ func file_fsm_fsmpb_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
 			NumEnums:      13,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
