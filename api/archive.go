@@ -134,6 +134,8 @@ func alarms(a *wire.Archive, now time.Time) (out []string) {
 	alarm := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	if a.State == wire.ArchiveDown {
 		alarm("events are not being archived: %s", a.Reason)
+	} else if a.Reason != "" {
+		alarm("changes may have been lost: %s", a.Reason)
 	}
 	if o := a.Outbox; o.MaxBytes > 0 && o.Bytes > o.MaxBytes/2 {
 		alarm("the outbox is more than half full: %d of %d bytes", o.Bytes, o.MaxBytes)

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/divergence"
 )
 
 // inTx runs f in a transaction and commits it unless f fails.
@@ -30,6 +31,9 @@ func (s *session) claim(ctx context.Context, st *fsm.State) error {
 		}
 		err = s.tryClaim(ctx, st)
 	}
+	if ahead, ok := errors.AsType[*aheadError](err); ok {
+		return s.resolve(ctx, ahead.cursor)
+	}
 	if err != nil {
 		return fmt.Errorf("claim the archive cursor: %w", err)
 	}
@@ -40,15 +44,14 @@ func (s *session) claim(ctx context.Context, st *fsm.State) error {
 // endCursorHolder ends the writer that locks the cursor, unless a later leader has
 // claimed it.
 func (s *session) endCursorHolder(ctx context.Context) error {
-	var term int64
-	err := s.conn.QueryRow(ctx, `SELECT term FROM archive_cursor WHERE cluster = $1 AND epoch = $2`, s.clusterID, s.epoch).Scan(&term)
+	cursor, err := s.cursorOf(ctx, s.conn)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil // the row is being made
 	case err != nil:
 		return fmt.Errorf("read the Raft term of the archive cursor: %w", err)
-	case term > int64(s.term):
-		return s.superseded(term)
+	case cursor.Term > s.term:
+		return s.resolve(ctx, cursor)
 	}
 	return s.endHolder(ctx, "archive_cursor")
 }
@@ -64,13 +67,11 @@ func (s *session) tryClaim(ctx context.Context, st *fsm.State) error {
 		if err != nil {
 			return err
 		}
-		var term int64
-		s.cursor, term, err = s.lockCursor(ctx, tx)
-		if err != nil {
+		if s.cursor, _, err = s.lockCursor(ctx, tx); err != nil {
 			return err
 		}
-		if term > int64(s.term) {
-			return s.superseded(term)
+		if err := s.refuseIfAhead(ctx, tx, st); err != nil {
+			return err
 		}
 		if made {
 			if err := s.repeatRights(ctx, tx, st); err != nil {
@@ -115,9 +116,8 @@ func (s *session) makeEpoch(ctx context.Context, tx pgx.Tx, st *fsm.State) (bool
 }
 
 // branch returns the sequence after which an epoch's own events begin: 0 for a first
-// epoch; otherwise where it left its parent, or where the parent's stored events end if
-// that is earlier. Readers use the parent's rows only up to there. So a parent that lives on,
-// or that is archived late, adds nothing to this history.
+// epoch; otherwise see divergence.Branch. Readers use the parent's rows only up to there. So a
+// parent that lives on, or that is archived late, adds nothing to this history.
 func (s *session) branch(ctx context.Context, tx pgx.Tx, st *fsm.State) (uint64, error) {
 	id := st.Identity()
 	if id.GetParentEpoch() == "" {
@@ -127,15 +127,16 @@ func (s *session) branch(ctx context.Context, tx pgx.Tx, st *fsm.State) (uint64,
 	if parent.clusterID == "" {
 		parent.clusterID = s.clusterID
 	}
-	var seq int64
-	err := tx.QueryRow(ctx, "SELECT seq FROM archive_cursor WHERE cluster = $1 AND epoch = $2",
-		parent.clusterID, parent.epoch).Scan(&seq)
+	cursor, err := parent.cursorOf(ctx, tx)
 	if errors.Is(err, pgx.ErrNoRows) {
 		// The parent has another archive, or none. Its only events here are those
 		// that the state still holds.
 		return min(id.GetParentSeq(), st.FirstSeq()-1), nil
 	}
-	return min(id.GetParentSeq(), uint64(seq)), err
+	if err != nil {
+		return 0, err
+	}
+	return divergence.Branch(ctx, st, cursor, parent.marks(tx))
 }
 
 // check reads the cursor from time to time, also to notice that the database has gone. A
@@ -157,6 +158,10 @@ func (s *session) reread(ctx context.Context) error {
 		}
 		if term != int64(s.term) {
 			return s.superseded(term)
+		}
+		if seq > s.cursor {
+			// The next claim compares the events that this session has not written.
+			return fmt.Errorf("it has moved from event %d to event %d without this writer", s.cursor, seq)
 		}
 		if seq != s.cursor {
 			s.log.Warn("archive: the cursor changed in the database; resuming from its new position", "was", s.cursor, "is", seq)

@@ -33,6 +33,8 @@ type log struct {
 	observers []*archive.Archive
 	refuse    func(*fsmpb.Command) error
 	batch     uint64
+	// term is the highest one in which a node has been started as the leader.
+	term uint64
 }
 
 func newLog(t testing.TB, cluster, epoch string) *log { return newLogAt(t, cluster, epoch, time.Now()) }
@@ -157,6 +159,17 @@ type node struct {
 	term   uint64
 }
 
+// Propose fails once a later term has a leader, even if this node does not know it yet.
+func (n *node) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+	n.log.mu.Lock()
+	latest := n.log.term
+	n.log.mu.Unlock()
+	if n.Term() < latest {
+		return nil, fsm.Refusal(fsm.CodeNoLeader, "a quorum is in term %d", latest)
+	}
+	return n.log.Propose(ctx, c)
+}
+
 func (n *node) IsLeader() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -204,6 +217,7 @@ func (l *log) start(url string, term uint64, options ...option) *writer {
 	}
 	l.mu.Lock()
 	l.observers = append(l.observers, a)
+	l.term = max(l.term, term)
 	l.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -31,6 +31,13 @@
 // loses both, and the writer resumes from the earlier position. Events that the outbox has dropped
 // by then are recorded as a row in archive_gaps.
 //
+// # Reverted disks
+//
+// If the nodes' data is reverted to an earlier copy, the cluster reuses sequence numbers and terms
+// that Postgres already has. So a leader compares the stored events with its own before it claims
+// the cursor, and starts a new epoch if the database is ahead of the state (revert.go). The new
+// timeline branches off after the last shared event. The lost events stay in the old timeline.
+//
 // # Database outages
 //
 // While Postgres is down, events accumulate in the outbox and writes continue. When the outbox is

@@ -73,7 +73,7 @@ func (a *Archive) NumberAt(ctx context.Context, tenant string, index uint64) (nu
 func (a *Archive) withSpans(ctx context.Context, read func(context.Context, *reader, []span) error) error {
 	return a.onPool(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
 		r := &reader{pool: pool, st: a.cluster.State()}
-		spans, _, err := r.lineage(ctx, timeline{r.st.Identity().GetClusterId(), r.st.Identity().GetEpoch()})
+		spans, _, err := r.lineage(ctx)
 		if err != nil {
 			return err
 		}

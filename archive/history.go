@@ -122,7 +122,7 @@ func (r *reader) page(ctx context.Context) ([]event, string, error) {
 	if epoch == "" {
 		epoch = here.epoch
 	}
-	spans, stored, err := r.lineage(ctx, here)
+	spans, stored, err := r.lineage(ctx)
 	if err != nil {
 		return nil, "", err
 	}
@@ -173,8 +173,8 @@ FROM l JOIN archive_cursor c USING (cluster, epoch) ORDER BY l.depth`
 
 // lineage returns the spans of the present history, newest first, and how far
 // the present epoch is stored.
-func (r *reader) lineage(ctx context.Context, here timeline) (spans []span, stored uint64, err error) {
-	spans, err = readLineage(ctx, r.pool, here, math.MaxInt64)
+func (r *reader) lineage(ctx context.Context) (spans []span, stored uint64, err error) {
+	spans, err = presentLineage(ctx, r.pool, r.st)
 	if len(spans) > 0 {
 		stored = spans[0].through
 	}

@@ -90,7 +90,7 @@ func (a *Archive) read(ctx context.Context, tenant string, f func(context.Contex
 		return pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: beginReading}, func(tx pgx.Tx) error {
 			r := &reading{tx: tx, st: a.cluster.State()}
 			var err error
-			r.spans, err = readLineage(ctx, tx, timeline{r.st.Identity().GetClusterId(), r.st.Identity().GetEpoch()}, maxSeq)
+			r.spans, err = presentLineage(ctx, tx, r.st)
 			if err != nil {
 				return err
 			}

@@ -81,7 +81,9 @@ const maxMigration = 15 * time.Minute
 // if the database cannot be reached.
 func (a *Archive) open(ctx context.Context) (*session, error) {
 	term, st := a.cluster.Term(), a.cluster.State()
-	if !a.cluster.IsLeader() || st.Identity().GetEpoch() == "" {
+	// Until a new leader has a term, its state may lack committed events.
+	established := a.cluster.IsLeader() && term != 0
+	if !established || st.Identity().GetEpoch() == "" {
 		return nil, nil
 	}
 	configuring, cancel := context.WithTimeout(ctx, a.cfg.Timeout)

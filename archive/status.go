@@ -20,6 +20,7 @@ func (a *Archive) Status() wire.ArchiveStatus {
 	out := wire.ArchiveStatus{
 		State: wire.ArchiveOK, LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), OutboxBytes: st.OutboxBytes(),
 	}
+	out.Reason = revertNotice(st, time.Now())
 	if a.Lag() > a.cfg.LagAfter {
 		out.State = wire.ArchiveLagging
 	}

@@ -21,7 +21,9 @@ type ArchiveStatus struct {
 	LastSeq     uint64 `json:"last_seq"`
 	ArchivedSeq uint64 `json:"archived_seq"`
 	OutboxBytes uint64 `json:"outbox_bytes"`
-	Reason      string `json:"reason,omitempty"`
+	// Reason says why the archive is down. In other states, it reports a recent revert of the
+	// nodes' data.
+	Reason string `json:"reason,omitempty"`
 }
 
 // Archive describes the archive in detail: the replicated state, the leader's writer, and

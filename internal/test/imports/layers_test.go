@@ -12,7 +12,7 @@ import (
 // only those after it.
 var layers = []string{
 	"test", "kubernetes", "agent", "requestlog", "traffic", "site", "gateway", "envoy", "keys",
-	"pki", "orphan", "restore", "atomicfile", "ssrf", "wait",
+	"pki", "orphan", "restore", "divergence", "atomicfile", "ssrf", "wait",
 }
 
 func TestLayers(t *testing.T) {

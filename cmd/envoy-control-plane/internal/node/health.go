@@ -41,7 +41,7 @@ func (s *server) parts() []wire.Part {
 	case s.archive != nil:
 		status := s.archive.Status()
 		part := wire.Part{Name: "archive", OK: true, Degraded: status.State != wire.ArchiveOK, Reason: status.Reason}
-		if part.Degraded && part.Reason == "" {
+		if status.State == wire.ArchiveLagging {
 			part.Reason = fmt.Sprintf("%d events are waiting to be archived, the oldest for %s", status.LastSeq-status.ArchivedSeq, s.archive.Lag().Round(time.Second))
 		}
 		if n := s.archive.Quarantined(); n > 0 && !part.Degraded {
