@@ -42,6 +42,15 @@ func (c *simChecks) broken(format string, args ...any) {
 	}
 }
 
+// forget discards the leaders and states seen so far: after a revert of all disks, terms and indexes
+// are used again.
+func (c *simChecks) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.leaders)
+	clear(c.hashes)
+}
+
 // sent checks that a term has one leader at most.
 func (c *simChecks) sent(m *simMessage) {
 	var term uint64
@@ -92,10 +101,10 @@ func (c *simChecks) same(node string, st *fsm.State) {
 // verdict returns the violations, and checks the history against the final state. That
 // takes real time, in which simulated time must stand still.
 func (s *simulation) verdict(drawing string) error {
-	ops := s.history.Take()
+	ops := s.reverts.surviving(s.history.Take())
 	errs := slices.Clone(s.checks.errs)
 	if s.final != nil {
-		errs = append(errs, history.Present(ops, writersOf(s.final)))
+		errs = append(errs, history.Present(ops, writersOf(s.final)), s.archiveVerdict(ops))
 	}
 	errs = append(errs, history.Check(ops, drawing))
 	return errors.Join(errs...)

@@ -33,6 +33,8 @@ type simClient struct {
 	// one of each fleet.
 	index     uint64
 	revisions map[string]uint64
+	// reverts is the number of reverts of all disks when the current operation began.
+	reverts int
 }
 
 func newSimClient(s *simulation, id int) *simClient {
@@ -63,6 +65,11 @@ func (c *simClient) pause(ctx context.Context, d time.Duration) bool {
 
 // operate does a random operation.
 func (c *simClient) operate(ctx context.Context) {
+	if reverts := c.sim.reverts.count(); reverts != c.reverts {
+		c.reverts = reverts
+		c.index = 0
+		clear(c.revisions)
+	}
 	service, fleet := simService(c.rand.IntN(simKeys)), simFleet(c.rand.IntN(simKeys))
 	switch n := c.rand.IntN(10); {
 	case n < 3:
@@ -255,7 +262,7 @@ func newestOf(st *fsm.State, o *history.Operation) {
 func (c *simClient) readBack(ctx context.Context, fleet string) {
 	o := c.sim.history.Begin(c.id, history.Last, fleet)
 	st := c.read(ctx, o, &c.index)
-	if st == nil {
+	if st == nil || c.reverts != c.sim.reverts.count() {
 		return
 	}
 	if newestOf(st, o); o.Index < c.index || o.Revision < c.revisions[fleet] {

@@ -21,6 +21,7 @@ func simFaults() []simFault {
 		{"crash of all", func(s *simulation, _ *simHost, _ uint64) func() { return s.down((*simHost).crash, s.hosts...) }},
 		{"restart", func(s *simulation, h *simHost, _ uint64) func() { return s.down((*simHost).leave, h) }},
 		{"wiped disk", func(s *simulation, h *simHost, _ uint64) func() { return s.down((*simHost).wipe, h) }},
+		{"reverted disk", revertDisks},
 		{"cut off", cutting(func(h string, rest []string) []simLink { return linksBetween([]string{h}, rest) })},
 		{"hears nothing", cutting(func(h string, rest []string) (links []simLink) {
 			for _, o := range rest {

@@ -38,6 +38,7 @@ type simNode struct {
 	done    chan error
 	dead    chan struct{} // closed when it crashes
 	applied atomic.Uint64
+	reverts int // of all disks, before this start
 }
 
 // crashed reports whether the process is gone, even if some of its goroutines still run.
@@ -53,6 +54,7 @@ func (x *simNode) crashed() bool {
 // start starts a node from its disk; h.busy is held.
 func (h *simHost) start() error {
 	x := &simNode{sim: h.sim, host: h, done: make(chan error, 1), dead: make(chan struct{})}
+	x.reverts = h.sim.reverts.count()
 	n, err := New(h.config(), Deps{
 		Log: slog.New(&simLog{trace: h.sim.trace, host: h.id}), Observers: []Observer{x},
 		partBytes: []int{0, 60}[h.sim.seed%2], // with odd seeds most writes come in parts

@@ -145,7 +145,7 @@ func (c *simCarrier) send(m *simMessage, answer chan<- simAnswer) {
 // crashes first.
 func (c *simCarrier) deliver(m *simMessage) (simAnswer, bool) {
 	x := c.x.sim.net.at(m.link.to)
-	if x == nil || x.carrier.Load() == nil {
+	if x == nil || x.carrier.Load() == nil || c.x.abandoned() {
 		return simAnswer{err: errSimRefused}, true
 	}
 	to := x.carrier.Load()

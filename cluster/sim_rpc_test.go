@@ -115,7 +115,7 @@ func (c *simRPC) carry(ctx context.Context, l simLink, target, method string, ar
 // serve calls the other node. It reports false if that crashes first.
 func (c *simRPC) serve(caller context.Context, l simLink, target, method string, args, got proto.Message) (error, bool) { //nolint:revive // the error is the answer
 	x := c.x.sim.net.at(l.to)
-	if x == nil {
+	if x == nil || c.x.abandoned() {
 		return status.Error(codes.Unavailable, errSimRefused.Error()), true
 	}
 	self := c.x.node.Welcome()

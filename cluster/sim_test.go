@@ -29,6 +29,7 @@ import (
 //     gone. RPCs are not repeated, because TCP does not do that either.
 //   - A disk writes all of a batch or nothing. After a crash, each write that was in progress is
 //     either there or not, whatever happened to the others.
+//   - Disks may be reverted to an earlier copy (revertDisks). The archive is in memory (simArchive).
 //   - Suspended processes, wrong clocks, backups and damage on disk are not simulated.
 //
 // simChecks and package history say what must hold. When the faults are over, all nodes must
@@ -45,10 +46,17 @@ type simulation struct {
 	// final is the state at the end, nil if it was not reached.
 	final *fsm.State
 	wiped atomic.Bool
+
+	archive *simArchive
+	// archived is the archive's history at the end.
+	archived []*fsmpb.Event
+	reverts  simReverts
 }
 
 func newSimulation(seed uint64, dir string, plan simPlan) *simulation {
 	s := &simulation{seed: seed, dir: dir, plan: plan, trace: newSimTrace(), checks: newSimChecks(), history: history.New()}
+	s.archive = &simArchive{epochs: map[string]*simEpoch{}}
+	s.reverts.busy = newChanMutex()
 	s.net = newSimNet(rand.New(rand.NewPCG(seed, 2)), s.trace)
 	for i := range plan.hosts {
 		h := &simHost{sim: s, id: fmt.Sprintf("n%d", i), busy: newChanMutex()}
@@ -102,6 +110,7 @@ func (s *simulation) run() {
 		s.checks.broken("found the cluster: %w", err)
 		return
 	}
+	defer s.runArchive()()
 	ctx, cancel := context.WithCancel(context.Background())
 	clients := make(chan struct{}, simClients)
 	for i := range simClients {
@@ -112,6 +121,9 @@ func (s *simulation) run() {
 	}
 	s.faults()
 	s.settle(cancel, clients)
+	if s.final != nil {
+		s.awaitArchive()
+	}
 }
 
 // faults begins and ends all faults of the plan.
