@@ -39,7 +39,7 @@ func (n *Node) onLeader(ctx context.Context, remote func(context.Context, cluste
 			return err
 		}
 		if time.Now().After(deadline) || !pause(ctx, 20*time.Millisecond) {
-			return errNoLeader
+			return n.noLeaderError()
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -188,14 +189,18 @@ func (n *Node) renewSnapshot(ctx context.Context) error {
 	return nil
 }
 
-// successorOf returns the fit voter that has applied most, "" for none.
+// successorOf returns the fit voter that has applied most, "" for none. It prefers the voters to
+// which most others can connect, because a blocked leader would hand over again.
 func successorOf(servers []raft.Server, infos map[string]*clusterpb.NodeInfo, fit func(*clusterpb.NodeInfo) bool) (successor string) {
 	for _, s := range servers {
 		info := infos[string(s.ID)]
 		if s.Suffrage != raft.Voter || info == nil || info.OutOfRaft || info.DiskFull || !fit(info) {
 			continue
 		}
-		if successor == "" || info.Applied > infos[successor].Applied {
+		better := cmp.Or(
+			cmp.Compare(len(blockedFor(successor, infos)), len(blockedFor(string(s.ID), infos))),
+			cmp.Compare(info.Applied, infos[successor].GetApplied())) > 0
+		if successor == "" || better {
 			successor = string(s.ID)
 		}
 	}

@@ -124,6 +124,8 @@ func (n *Node) info() *clusterpb.NodeInfo {
 		out.Term, out.Leader = rt.raft.CurrentTerm(), n.leaderServer()
 		out.Commit, out.Applied = rt.raft.CommitIndex(), rt.raft.AppliedIndex()
 		out.DiskFull, out.SnapshotUnreadable = rt.stores.Short(), rt.stores.Unreadable() != nil
+		out.Blocked = rt.reach.blocked()
+		out.Unreachable = rt.reach.unreachable() // second, so that it is at least as recent
 		out.OutOfRaft = n.failed.Load() != nil || rt.stores.Watch.Hanging() > n.cfg.StoreQuiet
 		if servers, term, ok := n.membership.committed(rt); ok && term == out.Term {
 			for _, s := range servers {
@@ -153,6 +155,7 @@ func (n *Node) Report(ctx context.Context) (*fsmpb.ClusterReport, error) {
 	byNode := map[string]*fsmpb.NodeReport{}
 	for _, s := range servers {
 		r := nodeReport(s, infos[string(s.ID)], n.leaderServer())
+		reportBlocked(r, string(s.ID), infos)
 		// If a node has several incarnations, the one that answers is reported.
 		if old := byNode[r.Id]; old == nil || (r.Healthy && !old.Healthy) || (r.Build != "" && old.Build == "") {
 			byNode[r.Id] = r

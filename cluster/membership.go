@@ -26,6 +26,8 @@ type membership struct {
 	changing chanMutex
 	// resigned keeps a stopping node from joining again.
 	resigned atomic.Bool
+	// blockedHandOver is the last attempt of handOverIfBlocked. Only run uses it.
+	blockedHandOver time.Time
 
 	// Results of the leader's most recent probes:
 
@@ -96,6 +98,7 @@ func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessT
 	infos := m.n.probeAll(ctx, rt, servers)
 	m.measureSkew(infos)
 	m.n.watchDiskSpace(ctx, rt, servers, infos)
+	m.handOverIfBlocked(ctx, servers, infos)
 	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
 	seen.excuseTransfers(rt.streams, infos)
 	m.markScaledDown(statuses, seen)

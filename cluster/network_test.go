@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // network connects sites. It can be split into groups. A site can be frozen: its
@@ -27,6 +28,7 @@ type network struct {
 
 	pausedUntil map[int]time.Time
 	unreachable map[[2]int]bool // from, to
+	firewalls   map[int]firewall
 
 	// shaping slows the links; nil: it does not. Set it before the first site starts.
 	shaping *shaping
@@ -38,6 +40,7 @@ func newNetwork() *network {
 		of: map[int]int{}, group: map[int]int{}, conns: map[net.Conn][2]int{},
 		frozen: map[int]bool{}, dialed: map[int][]*frozenConn{},
 		pausedUntil: map[int]time.Time{}, unreachable: map[[2]int]bool{}, callers: map[string]int{},
+		firewalls: map[int]firewall{},
 	}
 }
 
@@ -53,6 +56,47 @@ func (w *network) drop(a, b int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unreachable[[2]int{a, b}], w.unreachable[[2]int{b, a}] = true, true
+}
+
+// firewall filters the packets to a site's Raft port. The connections that the site opens still work.
+type firewall struct {
+	reject       bool // instead of dropping packets
+	keepExisting bool // it filters only new connections
+	proxy        bool // a proxy accepts each new connection, and then closes it
+}
+
+// block puts a site behind a firewall, until unblock.
+func (w *network) block(site int, f firewall) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.firewalls[site] = f
+	if f.reject && !f.keepExisting {
+		w.closeTo(site)
+	}
+}
+
+func (w *network) unblock(site int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.drops(site) {
+		w.closeTo(site) // the connections have lost bytes, which this network does not retransmit
+	}
+	delete(w.firewalls, site)
+}
+
+// drops reports whether a firewall drops the packets of existing connections; w.mu is held.
+func (w *network) drops(site int) bool {
+	f, blocked := w.firewalls[site]
+	return blocked && !f.keepExisting
+}
+
+// closeTo closes the connections that a site has accepted; w.mu is held.
+func (w *network) closeTo(site int) {
+	for conn, ends := range w.conns {
+		if ends[1] == site {
+			conn.Close()
+		}
+	}
 }
 
 // freeze stops a site as SIGSTOP stops a process.
@@ -90,6 +134,9 @@ func (c *frozenConn) Write(b []byte) (int, error) {
 		c.rpc = proto.Unmarshal(b[2:], &hello) == nil && hello.GetKind() == clusterpb.Hello_RPC
 	}
 	lost := c.silent || c.w.frozen[c.ends[0]] || c.w.frozen[c.ends[1]] || c.w.unreachable[c.ends]
+	if dialled := c.ends[0] != c.ends[1]; dialled && c.w.drops(c.ends[1]) {
+		lost = true
+	}
 	delay := max(time.Until(c.w.pausedUntil[c.ends[0]]), time.Until(c.w.pausedUntil[c.ends[1]]))
 	c.w.mu.Unlock()
 	time.Sleep(delay)
@@ -186,9 +233,19 @@ func (w *network) dial(ctx context.Context, from int, netw, address string) (net
 	}
 	w.mu.Lock()
 	dropped := w.unreachable[[2]int{from, to}]
+	filter, blocked := w.firewalls[to]
 	w.mu.Unlock()
-	if dropped {
+	switch {
+	case filter.proxy:
+		conn, proxy := net.Pipe()
+		return conn, proxy.Close()
+	case filter.reject:
+		return nil, errSimRefused
+	case dropped || blocked:
 		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	if w.shaping != nil && !wait.Sleep(ctx, w.shaping.roundTrip()) { // the TCP handshake
 		return nil, ctx.Err()
 	}
 	conn, err := wires.Dial(ctx, netw, address)

@@ -83,7 +83,7 @@ func (n *Node) proposeUntil(ctx context.Context, body []byte, keyed bool) (*fsmp
 		}
 		switch fsm.CodeOf(err) {
 		case fsm.CodeNoLeader, fsm.CodeNotLeader:
-			err = errNoLeader
+			err = n.noLeaderError()
 		case fsm.CodeOutcomeUnknown:
 			if !keyed {
 				return nil, err

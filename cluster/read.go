@@ -182,7 +182,7 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 			if code := fsm.CodeOf(err); code == fsm.CodeTimeout {
 				return 0, err
 			}
-			return 0, fsm.Refusal(fsm.CodeNoLeader, "there is no leader at the moment, so the read cannot be confirmed as up to date")
+			return 0, fsm.Refusal(fsm.CodeNoLeader, "%s, so the read cannot be confirmed as up to date", n.whyNoLeader())
 		}
 	}
 }

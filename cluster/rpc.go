@@ -81,7 +81,10 @@ func authorizeStream(srv any, stream grpc.ServerStream, call *grpc.StreamServerI
 }
 
 // Probe implements clusterpb.PeerServer.
-func (s *server) Probe(context.Context, *clusterpb.ProbeRequest) (*clusterpb.NodeInfo, error) {
+func (s *server) Probe(ctx context.Context, _ *clusterpb.ProbeRequest) (*clusterpb.NodeInfo, error) {
+	if rt := s.n.rt.Load(); rt != nil {
+		rt.reach.noteCall(transport.CallerOf(ctx).Hello.GetSource())
+	}
 	return s.n.info(), nil
 }
 

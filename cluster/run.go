@@ -70,7 +70,7 @@ func (n *Node) runOnce(ctx context.Context) error {
 	for _, part := range []func(context.Context) error{
 		rt.gossip.Run, rt.proposer.run, rt.forwarder.run, rt.reader.run, n.watchLeadership, n.watchLeader, n.bootstrap.run, n.membership.run, n.watchStore, n.becomeReady, n.becomeStale,
 		n.probeForeign, n.watchDuplicates, n.autoFinalize, n.enforceLevel, n.watchRemoval, n.renewSnapshot, n.compact, n.watchLag,
-		n.suspectLeader,
+		n.suspectLeader, n.watchReach,
 	} {
 		group.Go(func() error { return part(ctx) })
 	}
@@ -96,6 +96,7 @@ type runtime struct {
 	gossip  memberList
 	peers   *peers
 	grpc    *grpc.Server
+	reach   reach
 
 	proposer  *proposer
 	forwarder *forwarder

@@ -42,6 +42,12 @@ func (s *shaping) change(do func()) {
 	do()
 }
 
+func (s *shaping) roundTrip() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return 2 * s.delay
+}
+
 // reserve returns when a packet has been sent, and how long it then takes to arrive.
 func (s *shaping) reserve(from, to, size int) (sent time.Time, delay time.Duration) {
 	s.mu.Lock()

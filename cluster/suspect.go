@@ -77,13 +77,8 @@ func (n *Node) heartbeatGap() time.Duration {
 // leaderIsGone reports whether the leader's port refuses connections or does not respond, or its
 // process states that it no longer leads, for example after a quick restart.
 func (n *Node) leaderIsGone(ctx context.Context, rt *runtime, leader raft.ServerAddress) bool {
-	id, address := transport.SplitAddress(leader)
-	for _, m := range rt.gossip.Members() {
-		// An IP address needs no DNS, whose failures would affect all followers at once.
-		if ip, _, err := net.SplitHostPort(m.GossipAddress); err == nil && m.Meta.ServerId == id && !m.Meta.AddressGuessed {
-			address = net.JoinHostPort(ip, strconv.Itoa(int(m.Meta.RaftPort)))
-		}
-	}
+	id, _ := transport.SplitAddress(leader)
+	address := rt.directAddress(leader)
 	deadline := time.Now().Add(2 * n.cfg.Probe)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -95,6 +90,18 @@ func (n *Node) leaderIsGone(ctx context.Context, rt *runtime, leader raft.Server
 	_ = conn.Close() // nothing was written
 	info, err := probe(ctx, rt.peers, id)
 	return err == nil && (info.Leader != id || info.OutOfRaft)
+}
+
+// directAddress returns a server's Raft port at its IP address if gossip knows that, and otherwise at
+// its configured host. An IP address needs no DNS, whose failures would affect all followers at once.
+func (rt *runtime) directAddress(server raft.ServerAddress) string {
+	id, address := transport.SplitAddress(server)
+	for _, m := range rt.gossip.Members() {
+		if ip, _, err := net.SplitHostPort(m.GossipAddress); err == nil && m.Meta.ServerId == id && !m.Meta.AddressGuessed {
+			address = net.JoinHostPort(ip, strconv.Itoa(int(m.Meta.RaftPort)))
+		}
+	}
+	return address
 }
 
 // winPreVote reports whether a quorum has no leader and would elect this node after term. Raft skips

@@ -860,7 +860,11 @@ type NodeInfo struct {
 	// 0 without any.
 	CertificateExpiry int64 `protobuf:"varint,52,opt,name=certificate_expiry,json=certificateExpiry,proto3" json:"certificate_expiry,omitempty"`
 	// Settings with which the node accepts clients that it should refuse.
-	Warnings      []string `protobuf:"bytes,53,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,53,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Server ids of the nodes to which its last attempt to connect failed.
+	Unreachable []string `protobuf:"bytes,41,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// Those of them that are known to be running, because they keep calling it.
+	Blocked       []string `protobuf:"bytes,42,rep,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1122,6 +1126,20 @@ func (x *NodeInfo) GetCertificateExpiry() int64 {
 func (x *NodeInfo) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetUnreachable() []string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetBlocked() []string {
+	if x != nil {
+		return x.Blocked
 	}
 	return nil
 }
@@ -2136,7 +2154,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x0e\n" +
-	"\fProbeRequest\"\xe4\a\n" +
+	"\fProbeRequest\"\xa0\b\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2178,7 +2196,9 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x06backup\x182 \x01(\v2\x18.ecp.fsm.v1.BackupReportR\x06backup\x123\n" +
 	"\aarchive\x183 \x01(\v2\x19.ecp.fsm.v1.ArchiveReportR\aarchive\x12-\n" +
 	"\x12certificate_expiry\x184 \x01(\x03R\x11certificateExpiry\x12\x1a\n" +
-	"\bwarnings\x185 \x03(\tR\bwarnings\"C\n" +
+	"\bwarnings\x185 \x03(\tR\bwarnings\x12 \n" +
+	"\vunreachable\x18) \x03(\tR\vunreachable\x12\x18\n" +
+	"\ablocked\x18* \x03(\tR\ablocked\"C\n" +
 	"\x0ePromiseRequest\x121\n" +
 	"\apromise\x18\x01 \x01(\v2\x17.ecp.cluster.v1.PromiseR\apromise\"p\n" +
 	"\fPromiseReply\x12\x18\n" +
