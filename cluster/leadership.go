@@ -250,11 +250,13 @@ func (n *Node) preVoteDelay() time.Duration {
 	if rt == nil || lost == nil {
 		return 0
 	}
-	wait := n.heartbeatGap()
+	earlier := 0
 	for _, s := range rt.servers() {
 		if s.Suffrage == raft.Voter && s.ID != *lost && string(s.ID) < n.ident.ServerID() {
-			wait += transport.GiveWay
+			earlier++
 		}
 	}
-	return wait
+	// Raft abandons a pre-vote after the election timeout, so the last voter's turn must come earlier.
+	scaled := min(time.Duration(earlier)*n.giveWay(), n.cfg.Election/3)
+	return n.heartbeatGap() + max(time.Duration(earlier)*transport.GiveWay, scaled)
 }

@@ -37,6 +37,8 @@ const (
 	// roundTripSamples is the number of probes whose minimum is the round-trip time. The minimum
 	// ignores connection setup, queues and busy CPUs.
 	roundTripSamples = 4
+	// minRoundTripSamples are needed, because the first probe includes the setup of its connection.
+	minRoundTripSamples = 2
 )
 
 // reach records whether this node can open connections to other servers, and how distant they are.
@@ -120,7 +122,7 @@ func (n *Node) serversToCheck(rt *runtime, servers []raft.Server, leader string,
 			continue
 		}
 		_, samples := rt.reach.roundTrip(id)
-		voterIsDue := voting && s.Suffrage == raft.Voter && (allVoters || samples < 2)
+		voterIsDue := voting && s.Suffrage == raft.Voter && (allVoters || samples < minRoundTripSamples)
 		if id == leader || voterIsDue || rt.reach.failing(id) {
 			due = append(due, s)
 		}

@@ -133,7 +133,7 @@ func (n *Node) winPreVote(ctx context.Context, rt *runtime, term uint64, request
 			granted <- err == nil && response.Granted
 		})
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.preVoteDelay()+n.cfg.Probe)
+	ctx, cancel := context.WithTimeout(ctx, n.preVoteDelay()+n.preVoteTime())
 	defer cancel()
 	missing := (len(others) + 1) / 2
 	for left := len(others); missing > 0 && left >= missing; left-- {

@@ -10,7 +10,8 @@ import (
 )
 
 // GiveWay is how long a server does not compete with another candidate: after its own
-// request for pre-votes, and after it has promised its vote.
+// request for pre-votes, and after it has promised its vote. It suits a local network; see
+// RaftConfig.GiveWay for distant servers.
 const GiveWay = 50 * time.Millisecond
 
 // campaign is this server's last request for pre-votes, and its last promise to another
@@ -22,10 +23,10 @@ type campaign struct {
 }
 
 // wait is how long the election of another candidate may still take.
-func (c *campaign) wait() time.Duration {
+func (c *campaign) wait(giveWay time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Until(c.promised.Add(GiveWay))
+	return time.Until(c.promised.Add(giveWay))
 }
 
 func (c *campaign) begin(mine *raft.RequestPreVoteRequest) time.Time {
@@ -49,10 +50,10 @@ func (c *campaign) over(since time.Time) bool {
 }
 
 // beats reports whether this server asks for pre-votes as well, and takes precedence.
-func (c *campaign) beats(other *raft.RequestPreVoteRequest) bool {
+func (c *campaign) beats(other *raft.RequestPreVoteRequest, giveWay time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mine != nil && time.Since(c.asked) < GiveWay && cmp.Or(
+	return c.mine != nil && time.Since(c.asked) < giveWay && cmp.Or(
 		cmp.Compare(c.mine.LastLogTerm, other.LastLogTerm),
 		cmp.Compare(c.mine.LastLogIndex, other.LastLogIndex),
 		bytes.Compare(other.ID, c.mine.ID)) > 0
@@ -77,7 +78,7 @@ func (t *Raft) RequestPreVote(
 		case <-t.done:
 			return raft.ErrTransportShutdown
 		}
-		wait = t.campaign.wait()
+		wait = t.campaign.wait(t.giveWay())
 	}
 	asked := t.campaign.begin(req)
 	err := t.Carrier.RequestPreVote(id, to, req, resp)
@@ -90,7 +91,7 @@ func (t *Raft) RequestPreVote(
 // answerPreVote passes another candidate's request to Raft, unless this server takes
 // precedence.
 func (t *Raft) answerPreVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) {
-	if f := t.follower.Load(); f != nil && t.campaign.beats(req) {
+	if f := t.follower.Load(); f != nil && t.campaign.beats(req, t.giveWay()) {
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: t.header, Term: (*f).CurrentTerm()}, nil)
 		return
 	}

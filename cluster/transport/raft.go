@@ -48,6 +48,7 @@ type Raft struct {
 	header       raft.RPCHeader
 	diverged     func()
 	preVoteDelay func() time.Duration
+	giveWay      func() time.Duration
 	campaign     campaign
 	idle         idleFollowers
 	sealed       bool // pump refuses everything: Raft is about to be restarted
@@ -76,6 +77,8 @@ type RaftConfig struct {
 	Diverged func()
 	// PreVoteDelay is how long to wait before asking for pre-votes; nil: no time.
 	PreVoteDelay func() time.Duration
+	// GiveWay returns the time to use instead of the constant GiveWay; nil: the constant.
+	GiveWay func() time.Duration
 	// Carrier replaces the connections of Streams; nil: it does not.
 	Carrier Carrier
 }
@@ -88,10 +91,14 @@ func NewRaft(c RaftConfig) *Raft {
 			MsgpackUseNewTimeFormat: true,
 		})
 	}
+	if c.GiveWay == nil {
+		c.GiveWay = func() time.Duration { return GiveWay }
+	}
 	t := &Raft{
 		Carrier:      c.Carrier,
 		diverged:     c.Diverged,
 		preVoteDelay: c.PreVoteDelay,
+		giveWay:      c.GiveWay,
 		streams:      c.Streams,
 		header: raft.RPCHeader{
 			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.ID), Addr: []byte(c.Streams.local),
