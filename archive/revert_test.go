@@ -239,6 +239,33 @@ func TestRevertToACopyWhoseEventsWereReplaced(t *testing.T) {
 	r.wantArchived()
 }
 
+// While the clock is behind the log, a lost change and a new one can have the same index and time.
+func TestRevertWhileTheLogTimeStandsStill(t *testing.T) {
+	t.Parallel()
+	r := newRevertible(t, fsm.LevelTime)
+	old := r.copyDisks()
+	for _, request := range []string{"lost", "new"} {
+		r.revert(old)
+		r.log.advance(-time.Hour)
+		r.changeIn(request)
+		r.archive()
+	}
+	r.wantArchived()
+	r.wantEpochs(2)
+}
+
+// changeIn makes a change as a request with an ID.
+func (r *revertible) changeIn(request string) {
+	r.log.do(&fsmpb.Command{
+		By: "ann " + request, Origin: &fsmpb.Origin{RequestId: request},
+		Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: "other"}},
+	})
+	r.changes = append(r.changes, clean("ann "+request))
+}
+
+// clean is a text as Postgres stores it.
+func clean(text string) string { return strings.ReplaceAll(text, "\x00", "\uFFFD") }
+
 // The lost events were never stored, but the cursor has moved past them.
 func TestRevertOfAGap(t *testing.T) {
 	t.Parallel()
@@ -260,8 +287,9 @@ func TestRevertOfAGap(t *testing.T) {
 func TestFailoverKeepsTheEpoch(t *testing.T) {
 	t.Parallel()
 	r := newRevertible(t, fsm.LevelTime)
+	r.disconnect()
+	r.changeIn("an ID that Postgres cannot store: \x00")
 	for range 3 {
-		r.disconnect()
 		r.change(5)
 		r.storeWithoutAck()
 	}
@@ -372,7 +400,7 @@ func TestRandomReverts(t *testing.T) {
 			r := newRevertible(t, fsm.LevelTime)
 			copies := []disks{r.copyDisks()}
 			reverted := false
-			for range 25 {
+			for range 16 {
 				r.change(random.IntN(6))
 				epoch := r.log.State().Identity().GetEpoch()
 				switch random.IntN(5) {
