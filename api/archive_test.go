@@ -106,6 +106,17 @@ func TestArchiveAlarms(t *testing.T) {
 	}
 }
 
+func TestRevertRaisesAnAlarm(t *testing.T) {
+	t.Parallel()
+	s := &reports{inventory: &wire.ArchiveDatabase{Tables: []wire.ArchiveTable{}}}
+	s.status = wire.ArchiveStatus{State: wire.ArchiveOK, Reason: "reverted"}
+	r := newRig(t, func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = s })
+	got := decoded[wire.Archive](r.get(archivePath), 200)
+	if got.State != wire.ArchiveOK || len(got.Alarms) != 1 || got.Alarms[0] != "changes may have been lost: reverted" {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestArchiveOff(t *testing.T) {
 	t.Parallel()
 	got := decoded[wire.Archive](newRig(t).get(archivePath), 200)

@@ -113,6 +113,13 @@ type eventData struct {
 	// Of a re-encryption.
 	KeyID string `json:"key_id"`
 	Count int    `json:"count"`
+	// Of a new epoch after a reverted disk.
+	Identity struct {
+		Epoch  string `json:"epoch"`
+		Revert struct {
+			LostEvents uint64 `json:"lost_events"`
+		} `json:"revert"`
+	} `json:"identity"`
 	// Of an upgrade.
 	Version string `json:"version"`
 	Revert  bool   `json:"revert"`
@@ -157,6 +164,7 @@ func describeEvent(e wire.Event) string {
 	add(d.RollbackOf != "" && d.RollbackOf != "0", "rollback to %s", d.RollbackOf)
 	add(d.Step > 0, "revision %s, step %d of %d", d.To, d.Step, d.Steps)
 	add(e.Kind == "secrets_resealed", "%d re-encrypted with key %s", d.Count, d.KeyID)
+	add(e.Kind == "state_reverted", "new epoch %s, events lost: %d", d.Identity.Epoch, d.Identity.Revert.LostEvents)
 	add(d.Revert, "revert")
 	add(e.Kind == "upgrade_moved", "Envoy %s", d.Version)
 	add(d.Wave > 0, "wave %d", d.Wave)

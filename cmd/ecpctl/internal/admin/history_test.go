@@ -23,6 +23,7 @@ func TestWhatAnEventSays(t *testing.T) {
 		`proxy_rejected {"proxy":"p","rejection":{"detail":"no filter","type":"listener"}}`: "proxy p, no filter",
 		`upgrade_moved {"version":"1.40.2","revert":true,"state":"failed","wave":2}`:        "revert, Envoy 1.40.2, wave 2, failed",
 		`secrets_resealed {"key_id":"124e088e","count":3}`:                                  "3 re-encrypted with key 124e088e",
+		`state_reverted {"identity":{"epoch":"e2","revert":{"lost_events":30}}}`:            "new epoch e2, events lost: 30",
 		`fleet_put {"created":true,"labels":{}}`:                                            "created",
 		`other "something else"`:                                                            "",
 		`other`:                                                                             "",
