@@ -90,6 +90,9 @@ func presentLineage(ctx context.Context, q querier, st *fsm.State) ([]span, erro
 	if err != nil || len(spans) == 0 {
 		return spans, err
 	}
+	if !st.Archive().GetEnabled() {
+		return spans, nil // no writer acknowledges events or starts an epoch
+	}
 	own := &spans[0]
 	found, err := divergence.Compare(ctx, st, divergence.Cursor{Start: own.first - 1, Seq: own.through}, here.marks(q))
 	if found.Diverged {
