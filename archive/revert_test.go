@@ -152,7 +152,6 @@ func (r *revertible) wantArchived() {
 	r.t.Helper()
 	r.wantHistory()
 	d := open(r.t, r.dsn)
-	defer d.Close(r.t.Context()) //nolint:errcheck // only read from
 	d.want(fmt.Sprintf("(%d,%d)", len(r.changes), len(r.changes)),
 		"SELECT (count(*), count(DISTINCT by)) FROM fleet_events WHERE by = ANY($1)", r.changes)
 	d.want("0", "SELECT count(*) FROM archive_gaps")
