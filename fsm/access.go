@@ -336,7 +336,14 @@ func (t *transition) revokeCertificate(c *fsmpb.RevokeCertificate) (*fsmpb.Resul
 		kind = "token"
 	}
 	revoked := access.of(c.GetToken())
-	switch _, again := (*revoked).Get(key(c.GetFingerprint())); {
+	earlier, again := (*revoked).Get(key(c.GetFingerprint()))
+	if again && t.level >= LevelTime && earlier.NotAfter != 0 && earlier.NotAfter <= t.stamp {
+		// An expired row may be pruned at any time, so the new revocation replaces it.
+		*revoked = (*revoked).Delete(key(earlier.Fingerprint))
+		t.budget.free("", t.revocationUsage(earlier))
+		again = false
+	}
+	switch {
 	case c.GetFingerprint() == "":
 		return nil, Refusal(CodeInvalid, "the fingerprint of the %s is needed", kind)
 	case c.NotAfter != 0 && c.NotAfter <= t.stamp:
@@ -344,11 +351,9 @@ func (t *transition) revokeCertificate(c *fsmpb.RevokeCertificate) (*fsmpb.Resul
 	case again:
 		return unchanged(), nil
 	}
-	for old := range values(*revoked, nil, "") {
-		if old.NotAfter != 0 && old.NotAfter <= t.stamp {
-			*revoked = (*revoked).Delete(key(old.Fingerprint))
-			t.budget.free("", t.revocationUsage(old))
-		}
+	for _, old := range expiredToPrune(&t.State, *revoked, maxAccessRows, (*fsmpb.Revocation).GetNotAfter) {
+		*revoked = (*revoked).Delete(key(old.Fingerprint))
+		t.budget.free("", t.revocationUsage(old))
 	}
 	if n := (*revoked).Len(); n >= maxAccessRows {
 		return nil, Refusal(CodeQuotaExceeded, "there are %d revoked %ss already; delete some", n, kind)

@@ -172,7 +172,7 @@ func TestARestoreUndoesNoRevocation(t *testing.T) {
 }
 
 func TestWhatHasExpiredIsForgotten(t *testing.T) {
-	m := newMachine(t)
+	m := founded(t, fsm.LevelTime-1) // see TestRewindRevivesNoCredential for later levels
 	soon := m.now + 5e6
 	m.ok(putToken("short", soon, ""))
 	m.ok(revoke("aa", soon))

@@ -354,10 +354,6 @@ func TestInvitationsAreSingleUse(t *testing.T) {
 	m.refused(fsm.CodeTokenUsed, redeem("i", "n2", issued))
 	m.now += int64(15 * time.Minute)
 	m.refused(fsm.CodeTokenExpired, redeem("i", "n1", issued))
-	m.ok(redeem("next", "n2", m.now))
-	if bytes.Contains(snapshot(t, m.state), hashOf("n1")) {
-		t.Error("the expired invitation is still stored")
-	}
 }
 
 func TestCrashesAreRateLimited(t *testing.T) {

@@ -25,7 +25,7 @@ func (s *State) ApplyWith(index uint64, e *fsmpb.Entry, backup func(sha256 []byt
 	next := *s
 	next.index = index
 	next.stamp = max(s.stamp, e.GetStamp())
-	t := &transition{State: next, backup: backup}
+	t := &transition{State: next, backup: backup, entryStamp: e.GetStamp()}
 	results := make([]*fsmpb.Result, len(e.GetCommands()))
 	for i, c := range e.GetCommands() {
 		results[i] = t.command(c)
@@ -46,6 +46,9 @@ type transition struct {
 	origin *fsmpb.Origin // nil below LevelIdentity
 	events []*fsmpb.Event
 	backup func(sha256 []byte) *State // may be nil
+
+	// entryStamp is the leader's clock, which may be behind the log time.
+	entryStamp int64
 
 	batched bool // the current command is a Batch
 }
@@ -243,6 +246,8 @@ func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
 		return t.redeemInvitation(op.RedeemInvitation)
 	case *fsmpb.Command_Reseal:
 		return t.reseal(op.Reseal)
+	case *fsmpb.Command_RewindTime:
+		return t.rewindTime()
 	}
 	return nil, errUnknownCommand
 }

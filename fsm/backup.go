@@ -143,6 +143,7 @@ func (t *transition) continueFrom(from *State) {
 	access.joinTokens, access.joinTokensByHash = newTable[*fsmpb.JoinToken](), newTable[*fsmpb.JoinToken]()
 	t.access, t.upgrades = &access, from.upgrades
 	t.voidInvitations()
+	t.rewound = from.rewound // agents compare MonotonicStamp across clusters
 	t.identity = &fsmpb.Identity{
 		ClusterId: t.identity.ClusterId, Epoch: t.identity.Epoch,
 		ParentClusterId: from.identity.ClusterId, ParentEpoch: from.identity.Epoch, ParentSeq: from.outbox.seq,

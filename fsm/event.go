@@ -82,7 +82,7 @@ func splitDocuments(object map[string]any, changed []*fsmpb.Change) {
 // timeFields hold nanoseconds since the Unix epoch.
 var timeFields = map[protoreflect.Name]bool{
 	"at": true, "since": true, "node_start": true, "first_seen": true, "changed_at": true,
-	"not_before": true, "not_after": true, "committed_at": true, "expires_at": true,
+	"not_before": true, "not_after": true, "committed_at": true, "expires_at": true, "previous_time": true,
 }
 
 // plain returns a message as a map for encoding/json, without the fields that have no

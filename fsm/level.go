@@ -129,6 +129,8 @@ func knownFrom(c *fsmpb.Command) uint32 {
 	case *fsmpb.Command_PutJoinToken, *fsmpb.Command_RevokeJoinToken, *fsmpb.Command_JoinAgent,
 		*fsmpb.Command_RemoveAgent, *fsmpb.Command_RecordCrash, *fsmpb.Command_RedeemInvitation:
 		return LevelAgents
+	case *fsmpb.Command_RewindTime:
+		return LevelTime
 	case *fsmpb.Command_Reseal:
 		return LevelOperations
 	case *fsmpb.Command_DrainAgent:

@@ -37,7 +37,7 @@ func clusterCommands() []*fsmpb.Command {
 		cluster("c1", "e1"), report("n1", 1, 99, connected("default", "p1", 99, "edge")),
 		{Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{Node: "n1", ThroughStart: 1}}},
 		forget(1<<62, 1000), archive(&fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1 << 20}), ack("e1", 1), readOnly(true, "again"),
-		raiseLevel(fsm.SupportedLevel), setBudget(1 << 30), membership("n1", 2, voter("n1")),
+		raiseLevel(fsm.SupportedLevel), rewindTime(), setBudget(1 << 30), membership("n1", 2, voter("n1")),
 		putBinding("b", "cy", fsmpb.Grant_VIEWER, "", ""), deleteBinding("b"), putToken("ci", 0, ""), revokeToken("ci"), revoke("aa", 0),
 		drainAgent("a", forceDrain, func(c *fsmpb.DrainAgent) { c.Enrolment = "m1" }),
 		recordCrash("a", "m1", "1"), removeAgent("a", ""), revokeJoinToken("k", "edge"), redeem("i", "n2", 1<<62),

@@ -271,6 +271,7 @@ func (b *builder) header(h *fsmpb.Header) error {
 	s.level, s.levelIndex, s.index, s.stamp, s.identity = h.FeatureLevel, h.LevelIndex, h.Index, h.Stamp, h.Identity
 	s.outbox.seq, s.outbox.archived, s.readOnly = h.Seq, h.ArchivedSeq, h.ReadOnly
 	s.membership, s.budget.bytes, s.restoredAt = h.Membership, h.Budget, h.RestoredAt
+	s.rewound = h.Rewound
 	if h.Archive != nil {
 		s.outbox.settings = h.Archive
 	}

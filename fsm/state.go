@@ -16,7 +16,9 @@ const DefaultTenant = "default"
 type State struct {
 	index uint64
 	stamp int64
-	level uint32
+	// rewound is the total of all rewinds of stamp.
+	rewound int64
+	level   uint32
 	// levelIndex is where the state came to its level; 0 for BaseLevel.
 	levelIndex uint64
 	identity   *fsmpb.Identity
@@ -36,7 +38,7 @@ type State struct {
 
 	invitations *table[*fsmpb.Invitation] // id
 	upgrades    *table[*fsmpb.Upgrade]    // tenant, fleet
-	restoredAt  int64                     // log time of the last restore, from LevelAgents on
+	restoredAt  int64                     // log time of the last restore or rewind, from LevelAgents on
 
 	accounts     *table[*fsmpb.Account]            // tenant
 	issuers      *table[*fsmpb.Issuer]             // tenant, name
@@ -93,7 +95,7 @@ func blank() *State {
 func (s *State) Index() uint64 { return s.index }
 
 // Stamp returns the log time of the last entry applied, in nanoseconds since
-// the Unix epoch.
+// the Unix epoch. It decreases only through the command RewindTime.
 func (s *State) Stamp() int64 { return s.stamp }
 
 // Identity returns the cluster and epoch that the state belongs to, nil

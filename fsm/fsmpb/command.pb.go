@@ -132,7 +132,7 @@ func (x RolloutVerdict_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RolloutVerdict_Action.Descriptor instead.
 func (RolloutVerdict_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50, 0}
 }
 
 type ControlRollout_Action int32
@@ -197,7 +197,7 @@ func (x ControlRollout_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ControlRollout_Action.Descriptor instead.
 func (ControlRollout_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{51, 0}
 }
 
 // Entry is the payload of one Raft log entry: commands of concurrent
@@ -205,7 +205,7 @@ func (ControlRollout_Action) EnumDescriptor() ([]byte, []int) {
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The leader's clock, nanoseconds since the Unix epoch. Apply takes the
-	// last entry's stamp when this one is lower.
+	// last entry's stamp when this one is lower, except for RewindTime.
 	Stamp         int64      `protobuf:"varint,1,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	Commands      []*Command `protobuf:"bytes,2,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -318,6 +318,7 @@ type Command struct {
 	//	*Command_AdvanceUpgrade
 	//	*Command_Reseal
 	//	*Command_RecordRevert
+	//	*Command_RewindTime
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -858,6 +859,15 @@ func (x *Command) GetRecordRevert() *RecordRevert {
 	return nil
 }
 
+func (x *Command) GetRewindTime() *RewindTime {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RewindTime); ok {
+			return x.RewindTime
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -1074,6 +1084,10 @@ type Command_RecordRevert struct {
 	RecordRevert *RecordRevert `protobuf:"bytes,69,opt,name=record_revert,json=recordRevert,proto3,oneof"`
 }
 
+type Command_RewindTime struct {
+	RewindTime *RewindTime `protobuf:"bytes,68,opt,name=rewind_time,json=rewindTime,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_PutTenant) isCommand_Op() {}
@@ -1179,6 +1193,8 @@ func (*Command_AdvanceUpgrade) isCommand_Op() {}
 func (*Command_Reseal) isCommand_Op() {}
 
 func (*Command_RecordRevert) isCommand_Op() {}
+
+func (*Command_RewindTime) isCommand_Op() {}
 
 type PutSource struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -4046,6 +4062,44 @@ func (x *SetBudget) GetBytes() uint64 {
 	return 0
 }
 
+// RewindTime sets the log time back to the stamp of its own entry, after a wrong clock has moved the
+// log time into the future.
+type RewindTime struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewindTime) Reset() {
+	*x = RewindTime{}
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewindTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewindTime) ProtoMessage() {}
+
+func (x *RewindTime) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewindTime.ProtoReflect.Descriptor instead.
+func (*RewindTime) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
+}
+
 // PutBinding makes a binding or replaces it.
 type PutBinding struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -4061,7 +4115,7 @@ type PutBinding struct {
 
 func (x *PutBinding) Reset() {
 	*x = PutBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4127,7 @@ func (x *PutBinding) String() string {
 func (*PutBinding) ProtoMessage() {}
 
 func (x *PutBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4140,7 @@ func (x *PutBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBinding.ProtoReflect.Descriptor instead.
 func (*PutBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PutBinding) GetName() string {
@@ -4133,7 +4187,7 @@ type DeleteBinding struct {
 
 func (x *DeleteBinding) Reset() {
 	*x = DeleteBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4145,7 +4199,7 @@ func (x *DeleteBinding) String() string {
 func (*DeleteBinding) ProtoMessage() {}
 
 func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4158,7 +4212,7 @@ func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBinding.ProtoReflect.Descriptor instead.
 func (*DeleteBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteBinding) GetName() string {
@@ -4181,7 +4235,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4247,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4260,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PutToken) GetName() string {
@@ -4246,7 +4300,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4258,7 +4312,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4271,7 +4325,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -4294,7 +4348,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4360,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4373,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RevokeCertificate) GetFingerprint() string {
@@ -4360,7 +4414,7 @@ type StepRollouts struct {
 
 func (x *StepRollouts) Reset() {
 	*x = StepRollouts{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4372,7 +4426,7 @@ func (x *StepRollouts) String() string {
 func (*StepRollouts) ProtoMessage() {}
 
 func (x *StepRollouts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4385,7 +4439,7 @@ func (x *StepRollouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRollouts.ProtoReflect.Descriptor instead.
 func (*StepRollouts) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StepRollouts) GetVerdicts() []*RolloutVerdict {
@@ -4432,7 +4486,7 @@ type RolloutVerdict struct {
 
 func (x *RolloutVerdict) Reset() {
 	*x = RolloutVerdict{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4498,7 @@ func (x *RolloutVerdict) String() string {
 func (*RolloutVerdict) ProtoMessage() {}
 
 func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4511,7 @@ func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutVerdict.ProtoReflect.Descriptor instead.
 func (*RolloutVerdict) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RolloutVerdict) GetTenant() string {
@@ -4601,7 +4655,7 @@ type ControlRollout struct {
 
 func (x *ControlRollout) Reset() {
 	*x = ControlRollout{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4667,7 @@ func (x *ControlRollout) String() string {
 func (*ControlRollout) ProtoMessage() {}
 
 func (x *ControlRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4680,7 @@ func (x *ControlRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlRollout.ProtoReflect.Descriptor instead.
 func (*ControlRollout) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ControlRollout) GetTenant() string {
@@ -4677,7 +4731,7 @@ type Reseal_Item struct {
 
 func (x *Reseal_Item) Reset() {
 	*x = Reseal_Item{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4689,7 +4743,7 @@ func (x *Reseal_Item) String() string {
 func (*Reseal_Item) ProtoMessage() {}
 
 func (x *Reseal_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4801,7 @@ type ProxyReport_Connected struct {
 
 func (x *ProxyReport_Connected) Reset() {
 	*x = ProxyReport_Connected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4813,7 @@ func (x *ProxyReport_Connected) String() string {
 func (*ProxyReport_Connected) ProtoMessage() {}
 
 func (x *ProxyReport_Connected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4870,7 +4924,7 @@ type ProxyReport_Disconnected struct {
 
 func (x *ProxyReport_Disconnected) Reset() {
 	*x = ProxyReport_Disconnected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +4936,7 @@ func (x *ProxyReport_Disconnected) String() string {
 func (*ProxyReport_Disconnected) ProtoMessage() {}
 
 func (x *ProxyReport_Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5000,7 @@ type ProxyReport_Rejected struct {
 
 func (x *ProxyReport_Rejected) Reset() {
 	*x = ProxyReport_Rejected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4958,7 +5012,7 @@ func (x *ProxyReport_Rejected) String() string {
 func (*ProxyReport_Rejected) ProtoMessage() {}
 
 func (x *ProxyReport_Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5074,7 @@ type ProxyReport_Recovered struct {
 
 func (x *ProxyReport_Recovered) Reset() {
 	*x = ProxyReport_Recovered{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5086,7 @@ func (x *ProxyReport_Recovered) String() string {
 func (*ProxyReport_Recovered) ProtoMessage() {}
 
 func (x *ProxyReport_Recovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5125,7 @@ type ProxyReport_Restarted struct {
 
 func (x *ProxyReport_Restarted) Reset() {
 	*x = ProxyReport_Restarted{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5083,7 +5137,7 @@ func (x *ProxyReport_Restarted) String() string {
 func (*ProxyReport_Restarted) ProtoMessage() {}
 
 func (x *ProxyReport_Restarted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5109,7 +5163,7 @@ type ProxyReport_Asks struct {
 
 func (x *ProxyReport_Asks) Reset() {
 	*x = ProxyReport_Asks{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5175,7 @@ func (x *ProxyReport_Asks) String() string {
 func (*ProxyReport_Asks) ProtoMessage() {}
 
 func (x *ProxyReport_Asks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5152,7 +5206,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"N\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x03R\x05stamp\x12/\n" +
-	"\bcommands\x18\x02 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\"\xc3\x1b\n" +
+	"\bcommands\x18\x02 \x03(\v2\x13.ecp.fsm.v1.CommandR\bcommands\"\xfe\x1b\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02by\x18\x01 \x01(\tR\x02by\x12<\n" +
 	"\vidempotency\x18\x02 \x01(\v2\x1a.ecp.fsm.v1.IdempotencyKeyR\vidempotency\x12*\n" +
@@ -5220,7 +5274,9 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x0ecancel_upgrade\x18? \x01(\v2\x19.ecp.fsm.v1.CancelUpgradeH\x00R\rcancelUpgrade\x12E\n" +
 	"\x0fadvance_upgrade\x18@ \x01(\v2\x1a.ecp.fsm.v1.AdvanceUpgradeH\x00R\x0eadvanceUpgrade\x12,\n" +
 	"\x06reseal\x18C \x01(\v2\x12.ecp.fsm.v1.ResealH\x00R\x06reseal\x12?\n" +
-	"\rrecord_revert\x18E \x01(\v2\x18.ecp.fsm.v1.RecordRevertH\x00R\frecordRevertB\x04\n" +
+	"\rrecord_revert\x18E \x01(\v2\x18.ecp.fsm.v1.RecordRevertH\x00R\frecordRevert\x129\n" +
+	"\vrewind_time\x18D \x01(\v2\x16.ecp.fsm.v1.RewindTimeH\x00R\n" +
+	"rewindTimeB\x04\n" +
 	"\x02op\"\x8d\x01\n" +
 	"\tPutSource\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
@@ -5492,7 +5548,9 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"membership\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\"!\n" +
 	"\tSetBudget\x12\x14\n" +
-	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"\x8f\x01\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"\f\n" +
+	"\n" +
+	"RewindTime\"\x8f\x01\n" +
 	"\n" +
 	"PutBinding\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -5575,7 +5633,7 @@ func file_fsm_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(ChangeFleet_Mode)(0),            // 0: ecp.fsm.v1.ChangeFleet.Mode
 	(RolloutVerdict_Action)(0),       // 1: ecp.fsm.v1.RolloutVerdict.Action
@@ -5623,60 +5681,61 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*RaiseLevel)(nil),               // 43: ecp.fsm.v1.RaiseLevel
 	(*RecordMembership)(nil),         // 44: ecp.fsm.v1.RecordMembership
 	(*SetBudget)(nil),                // 45: ecp.fsm.v1.SetBudget
-	(*PutBinding)(nil),               // 46: ecp.fsm.v1.PutBinding
-	(*DeleteBinding)(nil),            // 47: ecp.fsm.v1.DeleteBinding
-	(*PutToken)(nil),                 // 48: ecp.fsm.v1.PutToken
-	(*RevokeToken)(nil),              // 49: ecp.fsm.v1.RevokeToken
-	(*RevokeCertificate)(nil),        // 50: ecp.fsm.v1.RevokeCertificate
-	(*StepRollouts)(nil),             // 51: ecp.fsm.v1.StepRollouts
-	(*RolloutVerdict)(nil),           // 52: ecp.fsm.v1.RolloutVerdict
-	(*ControlRollout)(nil),           // 53: ecp.fsm.v1.ControlRollout
-	(*Reseal_Item)(nil),              // 54: ecp.fsm.v1.Reseal.Item
-	nil,                              // 55: ecp.fsm.v1.PutTenant.LabelsEntry
-	nil,                              // 56: ecp.fsm.v1.PutFleet.LabelsEntry
-	(*ProxyReport_Connected)(nil),    // 57: ecp.fsm.v1.ProxyReport.Connected
-	(*ProxyReport_Disconnected)(nil), // 58: ecp.fsm.v1.ProxyReport.Disconnected
-	(*ProxyReport_Rejected)(nil),     // 59: ecp.fsm.v1.ProxyReport.Rejected
-	(*ProxyReport_Recovered)(nil),    // 60: ecp.fsm.v1.ProxyReport.Recovered
-	(*ProxyReport_Restarted)(nil),    // 61: ecp.fsm.v1.ProxyReport.Restarted
-	(*ProxyReport_Asks)(nil),         // 62: ecp.fsm.v1.ProxyReport.Asks
-	nil,                              // 63: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	(*Origin)(nil),                   // 64: ecp.fsm.v1.Origin
-	(*PutJoinToken)(nil),             // 65: ecp.fsm.v1.PutJoinToken
-	(*RevokeJoinToken)(nil),          // 66: ecp.fsm.v1.RevokeJoinToken
-	(*JoinAgent)(nil),                // 67: ecp.fsm.v1.JoinAgent
-	(*RemoveAgent)(nil),              // 68: ecp.fsm.v1.RemoveAgent
-	(*RecordCrash)(nil),              // 69: ecp.fsm.v1.RecordCrash
-	(*RedeemInvitation)(nil),         // 70: ecp.fsm.v1.RedeemInvitation
-	(*DrainAgent)(nil),               // 71: ecp.fsm.v1.DrainAgent
-	(*StartUpgrade)(nil),             // 72: ecp.fsm.v1.StartUpgrade
-	(*CancelUpgrade)(nil),            // 73: ecp.fsm.v1.CancelUpgrade
-	(*AdvanceUpgrade)(nil),           // 74: ecp.fsm.v1.AdvanceUpgrade
-	(*SourceSpec)(nil),               // 75: ecp.fsm.v1.SourceSpec
-	(*SourceStatus)(nil),             // 76: ecp.fsm.v1.SourceStatus
-	(*IssuerSpec)(nil),               // 77: ecp.fsm.v1.IssuerSpec
-	(*CertificateSpec)(nil),          // 78: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),      // 79: ecp.fsm.v1.CertificateProgress
-	(*Identity)(nil),                 // 80: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),            // 81: ecp.fsm.v1.FleetSettings
-	(*Resource)(nil),                 // 82: ecp.fsm.v1.Resource
-	(*Strategy)(nil),                 // 83: ecp.fsm.v1.Strategy
-	(EndpointsPart_Place)(0),         // 84: ecp.fsm.v1.EndpointsPart.Place
-	(*SecretInfo)(nil),               // 85: ecp.fsm.v1.SecretInfo
-	(*Convergence)(nil),              // 86: ecp.fsm.v1.Convergence
-	(*ArchiveSettings)(nil),          // 87: ecp.fsm.v1.ArchiveSettings
-	(*Membership)(nil),               // 88: ecp.fsm.v1.Membership
-	(*Grant)(nil),                    // 89: ecp.fsm.v1.Grant
-	(*Gate)(nil),                     // 90: ecp.fsm.v1.Gate
-	(Rollout_Cause)(0),               // 91: ecp.fsm.v1.Rollout.Cause
-	(*SiteCheck)(nil),                // 92: ecp.fsm.v1.SiteCheck
-	(*Locality)(nil),                 // 93: ecp.fsm.v1.Locality
-	(*Certificate)(nil),              // 94: ecp.fsm.v1.Certificate
+	(*RewindTime)(nil),               // 46: ecp.fsm.v1.RewindTime
+	(*PutBinding)(nil),               // 47: ecp.fsm.v1.PutBinding
+	(*DeleteBinding)(nil),            // 48: ecp.fsm.v1.DeleteBinding
+	(*PutToken)(nil),                 // 49: ecp.fsm.v1.PutToken
+	(*RevokeToken)(nil),              // 50: ecp.fsm.v1.RevokeToken
+	(*RevokeCertificate)(nil),        // 51: ecp.fsm.v1.RevokeCertificate
+	(*StepRollouts)(nil),             // 52: ecp.fsm.v1.StepRollouts
+	(*RolloutVerdict)(nil),           // 53: ecp.fsm.v1.RolloutVerdict
+	(*ControlRollout)(nil),           // 54: ecp.fsm.v1.ControlRollout
+	(*Reseal_Item)(nil),              // 55: ecp.fsm.v1.Reseal.Item
+	nil,                              // 56: ecp.fsm.v1.PutTenant.LabelsEntry
+	nil,                              // 57: ecp.fsm.v1.PutFleet.LabelsEntry
+	(*ProxyReport_Connected)(nil),    // 58: ecp.fsm.v1.ProxyReport.Connected
+	(*ProxyReport_Disconnected)(nil), // 59: ecp.fsm.v1.ProxyReport.Disconnected
+	(*ProxyReport_Rejected)(nil),     // 60: ecp.fsm.v1.ProxyReport.Rejected
+	(*ProxyReport_Recovered)(nil),    // 61: ecp.fsm.v1.ProxyReport.Recovered
+	(*ProxyReport_Restarted)(nil),    // 62: ecp.fsm.v1.ProxyReport.Restarted
+	(*ProxyReport_Asks)(nil),         // 63: ecp.fsm.v1.ProxyReport.Asks
+	nil,                              // 64: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	(*Origin)(nil),                   // 65: ecp.fsm.v1.Origin
+	(*PutJoinToken)(nil),             // 66: ecp.fsm.v1.PutJoinToken
+	(*RevokeJoinToken)(nil),          // 67: ecp.fsm.v1.RevokeJoinToken
+	(*JoinAgent)(nil),                // 68: ecp.fsm.v1.JoinAgent
+	(*RemoveAgent)(nil),              // 69: ecp.fsm.v1.RemoveAgent
+	(*RecordCrash)(nil),              // 70: ecp.fsm.v1.RecordCrash
+	(*RedeemInvitation)(nil),         // 71: ecp.fsm.v1.RedeemInvitation
+	(*DrainAgent)(nil),               // 72: ecp.fsm.v1.DrainAgent
+	(*StartUpgrade)(nil),             // 73: ecp.fsm.v1.StartUpgrade
+	(*CancelUpgrade)(nil),            // 74: ecp.fsm.v1.CancelUpgrade
+	(*AdvanceUpgrade)(nil),           // 75: ecp.fsm.v1.AdvanceUpgrade
+	(*SourceSpec)(nil),               // 76: ecp.fsm.v1.SourceSpec
+	(*SourceStatus)(nil),             // 77: ecp.fsm.v1.SourceStatus
+	(*IssuerSpec)(nil),               // 78: ecp.fsm.v1.IssuerSpec
+	(*CertificateSpec)(nil),          // 79: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),      // 80: ecp.fsm.v1.CertificateProgress
+	(*Identity)(nil),                 // 81: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),            // 82: ecp.fsm.v1.FleetSettings
+	(*Resource)(nil),                 // 83: ecp.fsm.v1.Resource
+	(*Strategy)(nil),                 // 84: ecp.fsm.v1.Strategy
+	(EndpointsPart_Place)(0),         // 85: ecp.fsm.v1.EndpointsPart.Place
+	(*SecretInfo)(nil),               // 86: ecp.fsm.v1.SecretInfo
+	(*Convergence)(nil),              // 87: ecp.fsm.v1.Convergence
+	(*ArchiveSettings)(nil),          // 88: ecp.fsm.v1.ArchiveSettings
+	(*Membership)(nil),               // 89: ecp.fsm.v1.Membership
+	(*Grant)(nil),                    // 90: ecp.fsm.v1.Grant
+	(*Gate)(nil),                     // 91: ecp.fsm.v1.Gate
+	(Rollout_Cause)(0),               // 92: ecp.fsm.v1.Rollout.Cause
+	(*SiteCheck)(nil),                // 93: ecp.fsm.v1.SiteCheck
+	(*Locality)(nil),                 // 94: ecp.fsm.v1.Locality
+	(*Certificate)(nil),              // 95: ecp.fsm.v1.Certificate
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	4,  // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
 	18, // 1: ecp.fsm.v1.Command.idempotency:type_name -> ecp.fsm.v1.IdempotencyKey
-	64, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
+	65, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
 	19, // 3: ecp.fsm.v1.Command.init_cluster:type_name -> ecp.fsm.v1.InitCluster
 	20, // 4: ecp.fsm.v1.Command.put_tenant:type_name -> ecp.fsm.v1.PutTenant
 	21, // 5: ecp.fsm.v1.Command.delete_tenant:type_name -> ecp.fsm.v1.DeleteTenant
@@ -5700,13 +5759,13 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	43, // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
 	44, // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
 	45, // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
-	46, // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
-	47, // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
-	48, // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
-	49, // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
-	50, // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
-	51, // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
-	53, // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
+	47, // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
+	48, // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
+	49, // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
+	50, // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
+	51, // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
+	52, // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
+	54, // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
 	17, // 33: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
 	10, // 34: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
 	11, // 35: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
@@ -5718,65 +5777,66 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	6,  // 41: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
 	7,  // 42: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
 	8,  // 43: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
-	65, // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
-	66, // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
-	67, // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
-	68, // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
-	69, // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
-	70, // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
-	71, // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
-	72, // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
-	73, // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
-	74, // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
+	66, // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
+	67, // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
+	68, // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
+	69, // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
+	70, // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
+	71, // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
+	72, // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
+	73, // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
+	74, // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
+	75, // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
 	16, // 54: ecp.fsm.v1.Command.reseal:type_name -> ecp.fsm.v1.Reseal
 	41, // 55: ecp.fsm.v1.Command.record_revert:type_name -> ecp.fsm.v1.RecordRevert
-	75, // 56: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
-	9,  // 57: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	76, // 58: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
-	77, // 59: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	78, // 60: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	79, // 61: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	31, // 62: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
-	54, // 63: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
-	80, // 64: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
-	55, // 65: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
-	56, // 66: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
-	81, // 67: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	23, // 68: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
-	0,  // 69: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
-	82, // 70: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
-	27, // 71: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
-	83, // 72: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	4,  // 73: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
-	83, // 74: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	84, // 75: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	85, // 76: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
-	34, // 77: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
-	86, // 78: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
-	57, // 79: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
-	58, // 80: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
-	59, // 81: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
-	60, // 82: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
-	61, // 83: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
-	62, // 84: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
-	87, // 85: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	88, // 86: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
-	89, // 87: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
-	89, // 88: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
-	52, // 89: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
-	1,  // 90: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
-	90, // 91: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
-	91, // 92: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	92, // 93: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
-	2,  // 94: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	93, // 95: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	63, // 96: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	94, // 97: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	98, // [98:98] is the sub-list for method output_type
-	98, // [98:98] is the sub-list for method input_type
-	98, // [98:98] is the sub-list for extension type_name
-	98, // [98:98] is the sub-list for extension extendee
-	0,  // [0:98] is the sub-list for field type_name
+	46, // 56: ecp.fsm.v1.Command.rewind_time:type_name -> ecp.fsm.v1.RewindTime
+	76, // 57: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
+	9,  // 58: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	77, // 59: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
+	78, // 60: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	79, // 61: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	80, // 62: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	31, // 63: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
+	55, // 64: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
+	81, // 65: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
+	56, // 66: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
+	57, // 67: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
+	82, // 68: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	23, // 69: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
+	0,  // 70: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
+	83, // 71: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
+	27, // 72: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
+	84, // 73: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,  // 74: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
+	84, // 75: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	85, // 76: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	86, // 77: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
+	34, // 78: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
+	87, // 79: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
+	58, // 80: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
+	59, // 81: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
+	60, // 82: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
+	61, // 83: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
+	62, // 84: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
+	63, // 85: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
+	88, // 86: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	89, // 87: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
+	90, // 88: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
+	90, // 89: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
+	53, // 90: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
+	1,  // 91: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
+	91, // 92: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
+	92, // 93: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	93, // 94: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
+	2,  // 95: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	94, // 96: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	64, // 97: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	95, // 98: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }
@@ -5841,6 +5901,7 @@ func file_fsm_fsmpb_command_proto_init() {
 		(*Command_AdvanceUpgrade)(nil),
 		(*Command_Reseal)(nil),
 		(*Command_RecordRevert)(nil),
+		(*Command_RewindTime)(nil),
 	}
 	file_fsm_fsmpb_command_proto_msgTypes[22].OneofWrappers = []any{}
 	file_fsm_fsmpb_command_proto_msgTypes[25].OneofWrappers = []any{}
@@ -5858,7 +5919,7 @@ func file_fsm_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_command_proto_rawDesc), len(file_fsm_fsmpb_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -90,6 +90,7 @@ type Event struct {
 	//	*Event_SecretsResealed
 	//	*Event_ReadOnlySet
 	//	*Event_LevelRaised
+	//	*Event_TimeRewound
 	//	*Event_MemberAdded
 	//	*Event_MemberPromoted
 	//	*Event_MemberDemoted
@@ -632,6 +633,15 @@ func (x *Event) GetLevelRaised() *LevelRaised {
 	return nil
 }
 
+func (x *Event) GetTimeRewound() *TimeRewound {
+	if x != nil {
+		if x, ok := x.Data.(*Event_TimeRewound); ok {
+			return x.TimeRewound
+		}
+	}
+	return nil
+}
+
 func (x *Event) GetMemberAdded() *MemberChanged {
 	if x != nil {
 		if x, ok := x.Data.(*Event_MemberAdded); ok {
@@ -909,6 +919,11 @@ type Event_LevelRaised struct {
 	LevelRaised *LevelRaised `protobuf:"bytes,38,opt,name=level_raised,json=levelRaised,proto3,oneof"`
 }
 
+type Event_TimeRewound struct {
+	// The only event that can have an earlier time than the one before it.
+	TimeRewound *TimeRewound `protobuf:"bytes,81,opt,name=time_rewound,json=timeRewound,proto3,oneof"`
+}
+
 type Event_MemberAdded struct {
 	MemberAdded *MemberChanged `protobuf:"bytes,39,opt,name=member_added,json=memberAdded,proto3,oneof"`
 }
@@ -1034,6 +1049,8 @@ func (*Event_SecretsResealed) isEvent_Data() {}
 func (*Event_ReadOnlySet) isEvent_Data() {}
 
 func (*Event_LevelRaised) isEvent_Data() {}
+
+func (*Event_TimeRewound) isEvent_Data() {}
 
 func (*Event_MemberAdded) isEvent_Data() {}
 
@@ -2210,6 +2227,51 @@ func (x *ReadOnlySet) GetMessage() string {
 	return ""
 }
 
+type TimeRewound struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The log time before the rewind, in nanoseconds since the Unix epoch.
+	PreviousTime  int64 `protobuf:"varint,1,opt,name=previous_time,json=previousTime,proto3" json:"previous_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimeRewound) Reset() {
+	*x = TimeRewound{}
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimeRewound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimeRewound) ProtoMessage() {}
+
+func (x *TimeRewound) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimeRewound.ProtoReflect.Descriptor instead.
+func (*TimeRewound) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *TimeRewound) GetPreviousTime() int64 {
+	if x != nil {
+		return x.PreviousTime
+	}
+	return 0
+}
+
 type LevelRaised struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Level         uint32                 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`
@@ -2219,7 +2281,7 @@ type LevelRaised struct {
 
 func (x *LevelRaised) Reset() {
 	*x = LevelRaised{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2293,7 @@ func (x *LevelRaised) String() string {
 func (*LevelRaised) ProtoMessage() {}
 
 func (x *LevelRaised) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2306,7 @@ func (x *LevelRaised) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelRaised.ProtoReflect.Descriptor instead.
 func (*LevelRaised) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LevelRaised) GetLevel() uint32 {
@@ -2268,7 +2330,7 @@ type MemberChanged struct {
 
 func (x *MemberChanged) Reset() {
 	*x = MemberChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2342,7 @@ func (x *MemberChanged) String() string {
 func (*MemberChanged) ProtoMessage() {}
 
 func (x *MemberChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2355,7 @@ func (x *MemberChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberChanged.ProtoReflect.Descriptor instead.
 func (*MemberChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MemberChanged) GetNode() string {
@@ -2343,7 +2405,7 @@ type LeaderElected struct {
 
 func (x *LeaderElected) Reset() {
 	*x = LeaderElected{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2417,7 @@ func (x *LeaderElected) String() string {
 func (*LeaderElected) ProtoMessage() {}
 
 func (x *LeaderElected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2430,7 @@ func (x *LeaderElected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderElected.ProtoReflect.Descriptor instead.
 func (*LeaderElected) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LeaderElected) GetNode() string {
@@ -2401,7 +2463,7 @@ type BudgetSet struct {
 
 func (x *BudgetSet) Reset() {
 	*x = BudgetSet{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2475,7 @@ func (x *BudgetSet) String() string {
 func (*BudgetSet) ProtoMessage() {}
 
 func (x *BudgetSet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2488,7 @@ func (x *BudgetSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetSet.ProtoReflect.Descriptor instead.
 func (*BudgetSet) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BudgetSet) GetBytes() uint64 {
@@ -2445,7 +2507,7 @@ type AccountPut struct {
 
 func (x *AccountPut) Reset() {
 	*x = AccountPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2519,7 @@ func (x *AccountPut) String() string {
 func (*AccountPut) ProtoMessage() {}
 
 func (x *AccountPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2532,7 @@ func (x *AccountPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccountPut.ProtoReflect.Descriptor instead.
 func (*AccountPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AccountPut) GetThumbprint() string {
@@ -2490,7 +2552,7 @@ type IssuerPut struct {
 
 func (x *IssuerPut) Reset() {
 	*x = IssuerPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2564,7 @@ func (x *IssuerPut) String() string {
 func (*IssuerPut) ProtoMessage() {}
 
 func (x *IssuerPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2577,7 @@ func (x *IssuerPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerPut.ProtoReflect.Descriptor instead.
 func (*IssuerPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *IssuerPut) GetName() string {
@@ -2541,7 +2603,7 @@ type IssuerDeleted struct {
 
 func (x *IssuerDeleted) Reset() {
 	*x = IssuerDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2615,7 @@ func (x *IssuerDeleted) String() string {
 func (*IssuerDeleted) ProtoMessage() {}
 
 func (x *IssuerDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2628,7 @@ func (x *IssuerDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerDeleted.ProtoReflect.Descriptor instead.
 func (*IssuerDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IssuerDeleted) GetName() string {
@@ -2587,7 +2649,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2661,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2674,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CertificatePut) GetName() string {
@@ -2645,7 +2707,7 @@ type CertificateDeleted struct {
 
 func (x *CertificateDeleted) Reset() {
 	*x = CertificateDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2719,7 @@ func (x *CertificateDeleted) String() string {
 func (*CertificateDeleted) ProtoMessage() {}
 
 func (x *CertificateDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2732,7 @@ func (x *CertificateDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDeleted.ProtoReflect.Descriptor instead.
 func (*CertificateDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CertificateDeleted) GetName() string {
@@ -2691,7 +2753,7 @@ type CertificateFailed struct {
 
 func (x *CertificateFailed) Reset() {
 	*x = CertificateFailed{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2765,7 @@ func (x *CertificateFailed) String() string {
 func (*CertificateFailed) ProtoMessage() {}
 
 func (x *CertificateFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2778,7 @@ func (x *CertificateFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateFailed.ProtoReflect.Descriptor instead.
 func (*CertificateFailed) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CertificateFailed) GetName() string {
@@ -2746,7 +2808,7 @@ type SourcePut struct {
 
 func (x *SourcePut) Reset() {
 	*x = SourcePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2820,7 @@ func (x *SourcePut) String() string {
 func (*SourcePut) ProtoMessage() {}
 
 func (x *SourcePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +2833,7 @@ func (x *SourcePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcePut.ProtoReflect.Descriptor instead.
 func (*SourcePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SourcePut) GetName() string {
@@ -2811,7 +2873,7 @@ type SourceDeleted struct {
 
 func (x *SourceDeleted) Reset() {
 	*x = SourceDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2885,7 @@ func (x *SourceDeleted) String() string {
 func (*SourceDeleted) ProtoMessage() {}
 
 func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2898,7 @@ func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceDeleted.ProtoReflect.Descriptor instead.
 func (*SourceDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SourceDeleted) GetName() string {
@@ -2855,7 +2917,7 @@ type SourceReleased struct {
 
 func (x *SourceReleased) Reset() {
 	*x = SourceReleased{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2929,7 @@ func (x *SourceReleased) String() string {
 func (*SourceReleased) ProtoMessage() {}
 
 func (x *SourceReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2942,7 @@ func (x *SourceReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReleased.ProtoReflect.Descriptor instead.
 func (*SourceReleased) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SourceReleased) GetName() string {
@@ -2900,7 +2962,7 @@ type EndpointsDiscovered struct {
 
 func (x *EndpointsDiscovered) Reset() {
 	*x = EndpointsDiscovered{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +2974,7 @@ func (x *EndpointsDiscovered) String() string {
 func (*EndpointsDiscovered) ProtoMessage() {}
 
 func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +2987,7 @@ func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsDiscovered.ProtoReflect.Descriptor instead.
 func (*EndpointsDiscovered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EndpointsDiscovered) GetSource() string {
@@ -2953,7 +3015,7 @@ type DiscoveredService struct {
 
 func (x *DiscoveredService) Reset() {
 	*x = DiscoveredService{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3027,7 @@ func (x *DiscoveredService) String() string {
 func (*DiscoveredService) ProtoMessage() {}
 
 func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3040,7 @@ func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredService.ProtoReflect.Descriptor instead.
 func (*DiscoveredService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DiscoveredService) GetService() string {
@@ -3009,7 +3071,7 @@ type SourceChanged struct {
 
 func (x *SourceChanged) Reset() {
 	*x = SourceChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3083,7 @@ func (x *SourceChanged) String() string {
 func (*SourceChanged) ProtoMessage() {}
 
 func (x *SourceChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3096,7 @@ func (x *SourceChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceChanged.ProtoReflect.Descriptor instead.
 func (*SourceChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SourceChanged) GetName() string {
@@ -3078,7 +3140,7 @@ type BindingPut struct {
 
 func (x *BindingPut) Reset() {
 	*x = BindingPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3152,7 @@ func (x *BindingPut) String() string {
 func (*BindingPut) ProtoMessage() {}
 
 func (x *BindingPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3165,7 @@ func (x *BindingPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingPut.ProtoReflect.Descriptor instead.
 func (*BindingPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BindingPut) GetName() string {
@@ -3150,7 +3212,7 @@ type BindingDeleted struct {
 
 func (x *BindingDeleted) Reset() {
 	*x = BindingDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3224,7 @@ func (x *BindingDeleted) String() string {
 func (*BindingDeleted) ProtoMessage() {}
 
 func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3237,7 @@ func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingDeleted.ProtoReflect.Descriptor instead.
 func (*BindingDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BindingDeleted) GetName() string {
@@ -3196,7 +3258,7 @@ type TokenPut struct {
 
 func (x *TokenPut) Reset() {
 	*x = TokenPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3270,7 @@ func (x *TokenPut) String() string {
 func (*TokenPut) ProtoMessage() {}
 
 func (x *TokenPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3283,7 @@ func (x *TokenPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenPut.ProtoReflect.Descriptor instead.
 func (*TokenPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TokenPut) GetName() string {
@@ -3259,7 +3321,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3333,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3346,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TokenRevoked) GetName() string {
@@ -3326,7 +3388,7 @@ type CertificateRevoked struct {
 
 func (x *CertificateRevoked) Reset() {
 	*x = CertificateRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3400,7 @@ func (x *CertificateRevoked) String() string {
 func (*CertificateRevoked) ProtoMessage() {}
 
 func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3413,7 @@ func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRevoked.ProtoReflect.Descriptor instead.
 func (*CertificateRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CertificateRevoked) GetFingerprint() string {
@@ -3393,7 +3455,7 @@ type RolloutMoved struct {
 
 func (x *RolloutMoved) Reset() {
 	*x = RolloutMoved{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3467,7 @@ func (x *RolloutMoved) String() string {
 func (*RolloutMoved) ProtoMessage() {}
 
 func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3480,7 @@ func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutMoved.ProtoReflect.Descriptor instead.
 func (*RolloutMoved) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RolloutMoved) GetFrom() uint64 {
@@ -3475,7 +3537,7 @@ var File_fsm_fsmpb_event_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\n" +
 	"\x15fsm/fsmpb/event.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\xcb\x1f\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\x89 \n" +
 	"\x05Event\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -3540,7 +3602,8 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\rupgrade_moved\x18O \x01(\v2\x18.ecp.fsm.v1.UpgradeMovedH\x00R\fupgradeMoved\x12H\n" +
 	"\x10secrets_resealed\x18L \x01(\v2\x1b.ecp.fsm.v1.SecretsResealedH\x00R\x0fsecretsResealed\x12=\n" +
 	"\rread_only_set\x18% \x01(\v2\x17.ecp.fsm.v1.ReadOnlySetH\x00R\vreadOnlySet\x12<\n" +
-	"\flevel_raised\x18& \x01(\v2\x17.ecp.fsm.v1.LevelRaisedH\x00R\vlevelRaised\x12>\n" +
+	"\flevel_raised\x18& \x01(\v2\x17.ecp.fsm.v1.LevelRaisedH\x00R\vlevelRaised\x12<\n" +
+	"\ftime_rewound\x18Q \x01(\v2\x17.ecp.fsm.v1.TimeRewoundH\x00R\vtimeRewound\x12>\n" +
 	"\fmember_added\x18' \x01(\v2\x19.ecp.fsm.v1.MemberChangedH\x00R\vmemberAdded\x12D\n" +
 	"\x0fmember_promoted\x18( \x01(\v2\x19.ecp.fsm.v1.MemberChangedH\x00R\x0ememberPromoted\x12B\n" +
 	"\x0emember_demoted\x18) \x01(\v2\x19.ecp.fsm.v1.MemberChangedH\x00R\rmemberDemoted\x12>\n" +
@@ -3634,7 +3697,9 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\bidentity\x18\x01 \x01(\v2\x14.ecp.fsm.v1.IdentityR\bidentity\"D\n" +
 	"\vReadOnlySet\x12\x1b\n" +
 	"\tread_only\x18\x01 \x01(\bR\breadOnly\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"#\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"2\n" +
+	"\vTimeRewound\x12#\n" +
+	"\rprevious_time\x18\x01 \x01(\x03R\fpreviousTime\"#\n" +
 	"\vLevelRaised\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\"\x99\x01\n" +
 	"\rMemberChanged\x12\x12\n" +
@@ -3732,7 +3797,7 @@ func file_fsm_fsmpb_event_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_event_proto_rawDescData
 }
 
-var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_fsm_fsmpb_event_proto_goTypes = []any{
 	(*Event)(nil),               // 0: ecp.fsm.v1.Event
 	(*ClusterInitialized)(nil),  // 1: ecp.fsm.v1.ClusterInitialized
@@ -3756,58 +3821,59 @@ var file_fsm_fsmpb_event_proto_goTypes = []any{
 	(*StateRestored)(nil),       // 19: ecp.fsm.v1.StateRestored
 	(*StateReverted)(nil),       // 20: ecp.fsm.v1.StateReverted
 	(*ReadOnlySet)(nil),         // 21: ecp.fsm.v1.ReadOnlySet
-	(*LevelRaised)(nil),         // 22: ecp.fsm.v1.LevelRaised
-	(*MemberChanged)(nil),       // 23: ecp.fsm.v1.MemberChanged
-	(*LeaderElected)(nil),       // 24: ecp.fsm.v1.LeaderElected
-	(*BudgetSet)(nil),           // 25: ecp.fsm.v1.BudgetSet
-	(*AccountPut)(nil),          // 26: ecp.fsm.v1.AccountPut
-	(*IssuerPut)(nil),           // 27: ecp.fsm.v1.IssuerPut
-	(*IssuerDeleted)(nil),       // 28: ecp.fsm.v1.IssuerDeleted
-	(*CertificatePut)(nil),      // 29: ecp.fsm.v1.CertificatePut
-	(*CertificateDeleted)(nil),  // 30: ecp.fsm.v1.CertificateDeleted
-	(*CertificateFailed)(nil),   // 31: ecp.fsm.v1.CertificateFailed
-	(*SourcePut)(nil),           // 32: ecp.fsm.v1.SourcePut
-	(*SourceDeleted)(nil),       // 33: ecp.fsm.v1.SourceDeleted
-	(*SourceReleased)(nil),      // 34: ecp.fsm.v1.SourceReleased
-	(*EndpointsDiscovered)(nil), // 35: ecp.fsm.v1.EndpointsDiscovered
-	(*DiscoveredService)(nil),   // 36: ecp.fsm.v1.DiscoveredService
-	(*SourceChanged)(nil),       // 37: ecp.fsm.v1.SourceChanged
-	(*BindingPut)(nil),          // 38: ecp.fsm.v1.BindingPut
-	(*BindingDeleted)(nil),      // 39: ecp.fsm.v1.BindingDeleted
-	(*TokenPut)(nil),            // 40: ecp.fsm.v1.TokenPut
-	(*TokenRevoked)(nil),        // 41: ecp.fsm.v1.TokenRevoked
-	(*CertificateRevoked)(nil),  // 42: ecp.fsm.v1.CertificateRevoked
-	(*RolloutMoved)(nil),        // 43: ecp.fsm.v1.RolloutMoved
-	nil,                         // 44: ecp.fsm.v1.TenantPut.LabelsEntry
-	nil,                         // 45: ecp.fsm.v1.FleetPut.LabelsEntry
-	nil,                         // 46: ecp.fsm.v1.ProxyConnected.LabelsEntry
-	(*Origin)(nil),              // 47: ecp.fsm.v1.Origin
-	(*JoinTokenPut)(nil),        // 48: ecp.fsm.v1.JoinTokenPut
-	(*JoinTokenRevoked)(nil),    // 49: ecp.fsm.v1.JoinTokenRevoked
-	(*AgentJoined)(nil),         // 50: ecp.fsm.v1.AgentJoined
-	(*AgentRemoved)(nil),        // 51: ecp.fsm.v1.AgentRemoved
-	(*AgentDrained)(nil),        // 52: ecp.fsm.v1.AgentDrained
-	(*ProxyCrashed)(nil),        // 53: ecp.fsm.v1.ProxyCrashed
-	(*InvitationRedeemed)(nil),  // 54: ecp.fsm.v1.InvitationRedeemed
-	(*UpgradeMoved)(nil),        // 55: ecp.fsm.v1.UpgradeMoved
-	(*Convergence)(nil),         // 56: ecp.fsm.v1.Convergence
-	(*Resource)(nil),            // 57: ecp.fsm.v1.Resource
-	(*Identity)(nil),            // 58: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),       // 59: ecp.fsm.v1.FleetSettings
-	(*Change)(nil),              // 60: ecp.fsm.v1.Change
-	(*SecretInfo)(nil),          // 61: ecp.fsm.v1.SecretInfo
-	(*Stream)(nil),              // 62: ecp.fsm.v1.Stream
-	(*Locality)(nil),            // 63: ecp.fsm.v1.Locality
-	(*Rejection)(nil),           // 64: ecp.fsm.v1.Rejection
-	(*ArchiveSettings)(nil),     // 65: ecp.fsm.v1.ArchiveSettings
-	(Member_Role)(0),            // 66: ecp.fsm.v1.Member.Role
-	(SourceStatus_State)(0),     // 67: ecp.fsm.v1.SourceStatus.State
-	(*SourceServiceStatus)(nil), // 68: ecp.fsm.v1.SourceServiceStatus
-	(*Grant)(nil),               // 69: ecp.fsm.v1.Grant
-	(Rollout_State)(0),          // 70: ecp.fsm.v1.Rollout.State
+	(*TimeRewound)(nil),         // 22: ecp.fsm.v1.TimeRewound
+	(*LevelRaised)(nil),         // 23: ecp.fsm.v1.LevelRaised
+	(*MemberChanged)(nil),       // 24: ecp.fsm.v1.MemberChanged
+	(*LeaderElected)(nil),       // 25: ecp.fsm.v1.LeaderElected
+	(*BudgetSet)(nil),           // 26: ecp.fsm.v1.BudgetSet
+	(*AccountPut)(nil),          // 27: ecp.fsm.v1.AccountPut
+	(*IssuerPut)(nil),           // 28: ecp.fsm.v1.IssuerPut
+	(*IssuerDeleted)(nil),       // 29: ecp.fsm.v1.IssuerDeleted
+	(*CertificatePut)(nil),      // 30: ecp.fsm.v1.CertificatePut
+	(*CertificateDeleted)(nil),  // 31: ecp.fsm.v1.CertificateDeleted
+	(*CertificateFailed)(nil),   // 32: ecp.fsm.v1.CertificateFailed
+	(*SourcePut)(nil),           // 33: ecp.fsm.v1.SourcePut
+	(*SourceDeleted)(nil),       // 34: ecp.fsm.v1.SourceDeleted
+	(*SourceReleased)(nil),      // 35: ecp.fsm.v1.SourceReleased
+	(*EndpointsDiscovered)(nil), // 36: ecp.fsm.v1.EndpointsDiscovered
+	(*DiscoveredService)(nil),   // 37: ecp.fsm.v1.DiscoveredService
+	(*SourceChanged)(nil),       // 38: ecp.fsm.v1.SourceChanged
+	(*BindingPut)(nil),          // 39: ecp.fsm.v1.BindingPut
+	(*BindingDeleted)(nil),      // 40: ecp.fsm.v1.BindingDeleted
+	(*TokenPut)(nil),            // 41: ecp.fsm.v1.TokenPut
+	(*TokenRevoked)(nil),        // 42: ecp.fsm.v1.TokenRevoked
+	(*CertificateRevoked)(nil),  // 43: ecp.fsm.v1.CertificateRevoked
+	(*RolloutMoved)(nil),        // 44: ecp.fsm.v1.RolloutMoved
+	nil,                         // 45: ecp.fsm.v1.TenantPut.LabelsEntry
+	nil,                         // 46: ecp.fsm.v1.FleetPut.LabelsEntry
+	nil,                         // 47: ecp.fsm.v1.ProxyConnected.LabelsEntry
+	(*Origin)(nil),              // 48: ecp.fsm.v1.Origin
+	(*JoinTokenPut)(nil),        // 49: ecp.fsm.v1.JoinTokenPut
+	(*JoinTokenRevoked)(nil),    // 50: ecp.fsm.v1.JoinTokenRevoked
+	(*AgentJoined)(nil),         // 51: ecp.fsm.v1.AgentJoined
+	(*AgentRemoved)(nil),        // 52: ecp.fsm.v1.AgentRemoved
+	(*AgentDrained)(nil),        // 53: ecp.fsm.v1.AgentDrained
+	(*ProxyCrashed)(nil),        // 54: ecp.fsm.v1.ProxyCrashed
+	(*InvitationRedeemed)(nil),  // 55: ecp.fsm.v1.InvitationRedeemed
+	(*UpgradeMoved)(nil),        // 56: ecp.fsm.v1.UpgradeMoved
+	(*Convergence)(nil),         // 57: ecp.fsm.v1.Convergence
+	(*Resource)(nil),            // 58: ecp.fsm.v1.Resource
+	(*Identity)(nil),            // 59: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),       // 60: ecp.fsm.v1.FleetSettings
+	(*Change)(nil),              // 61: ecp.fsm.v1.Change
+	(*SecretInfo)(nil),          // 62: ecp.fsm.v1.SecretInfo
+	(*Stream)(nil),              // 63: ecp.fsm.v1.Stream
+	(*Locality)(nil),            // 64: ecp.fsm.v1.Locality
+	(*Rejection)(nil),           // 65: ecp.fsm.v1.Rejection
+	(*ArchiveSettings)(nil),     // 66: ecp.fsm.v1.ArchiveSettings
+	(Member_Role)(0),            // 67: ecp.fsm.v1.Member.Role
+	(SourceStatus_State)(0),     // 68: ecp.fsm.v1.SourceStatus.State
+	(*SourceServiceStatus)(nil), // 69: ecp.fsm.v1.SourceServiceStatus
+	(*Grant)(nil),               // 70: ecp.fsm.v1.Grant
+	(Rollout_State)(0),          // 71: ecp.fsm.v1.Rollout.State
 }
 var file_fsm_fsmpb_event_proto_depIdxs = []int32{
-	47, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
+	48, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
 	1,  // 1: ecp.fsm.v1.Event.cluster_initialized:type_name -> ecp.fsm.v1.ClusterInitialized
 	2,  // 2: ecp.fsm.v1.Event.tenant_put:type_name -> ecp.fsm.v1.TenantPut
 	3,  // 3: ecp.fsm.v1.Event.tenant_deleted:type_name -> ecp.fsm.v1.TenantDeleted
@@ -3827,71 +3893,72 @@ var file_fsm_fsmpb_event_proto_depIdxs = []int32{
 	11, // 17: ecp.fsm.v1.Event.secret_deleted:type_name -> ecp.fsm.v1.SecretDeleted
 	19, // 18: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
 	20, // 19: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
-	25, // 20: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
-	38, // 21: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
-	39, // 22: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
-	40, // 23: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
-	41, // 24: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
-	42, // 25: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
-	43, // 26: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
-	26, // 27: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
-	27, // 28: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
-	28, // 29: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
-	29, // 30: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
-	30, // 31: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
-	31, // 32: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
-	32, // 33: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
-	33, // 34: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
-	34, // 35: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
-	35, // 36: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
-	37, // 37: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
-	48, // 38: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
-	49, // 39: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
-	50, // 40: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
-	51, // 41: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
-	52, // 42: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
-	53, // 43: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
-	54, // 44: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
-	55, // 45: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
+	26, // 20: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
+	39, // 21: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
+	40, // 22: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
+	41, // 23: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
+	42, // 24: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
+	43, // 25: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
+	44, // 26: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
+	27, // 27: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
+	28, // 28: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
+	29, // 29: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
+	30, // 30: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
+	31, // 31: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
+	32, // 32: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
+	33, // 33: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
+	34, // 34: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
+	35, // 35: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
+	36, // 36: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
+	38, // 37: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
+	49, // 38: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
+	50, // 39: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
+	51, // 40: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
+	52, // 41: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
+	53, // 42: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
+	54, // 43: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
+	55, // 44: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
+	56, // 45: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
 	9,  // 46: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
 	21, // 47: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
-	22, // 48: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
-	23, // 49: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
-	23, // 50: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
-	23, // 51: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
-	23, // 52: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
-	23, // 53: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
-	24, // 54: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
-	56, // 55: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
-	57, // 56: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
-	58, // 57: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
-	44, // 58: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
-	45, // 59: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
-	59, // 60: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
-	60, // 61: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
-	61, // 62: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
-	62, // 63: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
-	63, // 64: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
-	46, // 65: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
-	62, // 66: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
-	64, // 67: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
-	64, // 68: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
-	65, // 69: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	58, // 70: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
-	58, // 71: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
-	58, // 72: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
-	66, // 73: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
-	36, // 74: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
-	67, // 75: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	68, // 76: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	69, // 77: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
-	69, // 78: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
-	70, // 79: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	23, // 48: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
+	22, // 49: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
+	24, // 50: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
+	24, // 51: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
+	24, // 52: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
+	24, // 53: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
+	24, // 54: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
+	25, // 55: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
+	57, // 56: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
+	58, // 57: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
+	59, // 58: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
+	45, // 59: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
+	46, // 60: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
+	60, // 61: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
+	61, // 62: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
+	62, // 63: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
+	63, // 64: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
+	64, // 65: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
+	47, // 66: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
+	63, // 67: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
+	65, // 68: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
+	65, // 69: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
+	66, // 70: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	59, // 71: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
+	59, // 72: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
+	59, // 73: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
+	67, // 74: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
+	37, // 75: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
+	68, // 76: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	69, // 77: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	70, // 78: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
+	70, // 79: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
+	71, // 80: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_event_proto_init() }
@@ -3951,6 +4018,7 @@ func file_fsm_fsmpb_event_proto_init() {
 		(*Event_SecretsResealed)(nil),
 		(*Event_ReadOnlySet)(nil),
 		(*Event_LevelRaised)(nil),
+		(*Event_TimeRewound)(nil),
 		(*Event_MemberAdded)(nil),
 		(*Event_MemberPromoted)(nil),
 		(*Event_MemberDemoted)(nil),
@@ -3965,7 +4033,7 @@ func file_fsm_fsmpb_event_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_event_proto_rawDesc), len(file_fsm_fsmpb_event_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
