@@ -31,14 +31,14 @@ func (n *Node) RemoveNode(ctx context.Context, nodeID string) error {
 // onLeader calls local if this node leads, else remote with a client of the leader. It
 // tries again as long as no leader has received the request.
 func (n *Node) onLeader(ctx context.Context, remote func(context.Context, clusterpb.PeerClient) (*clusterpb.Outcome, error), local func(context.Context) error) error {
-	deadline := time.Now().Add(2 * n.cfg.Failover)
+	began := time.Now()
 	for {
 		err := n.onLeaderOnce(ctx, remote, local)
 		code := fsm.CodeOf(err)
 		if code != fsm.CodeNoLeader && code != fsm.CodeNotLeader {
 			return err
 		}
-		if time.Now().After(deadline) || !pause(ctx, 20*time.Millisecond) {
+		if n.waitedForLeader(began, 2*n.cfg.Failover) || !pause(ctx, 20*time.Millisecond) {
 			return n.noLeaderError()
 		}
 	}

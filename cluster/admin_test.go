@@ -203,57 +203,6 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-func TestClockThatIsFarOffStampsNothing(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		var offset atomic.Int64
-		s := newSites(t, 1, func(_ int, c *Config, d *Deps) {
-			c.Failover = 100 * time.Millisecond
-			d.now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
-		})[0]
-		s.up()
-		awaitReady(t, s)
-		propose(t, s.node, "now")
-		stamp := s.node.State().Stamp()
-		offset.Store(int64(-5 * time.Minute))
-		propose(t, s.node, "a-little-behind")
-		if now := s.node.State().Stamp(); now < stamp {
-			t.Errorf("the log's time went back by %s", time.Duration(stamp-now))
-		}
-		offset.Store(int64(-11 * time.Minute))
-		_, err := s.node.Propose(context.Background(), putTenant("far-behind"))
-		if fsm.CodeOf(err) != fsm.CodeUnavailable || !strings.Contains(err.Error(), "clock") {
-			t.Errorf("%v", err)
-		}
-		s.node.membership.skew.Store(int64(11 * time.Minute))
-		offset.Store(0)
-		if _, err := s.node.Propose(context.Background(), putTenant("far-ahead")); fsm.CodeOf(err) != fsm.CodeUnavailable {
-			t.Errorf("%v", err)
-		}
-	})
-}
-
-func TestSkewIsMeasured(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		sites := newSites(t, 3, func(i int, c *Config, d *Deps) {
-			c.Membership = 50 * time.Millisecond
-			if i == 0 {
-				d.now = func() time.Time { return time.Now().Add(time.Hour) }
-			}
-		})
-		upAll(sites)
-		testkit.Until(t, "a cluster", func() bool { return len(voters(sites[0].node)) == 3 })
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		must(t, sites[1].node.TransferLeadership(ctx, "n1"))
-		testkit.Until(t, "the leader notices its clock", func() bool {
-			return time.Duration(sites[0].node.membership.skew.Load()).Round(time.Minute) == time.Hour
-		})
-		if _, err := sites[1].node.Propose(ctx, putTenant("from-the-future")); fsm.CodeOf(err) != fsm.CodeUnavailable {
-			t.Errorf("%v", err)
-		}
-	})
-}
-
 func TestIdentityOfADirectory(t *testing.T) {
 	dir := t.TempDir()
 	a, err := loadIdentity(dir, "a")

@@ -101,14 +101,15 @@ type Timers struct {
 	SnapshotThreshold uint64
 	TrailingLogs      uint64
 
-	// Failover is how long a write or strong read waits for a leader.
+	// Failover is how long a write or strong read waits for a leader. The wait is shorter once there
+	// has been no leader for this long.
 	Failover time.Duration
 	// StoreQuiet is how long a write to the store may hang before the node stops
 	// sending to the others, StoreFatal before Run returns an error.
 	StoreQuiet time.Duration
 	StoreFatal time.Duration
-	// MaxSkew is how far the leader's clock may be off before the leader refuses
-	// writes.
+	// MaxSkew is how far the leader's clock may differ from the other clocks, or be behind the log time,
+	// before the leader stops stamping entries.
 	MaxSkew time.Duration
 	// Membership is the time between two probes of the servers by the leader.
 	Membership time.Duration

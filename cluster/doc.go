@@ -40,6 +40,8 @@
 //   - The leader is lost: the other nodes elect a new one in under a second, and writes wait for it.
 //     With Timers.Probe, a leader that is only stalled gets more time.
 //   - Quorum is lost: writes and strong reads fail. Everything else keeps working.
+//   - A clock is wrong: its node does not lead. If it has moved the log time into the future anyway,
+//     the leader rewinds that once two clocks agree; see timekeeper.
 //   - Disks are full: the cluster keeps working if a quorum has free space. Otherwise commands are
 //     rejected, but elections still work, because the log reserves space for them.
 //   - A disk hangs: the node stops sending, so that the other nodes elect a leader. If the disk

@@ -75,6 +75,9 @@ func (n *Node) degraded() string {
 	if bad := rt.unreadable(); bad != "" {
 		return bad
 	}
+	if reason := n.timekeeper.problem(); reason != "" {
+		return reason
+	}
 	if n.leaderServer() == "" {
 		return "no leader"
 	}
@@ -167,6 +170,7 @@ func (n *Node) Report(ctx context.Context) (*fsmpb.ClusterReport, error) {
 		}
 		report.Nodes = append(report.Nodes, r)
 	}
+	n.timekeeper.reportClocks(report.Nodes, infos)
 	slices.SortFunc(report.Nodes, func(a, b *fsmpb.NodeReport) int { return strings.Compare(a.Id, b.Id) })
 	return report, nil
 }

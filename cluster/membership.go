@@ -37,8 +37,6 @@ type membership struct {
 	next atomic.Pointer[step]
 	// full is set while the disks of a majority of the voters are full.
 	full atomic.Bool
-	// skew is the leader's clock minus the median clock of the other nodes, in nanoseconds.
-	skew atomic.Int64
 }
 
 const (
@@ -96,7 +94,6 @@ func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessT
 	commit := rt.raft.CommitIndex()
 	servers := rt.servers()
 	infos := m.n.probeAll(ctx, rt, servers)
-	m.measureSkew(infos)
 	m.n.watchDiskSpace(ctx, rt, servers, infos)
 	m.handOverIfBlocked(ctx, servers, infos)
 	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
@@ -127,24 +124,6 @@ func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessT
 		return
 	}
 	m.record(ctx, rt, due.why)
-}
-
-// measureSkew compares this node's clock with those of the other nodes. With at least two others, a
-// single wrong clock cannot move the median.
-func (m *membership) measureSkew(infos map[string]*clusterpb.NodeInfo) {
-	now := m.n.deps.now().UnixNano()
-	var off []int64
-	for id, info := range infos {
-		if id != m.n.ident.ServerID() && info.Clock != 0 {
-			off = append(off, now-info.Clock)
-		}
-	}
-	if len(off) == 0 {
-		m.skew.Store(0)
-		return
-	}
-	slices.Sort(off)
-	m.skew.Store(off[(len(off)-1)/2])
 }
 
 // apply commits one change; m.changing is held.

@@ -126,7 +126,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(d.leader, one(now == raft.Leader))
 	var skew time.Duration
 	if now == raft.Leader { // the value of an earlier term is outdated
-		skew = time.Duration(c.n.membership.skew.Load())
+		skew = c.n.timekeeper.skew()
 	}
 	gauge(d.skew, skew.Seconds())
 	gauge(d.term, float64(r.CurrentTerm()))

@@ -33,6 +33,7 @@ type Node struct {
 	leadership *leadership
 	bootstrap  *bootstrapper
 	membership *membership
+	timekeeper *timekeeper
 	backups    *backups
 	// restoreFrom is the checksum of Config.Restore, "" for none.
 	restoreFrom string
@@ -61,6 +62,8 @@ type Node struct {
 	logAhead atomic.Bool
 	// lastLeader is the server that this node followed last.
 	lastLeader atomic.Pointer[raft.ServerID]
+	// leaderlessSince is when this node last lost its leader, or else when Raft started.
+	leaderlessSince atomic.Pointer[time.Time]
 	// leadersGone counts how often the probe has found a leader gone.
 	leadersGone atomic.Int64
 
@@ -92,6 +95,7 @@ func New(cfg Config, deps Deps) (*Node, error) {
 		fatal: make(chan error, 1), leaving: make(chan struct{}), stopped: make(chan struct{}),
 	}
 	n.bootstrap, n.membership = &bootstrapper{n: n}, newMembership(n)
+	n.timekeeper = newTimekeeper(n)
 	if err := n.allowRejoin(); err != nil { // a full disk must not keep the node from starting
 		n.log.Warn("cannot record that this node may rejoin the cluster", "error", err)
 	}

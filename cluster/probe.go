@@ -27,7 +27,7 @@ func probe(ctx context.Context, p *peers, key string) (*clusterpb.NodeInfo, erro
 }
 
 // probeAll asks all these servers, this node included. Servers that do not answer
-// are missing from the result.
+// are missing from the result. The clocks of the others are recorded as their responses arrive.
 func (n *Node) probeAll(ctx context.Context, rt *runtime, servers []raft.Server) map[string]*clusterpb.NodeInfo {
 	infos := map[string]*clusterpb.NodeInfo{}
 	var (
@@ -42,6 +42,9 @@ func (n *Node) probeAll(ctx context.Context, rt *runtime, servers []raft.Server)
 				var err error
 				if info, err = probe(ctx, rt.peers, id); err != nil || info.ServerId != id {
 					return
+				}
+				if info.Clock != 0 {
+					n.timekeeper.readings.record(id, info.Clock)
 				}
 			}
 			mu.Lock()

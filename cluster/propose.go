@@ -74,7 +74,7 @@ func outcomeLabel(r *fsmpb.Result, err error) string {
 // proposeUntil retries for up to Config.Failover, provided that nothing was written or the command
 // has an idempotency key.
 func (n *Node) proposeUntil(ctx context.Context, body []byte, keyed bool) (*fsmpb.Result, error) {
-	deadline := time.Now().Add(n.cfg.Failover)
+	began := time.Now()
 	unknown := false
 	for {
 		result, err := n.proposeOnce(ctx, body)
@@ -95,7 +95,7 @@ func (n *Node) proposeUntil(ctx context.Context, body []byte, keyed bool) (*fsmp
 			}
 			return nil, err
 		}
-		if time.Now().After(deadline) || !pause(ctx, 10*time.Millisecond) {
+		if n.waitedForLeader(began, n.cfg.Failover) || !pause(ctx, 10*time.Millisecond) {
 			if unknown {
 				return nil, errUnknown
 			}
@@ -292,7 +292,6 @@ type proposer struct {
 	slots    chan struct{} // one for each entry in flight, and for the next one
 	inFlight chan *pendingEntry
 	pending  atomic.Int64
-	stamp    int64 // of the last entry
 }
 
 type pendingEntry struct {
@@ -346,34 +345,15 @@ func (p *proposer) propose(batch []*proposal) *pendingEntry {
 		answerAll(batch, err)
 		return nil
 	}
-	if err := p.nextStamp(); err != nil {
-		answerAll(batch, err)
+	stamp, batch := p.n.timekeeper.stamp(rt, batch)
+	if len(batch) == 0 {
 		return nil
 	}
 	p.n.metrics.entryCommands.Observe(float64(len(batch)))
 	p.pending.Add(1)
 	return &pendingEntry{
-		proposals: batch, began: time.Now(), future: rt.raft.Apply(encodeEntry(p.stamp, batch), applyTimeout),
+		proposals: batch, began: time.Now(), future: rt.raft.Apply(encodeEntry(stamp, batch), applyTimeout),
 	}
-}
-
-// nextStamp picks the timestamp of the next entry, which is never earlier than the previous one. It
-// fails if the clock skew is too large.
-func (p *proposer) nextStamp() error {
-	last := max(p.stamp, p.n.State().Stamp())
-	now := p.n.deps.now().UnixNano()
-	bound := int64(p.n.cfg.MaxSkew)
-	if last-now > bound {
-		return fsm.Refusal(fsm.CodeUnavailable, "the leader's clock is %s behind the timestamp of the last Raft log "+
-			"entry; writes are refused until the clock is corrected",
-			time.Duration(last-now).Round(time.Second))
-	}
-	if skew := p.n.membership.skew.Load(); skew > bound {
-		return fsm.Refusal(fsm.CodeUnavailable, "the leader's clock is %s ahead of the other nodes; writes are refused until the clock is corrected",
-			time.Duration(skew).Round(time.Second))
-	}
-	p.stamp = max(last, now)
-	return nil
 }
 
 // encodeEntry builds an encoded Entry from encoded commands.

@@ -172,13 +172,13 @@ func askTerm(ctx context.Context, p *peers, serverID string) uint64 {
 // ReadIndex returns an index that a majority has confirmed after the call began. A state
 // at this index includes every write acknowledged before.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
-	deadline := time.Now().Add(n.cfg.Failover)
+	began := time.Now()
 	for {
 		index, err := n.readIndexOnce(ctx)
 		if err == nil {
 			return index, nil
 		}
-		if time.Now().After(deadline) || !pause(ctx, 10*time.Millisecond) {
+		if n.waitedForLeader(began, n.cfg.Failover) || !pause(ctx, 10*time.Millisecond) {
 			if code := fsm.CodeOf(err); code == fsm.CodeTimeout {
 				return 0, err
 			}

@@ -70,7 +70,7 @@ func (n *Node) runOnce(ctx context.Context) error {
 	for _, part := range []func(context.Context) error{
 		rt.gossip.Run, rt.proposer.run, rt.forwarder.run, rt.reader.run, n.watchLeadership, n.watchLeader, n.bootstrap.run, n.membership.run, n.watchStore, n.becomeReady, n.becomeStale,
 		n.probeForeign, n.watchDuplicates, n.autoFinalize, n.enforceLevel, n.watchRemoval, n.renewSnapshot, n.compact, n.watchLag,
-		n.suspectLeader, n.watchReach,
+		n.suspectLeader, n.watchReach, n.timekeeper.run,
 	} {
 		group.Go(func() error { return part(ctx) })
 	}
@@ -172,6 +172,7 @@ func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
 	rt.trans.Attach(rt.raft)
+	n.observeLeader(rt.raft)
 	if err := rt.gossip.Start(ctx); err != nil {
 		return nil, err
 	}

@@ -45,6 +45,8 @@ func simFaults() []simFault {
 		{"repetition", weather(simWeather{latency: 5 * time.Millisecond, again: 800, late: 50})},
 		{"slow network", weather(simWeather{latency: 150 * time.Millisecond, again: 100})},
 		{"limited bandwidth", limitBandwidth},
+		{"clock ahead", wrongClock(1)},
+		{"clock behind", wrongClock(-1)},
 		{"slow disk", onDisk(func(d *simDisk) { d.delay = 300 * time.Millisecond })},
 		{"hanging disk", onDisk(func(d *simDisk) { d.hang = make(chan struct{}) })},
 		{"full disk", onDisk(func(d *simDisk) { d.full = fmt.Errorf("simulated: %w", syscall.ENOSPC) })},

@@ -25,6 +25,8 @@ type simHost struct {
 	// busy is held while a node is started or stopped.
 	busy chanMutex
 	node *simNode // the running one; guarded by busy
+	// clock is the wall clock, which a fault can set wrong.
+	clock skewedClock
 }
 
 // simNode is one start of a node. Everything is real but gossip, gRPC and sockets.
@@ -58,6 +60,7 @@ func (h *simHost) start() error {
 	n, err := New(h.config(), Deps{
 		Log: slog.New(&simLog{trace: h.sim.trace, host: h.id}), Observers: []Observer{x},
 		partBytes: []int{0, 60}[h.sim.seed%2], // with odd seeds most writes come in parts
+		now:       h.clock.now,
 		env: environment{
 			files: h.disk.Load().open,
 			listen: func(context.Context, string, string) (net.Listener, error) {

@@ -30,7 +30,7 @@ import (
 //   - A disk writes all of a batch or nothing. After a crash, each write that was in progress is
 //     either there or not, whatever happened to the others.
 //   - Disks may be reverted to an earlier copy (revertDisks). The archive is in memory (simArchive).
-//   - Suspended processes, wrong clocks, backups and damage on disk are not simulated.
+//   - Suspended processes, backups and damage on disk are not simulated.
 //
 // simChecks and package history say what must hold. When the faults are over, all nodes must
 // recover.
@@ -195,6 +195,7 @@ func (s *simulation) settle(stop func(), clients <-chan struct{}) {
 		<-clients
 	}
 	s.trace.note("", "all is whole, nobody writes")
+	s.followTimeAdvice()
 	index, err := s.write(putTenant("last"), "last")
 	if err != nil {
 		s.checks.broken("a last write: %w", err)
@@ -213,6 +214,7 @@ func (s *simulation) settle(stop func(), clients <-chan struct{}) {
 			continue
 		}
 		s.checks.same(h.id, h.node.node.State())
+		s.checkLogTime(h, st)
 		s.final = st
 	}
 }

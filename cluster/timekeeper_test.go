@@ -1,0 +1,264 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// clockedSites starts a cluster whose clocks a test can set.
+func clockedSites(t *testing.T, count int, level uint32) ([]*site, map[*site]*skewedClock) {
+	t.Helper()
+	sites := newSites(t, count, nil)
+	clocks := map[*site]*skewedClock{}
+	for _, s := range sites {
+		clocks[s] = &skewedClock{}
+		s.deps.now = clocks[s].now
+		s.deps.supports = level
+	}
+	upAll(sites)
+	awaitReady(t, sites...)
+	return sites, clocks
+}
+
+// wantCorrectLogTime fails if a node's log time is in the future.
+func wantCorrectLogTime(t *testing.T, n *Node) {
+	t.Helper()
+	if ahead := time.Until(time.Unix(0, n.State().Stamp())); ahead > 0 {
+		t.Errorf("the log time is %s in the future", ahead)
+	}
+}
+
+// wantNeverRewound fails if the log time is, or has ever been, in the future.
+func wantNeverRewound(t *testing.T, n *Node) {
+	t.Helper()
+	wantCorrectLogTime(t, n)
+	if st := n.State(); st.MonotonicStamp() != st.Stamp() {
+		t.Error("a wrong clock has stamped the log")
+	}
+}
+
+func reportOn(t *testing.T, asked, subject *site) *fsmpb.NodeReport {
+	t.Helper()
+	report, err := asked.node.Report(t.Context())
+	must(t, err)
+	for _, node := range report.Nodes {
+		if node.Id == subject.cfg.NodeID {
+			return node
+		}
+	}
+	t.Fatalf("%s is not in %v", subject.cfg.NodeID, report)
+	return nil
+}
+
+// stampFuture moves the log time two hours ahead, as a cluster does whose clocks are all wrong.
+func stampFuture(t *testing.T, sites []*site, clocks map[*site]*skewedClock) {
+	t.Helper()
+	for _, clock := range clocks {
+		clock.set(2 * time.Hour)
+	}
+	propose(t, sites[0].node, "future")
+	for _, clock := range clocks {
+		clock.set(0)
+	}
+}
+
+func TestNodeWithAWrongClockIsElected(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+		old := leader(t, sites)
+		survivors := others(sites, old)
+		wrong := survivors[0] // the lowest id asks for votes first
+		clocks[wrong].set(2 * time.Hour)
+		old.kill()
+		propose(t, wrong.node, "after")
+		wantNeverRewound(t, wrong.node)
+		if leader(t, sites) == wrong {
+			t.Error("the node with the wrong clock leads")
+		}
+	})
+}
+
+func TestWrongClockAtAColdStart(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+		for round := range 9 {
+			for _, s := range sites {
+				s.kill()
+				clocks[s].set(0)
+			}
+			wrong := sites[round%3]
+			clocks[wrong].set(2 * time.Hour)
+			upAll(sites)
+			propose(t, wrong.node, fmt.Sprint("round-", round))
+			wantNeverRewound(t, wrong.node)
+		}
+	})
+}
+
+func TestLeaderWhoseClockJumpsHandsOver(t *testing.T) {
+	for jump, want := range map[time.Duration]string{2 * time.Hour: "2h0m0s ahead of", -2 * time.Hour: "2h0m0s behind"} {
+		t.Run(want, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+				wrong := leader(t, sites)
+				clocks[wrong].set(jump)
+				proposeOnce(t, wrong.node, "after")
+				wantNeverRewound(t, wrong.node)
+				if leader(t, sites) == wrong {
+					t.Error("the node with the wrong clock still leads")
+				}
+				for _, asked := range sites {
+					for _, subject := range sites {
+						got := reportOn(t, asked, subject)
+						if got.Healthy != (subject != wrong) || subject == wrong && !strings.Contains(got.Reason, want) {
+							t.Errorf("%s reports %v", asked.cfg.NodeID, got)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+// With two clocks, nothing tells which one is wrong. Writes continue in all four cases.
+func TestOneOfTwoClocksIsWrong(t *testing.T) {
+	for _, jump := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
+		for _, onLeader := range []bool{true, false} {
+			t.Run(fmt.Sprint(jump, onLeader), func(t *testing.T) {
+				simulated(t, func(t *testing.T) {
+					sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+					lead := leader(t, sites)
+					others(sites, lead)[0].kill()
+					time.Sleep(2 * maxReadingAge)
+					wrong := others(sites, lead)[0]
+					if onLeader {
+						wrong = lead
+					}
+					clocks[wrong].set(jump)
+					time.Sleep(time.Second)
+					propose(t, lead.node, "after")
+					wantNeverRewound(t, lead.node)
+					if got := reportOn(t, lead, wrong); got.Healthy || !strings.Contains(got.Reason, "which is wrong") {
+						t.Errorf("got %v", got)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestTwoClocksRewindTheLogTime(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+		stampFuture(t, sites, clocks)
+		others(sites, leader(t, sites))[0].kill()
+		n := leader(t, sites).node
+		time.Sleep(clockCheckInterval + 2*probeTimeout)
+		wantCorrectLogTime(t, n) // even without a write
+		proposeOnce(t, n, "after")
+		if !hasTenant(n, "future") {
+			t.Error("the write from the future is lost")
+		}
+	})
+}
+
+func TestSingleNodeNamesTheCommand(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		const command = `run "ecpctl cluster rewind-time"`
+		sites, clocks := clockedSites(t, 1, fsm.SupportedLevel)
+		s := sites[0]
+		clocks[s].set(-5 * time.Minute)
+		proposeOnce(t, s.node, "a-little-behind")
+
+		stampFuture(t, sites, clocks)
+		s.kill()
+		s.up()
+		awaitReady(t, s)
+		_, err := s.node.Propose(t.Context(), putTenant("refused"))
+		if fsm.CodeOf(err) != fsm.CodeUnavailable || !strings.Contains(err.Error(), command) {
+			t.Errorf("got %v", err)
+		}
+		if got := reportOn(t, s, s); got.Healthy || !strings.Contains(got.Reason, command) {
+			t.Errorf("got %v", got)
+		}
+		applied(t, s.node, rewindTime())
+		proposeOnce(t, s.node, "after")
+		wantCorrectLogTime(t, s.node)
+		if !hasTenant(s.node, "future") || !reportOn(t, s, s).Healthy {
+			t.Errorf("after the rewind: %v", s.node.Health())
+		}
+	})
+}
+
+// A cluster that an earlier release has stamped with the future recovers through an upgrade.
+func TestFinalizeWithALogTimeInTheFuture(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites, clocks := clockedSites(t, 3, fsm.LevelTime-1)
+		stampFuture(t, sites, clocks)
+		for _, s := range sites {
+			s.kill()
+			s.deps.supports = fsm.SupportedLevel
+		}
+		upAll(sites)
+		awaitReady(t, sites...)
+		n := sites[0].node
+		if _, err := n.Propose(t.Context(), putTenant("refused")); err == nil || !strings.Contains(err.Error(), "ecpctl cluster finalize") {
+			t.Errorf("got %v", err)
+		}
+		_, err := n.Finalize(t.Context(), "operator")
+		must(t, err)
+		proposeOnce(t, n, "after")
+		wantCorrectLogTime(t, n)
+	})
+}
+
+func TestSmallSkewIsOnlyReported(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+		lead := leader(t, sites)
+		clocks[lead].set(time.Minute)
+		proposeOnce(t, lead.node, "after")
+		testkit.Until(t, "the metric", func() bool { return lead.node.timekeeper.skew().Round(time.Second) == time.Minute })
+		got := reportOn(t, others(sites, lead)[0], lead)
+		if !got.Healthy || !got.Leader || !strings.Contains(strings.Join(got.Warnings, ""), "1m0s ahead of") {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+func TestJudgeTime(t *testing.T) {
+	t.Parallel()
+	const h = time.Hour
+	for name, c := range map[string]struct {
+		others   []time.Duration
+		logAhead time.Duration
+		steady   bool
+		want     timeAction
+	}{
+		"alone, after a long pause":           {nil, -1000 * h, false, timeOK},
+		"alone, behind the log":               {nil, h, true, timeAskOperator},
+		"outvoted although steady":            {[]time.Duration{h, h}, 0, true, timeHandOver},
+		"one wrong follower":                  {[]time.Duration{0, -h}, -5 * h, false, timeOK},
+		"confirmed behind the log":            {[]time.Duration{0, h}, h, false, timeRewind},
+		"the later of two":                    {[]time.Duration{-h}, -5 * h, false, timeHandOver},
+		"the later of two, but steady":        {[]time.Duration{-h}, -5 * h, true, timeOK},
+		"the other of two is behind the log":  {[]time.Duration{-h}, 0, false, timeOK},
+		"two that differ, both behind":        {[]time.Duration{h}, 5 * h, false, timeAskOperator},
+		"two against two, all behind the log": {[]time.Duration{0, h, h}, 5 * h, false, timeAskOperator},
+		"three that differ, the middle one":   {[]time.Duration{-h, h}, 0, false, timeOK},
+	} {
+		e := timeEvidence{clocks: []serverClock{{serverID: "leader"}}, logAhead: c.logAhead, steady: c.steady, canRewind: true, tolerance: time.Minute}
+		for i, offset := range c.others {
+			e.clocks = append(e.clocks, serverClock{serverID: fmt.Sprint(i), offset: offset})
+		}
+		if got := e.judge().action; got != c.want {
+			t.Errorf("%s: got action %d, want %d", name, got, c.want)
+		}
+	}
+}
