@@ -24,6 +24,8 @@ type reporter struct {
 	metrics *metrics
 	// state is the newest state.
 	state atomic.Pointer[fsm.State]
+	// correctedStart replaces Config.NodeStart if it is not 0; see dropEarlierStreams.
+	correctedStart atomic.Int64
 
 	mu    sync.Mutex
 	queue []*report
@@ -214,7 +216,7 @@ func (r *reporter) observe(st *fsm.State, events []*fsmpb.Event) (news []otherRe
 			r.mu.Unlock()
 		}
 		s := e.GetProxyDisconnected().GetStream()
-		if s == nil || s.Node != r.config.NodeID || s.NodeStart != r.config.NodeStart {
+		if s == nil || s.Node != r.config.NodeID || s.NodeStart != r.nodeStart() {
 			continue
 		}
 		r.mu.Lock()
@@ -228,7 +230,7 @@ func (r *reporter) observe(st *fsm.State, events []*fsmpb.Event) (news []otherRe
 
 // isStream reports whether x is st.
 func (r *reporter) isStream(x *fsmpb.Stream, st *stream) bool {
-	return x.GetNode() == r.config.NodeID && x.GetNodeStart() == r.config.NodeStart && x.GetNumber() == st.session.Number
+	return x.GetNode() == r.config.NodeID && x.GetNodeStart() == r.nodeStart() && x.GetNumber() == st.session.Number
 }
 
 // hasStream reports whether a proxy has an open stream on this node.

@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -38,10 +39,7 @@ func (r *reporter) run(ctx context.Context) {
 	if r.deps.Cluster == nil {
 		return
 	}
-	past := &fsmpb.Command{By: commandSubject, Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{
-		Node: r.config.NodeID, ThroughStart: r.config.NodeStart - 1,
-	}}}
-	if _, ok := r.proposeUntilApplied(ctx, past); !ok {
+	if !r.dropEarlierStreams(ctx) {
 		return
 	}
 	ticker := time.NewTicker(paceInterval)
@@ -80,13 +78,41 @@ func (r *reporter) run(ctx context.Context) {
 	}
 }
 
+// dropEarlierStreams ends the streams of this node's earlier processes. It returns false if the context
+// ended first.
+//
+// The cluster ignores the reports of a process that started before the one it knows. If the clock has
+// been set back since then, this process therefore claims to have started just after that one.
+func (r *reporter) dropEarlierStreams(ctx context.Context) bool {
+	for {
+		drop := &fsmpb.Command{By: commandSubject, Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{
+			Node: r.config.NodeID, ThroughStart: r.nodeStart() - 1,
+		}}}
+		if _, ok := r.proposeUntilApplied(ctx, drop); !ok {
+			return false
+		}
+		st := r.state.Load()
+		if st == nil {
+			return true
+		}
+		previous, known := st.NodeStart(r.config.NodeID)
+		if !known || previous.Start <= r.nodeStart() {
+			return true
+		}
+		r.correctedStart.Store(previous.Start + 1)
+	}
+}
+
+// nodeStart identifies this process among those of its node.
+func (r *reporter) nodeStart() int64 { return cmp.Or(r.correctedStart.Load(), r.config.NodeStart) }
+
 // commandSubject is the author of this package's commands.
 const commandSubject = "xds"
 
 func (r *reporter) newCommand(batch []*fsmpb.ProxyReport, summaries []*fsmpb.Convergence) *fsmpb.Command {
 	r.batch++
 	return &fsmpb.Command{By: commandSubject, Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
-		Node: r.config.NodeID, NodeStart: r.config.NodeStart, Batch: r.batch, Reports: batch, Convergence: summaries,
+		Node: r.config.NodeID, NodeStart: r.nodeStart(), Batch: r.batch, Reports: batch, Convergence: summaries,
 	}}}
 }
 

@@ -149,6 +149,25 @@ func TestRestartDropsOldStreams(t *testing.T) {
 	})
 }
 
+// A node that last ran with its clock ahead must still be able to report its proxies.
+func TestRestartWithAnEarlierClock(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		f := newFixture(t)
+		future := nodeStart + int64(2*time.Hour)
+		f.do(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+			Node: "node-2", NodeStart: future, Batch: 1, Reports: []*fsmpb.ProxyReport{{
+				Tenant: "default", Id: "old", Stream: 7,
+				Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: "web"}},
+			}},
+		}}})
+		f.conn = f.dial(f.startSecondNode())
+		f.connect(adsDelta).subscribe(fsm.TypeCluster)
+		testkit.Until(t, "the new stream replaces the old one", func() bool {
+			return f.streamsOf("p1") == 1 && f.streamsOf("old") == 0
+		})
+	})
+}
+
 // If the cluster has declared a running node dead, the node registers its streams again.
 func TestLostStreamsAreRegisteredAgain(t *testing.T) {
 	simulated(t, func(t *testing.T) {

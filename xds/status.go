@@ -78,7 +78,7 @@ func (st *stream) reportLocked(now time.Time) *fsmpb.StreamReport {
 	at := st.at(now)
 	return &fsmpb.StreamReport{
 		Tenant: st.id.Tenant, Proxy: st.id.Proxy, Fleet: st.id.Fleet,
-		NodeStart: st.server.config.NodeStart, Number: st.session.Number,
+		NodeStart: st.server.reporter.nodeStart(), Number: st.session.Number,
 		Peer: st.peer, Protocol: st.session.Protocol.String(), Since: st.session.Since.UnixNano(),
 		Revision: at.Revision(), WaitingFor: at.WaitingFor(), Sync: at.Sync(0).State, Types: st.session.Types(),
 	}

@@ -26,7 +26,7 @@ type Health struct {
 // Drain says whether an operator has taken the machine out of service.
 type Drain struct {
 	Drained bool `json:"drained"`
-	// AsOf is the log time of the node's state. It lets the agent ignore a node that lags behind. Unlike
-	// the log index, it keeps rising after a restore.
+	// AsOf is the log time of the node's state, plus its rewinds. It lets the agent ignore a node that
+	// lags behind. Unlike the log index, it keeps rising after a restore.
 	AsOf int64 `json:"as_of"`
 }

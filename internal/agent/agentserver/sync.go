@@ -77,7 +77,7 @@ func drainOf(st *fsm.State, caller *fsmpb.Agent) *agentapi.Drain {
 	if record.GetEnrolment() != caller.Enrolment {
 		return nil
 	}
-	return &agentapi.Drain{Drained: record.Drain != nil, AsOf: st.Stamp()}
+	return &agentapi.Drain{Drained: record.Drain != nil, AsOf: st.MonotonicStamp()}
 }
 
 // shortText makes a client's text safe to store and display.
