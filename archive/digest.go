@@ -116,13 +116,14 @@ func (d *digest) lock(ctx context.Context) (position, error) {
 
 const digestedEvents = `
 SELECT seq, at, tenant, fleet, kind, data FROM fleet_events
-WHERE cluster = $1 AND epoch = $2 AND seq > $3 AND seq <= $4 AND at >= $5 AND kind IN (
+WHERE cluster = $1 AND epoch = $2 AND seq > $3 AND seq <= $4 AND kind IN (
     'proxy_connected', 'proxy_disconnected', 'proxy_rejected', 'proxy_deleted', 'proxy_collapsed', 'convergence_recorded',
-    'tenant_deleted')
+    'tenant_deleted', 'time_rewound')
     AND NOT data ? 'quarantined'
-ORDER BY seq LIMIT $6`
+ORDER BY seq LIMIT $5`
 
-// page digests the next events after a position: all of one day, and at most digestPage.
+// page digests the next events after a position: all of one day, and at most digestPage. A rewind of the
+// log time starts a new page.
 func (d *digest) page(ctx context.Context, pos position, parent *span) error {
 	whole := true // nothing before the position is missing
 	if pos.seq == 0 {
@@ -132,7 +133,7 @@ func (d *digest) page(ctx context.Context, pos position, parent *span) error {
 		}
 	}
 	rows, err := d.tx.Query(ctx, digestedEvents, d.span.clusterID, d.span.epoch,
-		int64(pos.seq), int64(d.span.through), pos.at, digestPage)
+		int64(pos.seq), int64(d.span.through), digestPage)
 	if err != nil {
 		return err
 	}
@@ -145,7 +146,7 @@ func (d *digest) page(ctx context.Context, pos position, parent *span) error {
 		to.seq = events[digestPage-1].seq
 	}
 	for i, ev := range events {
-		if i > 0 && !dayOf(ev.at).Equal(dayOf(events[0].at)) {
+		if i > 0 && (ev.kind == kindTimeRewound || !dayOf(ev.at).Equal(dayOf(events[0].at))) {
 			events, to.seq = events[:i], events[i-1].seq
 			break
 		}

@@ -113,6 +113,10 @@ func (d *digest) digestDay(ctx context.Context, pos position, events []*digested
 			if err := d.converge(ctx, ev); err != nil {
 				return err
 			}
+		case kindTimeRewound:
+			if err := d.rewind(ctx, ev.at); err != nil {
+				return err
+			}
 		case "tenant_deleted":
 			deleted = append(deleted, ev.tenant)
 		default:
@@ -130,6 +134,22 @@ func (d *digest) digestDay(ctx context.Context, pos position, events []*digested
 		l.apply(ev)
 	}
 	return d.storeStatus(ctx, l, day)
+}
+
+const kindTimeRewound = "time_rewound"
+
+// rewind discards what was aggregated for the days after a rewind of the log time, which would otherwise
+// be counted twice when they really come. Every status that began after the rewind begins with it.
+func (d *digest) rewind(ctx context.Context, to time.Time) error {
+	// The writer's role may not delete these rows.
+	_, err := d.tx.Exec(ctx, `UPDATE fleet_days SET connected_us = 0, disconnected_us = 0
+		WHERE cluster = $1 AND epoch = $2 AND day > $3`, d.span.clusterID, d.span.epoch, dayOf(to))
+	if err != nil {
+		return fmt.Errorf("reset daily aggregates of the future: %w", err)
+	}
+	_, err = d.tx.Exec(ctx, `UPDATE proxy_status SET since = $3 WHERE cluster = $1 AND epoch = $2 AND since > $3`,
+		d.span.clusterID, d.span.epoch, to)
+	return err
 }
 
 var rejectionColumns = []string{

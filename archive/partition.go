@@ -96,7 +96,7 @@ func (s *session) firstMonth(st *fsm.State, now time.Time) month {
 		if m := monthOf(time.Unix(0, ev.At)); m.Before(first.Time) {
 			first = m
 		}
-		break // stamps never go back
+		break // later events are not older, except after a rewind of the log time
 	}
 	if first.Before(floor.Time) {
 		return floor

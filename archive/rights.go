@@ -16,10 +16,11 @@ import (
 )
 
 // rightsAfter selects what happened to rights in a cluster after a backup, also after restores in place: these
-// give nobody a right back either.
+// give nobody a right back either. The times of the events do not order them, because the log time can be
+// rewound.
 const rightsAfter = `SELECT kind, data FROM archive_epochs JOIN fleet_events USING (cluster, epoch)
 	WHERE cluster = $1 AND tenant = '' AND seq > $2 AND kind IN ('binding_put', 'binding_deleted', 'token_revoked', 'certificate_revoked')
-	ORDER BY at, seq`
+	ORDER BY archive_epochs.created_at, seq`
 
 // repeatRights replays, in a new cluster that was restored from a backup, the permission changes and
 // agent removals that its parent made after the backup. It runs before the epoch's rows are stored,
