@@ -255,3 +255,11 @@ func (s *Server) finalizeCluster(c *call) (*answer, error) {
 	c.index = r.GetIndex()
 	return &answer{body: wire.Finalized{FeatureLevel: s.deps.Cluster.State().FeatureLevel(), Index: r.GetIndex()}}, nil
 }
+
+func (s *Server) rewindTime(c *call) (*answer, error) {
+	r, err := s.propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_RewindTime{RewindTime: &fsmpb.RewindTime{}}})
+	if err != nil {
+		return nil, err
+	}
+	return &answer{body: wire.TimeRewound{Rewound: !r.GetUnchanged(), Index: r.GetIndex()}}, nil
+}

@@ -376,6 +376,7 @@ func clusterRoutes() []Route {
 		{get, clusterPath + "/read-only", "getReadOnly", viewer, ScopeAny, KindPlain, reading, read(getReadOnly)},
 		{put, clusterPath + "/read-only", "putReadOnly", admin, ScopeCluster, KindPlain, nil, (*Server).putReadOnly},
 		{post, clusterPath + "/finalize", "finalizeCluster", admin, ScopeCluster, KindPlain, nil, (*Server).finalizeCluster},
+		{post, clusterPath + "/rewind-time", "rewindTime", admin, ScopeCluster, KindPlain, nil, (*Server).rewindTime},
 		{post, clusterPath + "/leader", "transferLeader", admin, ScopeCluster, KindPlain, nil, (*Server).transferLeader},
 		{del, clusterPath + "/nodes/{node}", "removeNode", admin, ScopeCluster, KindPlain, []string{"dry_run"}, (*Server).removeNode},
 		{

@@ -80,6 +80,12 @@ func (c *Client) Finalize(ctx context.Context) (*wire.Finalized, error) {
 	return send[wire.Finalized](ctx, c, http.MethodPost, pathOf("cluster", "finalize"), nil, nil)
 }
 
+// RewindTime sets the cluster's time back to the leader's clock, after a wrong clock has moved it into
+// the future.
+func (c *Client) RewindTime(ctx context.Context) (*wire.TimeRewound, error) {
+	return send[wire.TimeRewound](ctx, c, http.MethodPost, pathOf("cluster", "rewind-time"), nil, nil)
+}
+
 // Health checks the liveness of one server, without retries.
 func (c *Client) Health(ctx context.Context) (*wire.Health, error) {
 	var out wire.Health

@@ -345,6 +345,11 @@ func TestEveryOperation(t *testing.T) {
 	if level.FeatureLevel != fsm.SupportedLevel || level.Index == 0 {
 		t.Errorf("finalized: %+v", level)
 	}
+	rewound, err := c.RewindTime(ctx)
+	must(t, err)
+	if rewound.Rewound {
+		t.Errorf("a correct time was rewound: %+v", rewound)
+	}
 	_, err = c.TransferLeader(ctx, "n1")
 	must(t, err)
 	if _, err := c.RemoveNode(ctx, "n9"); err != nil && client.CodeOf(err) != wire.CodeNodeNotFound {

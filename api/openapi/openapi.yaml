@@ -2091,6 +2091,21 @@ paths:
           headers: *headers
           content: {application/json: {schema: {$ref: '#/components/schemas/Finalized'}}}
         default: *problem
+  /api/v1/cluster/rewind-time:
+    post:
+      operationId: rewindTime
+      tags: [cluster]
+      summary: Set the cluster's time back to the leader's clock
+      description: |
+        Ends the refusal of writes after a wrong clock has dated a change in the future. The leader does this automatically if a
+        second clock agrees with its own. No data is lost, but node invitations become void, and so do join tokens that were
+        created under the wrong time. If the cluster's time is not ahead, nothing changes. Needs feature level 21.
+      responses:
+        '200':
+          description: Whether the time was set back
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/TimeRewound'}}}
+        default: *problem
   /api/v1/cluster/leader:
     post:
       operationId: transferLeader
@@ -5158,6 +5173,11 @@ components:
           description: "The feature level was raised (cluster event)"
           additionalProperties: false
           properties: {level: {type: integer}}
+        time_rewound:
+          type: object
+          description: "The cluster's time was set back after a wrong clock; earlier events may have later times (cluster event, since feature level 21)"
+          additionalProperties: false
+          properties: {previous_time: {type: string, format: date-time}}
         binding_put:
           type: object
           description: "A subject, email address or group was granted a role (cluster event, since feature level 6)"
@@ -5421,7 +5441,7 @@ components:
         api_address: {type: string}
         xds_address: {type: string}
         certificate_expiry: {type: string, format: date-time, description: 'Earliest expiry of the node''s certificates, if any'}
-        warning: {type: string, description: Describes settings that let the node accept clients it should reject; absent if there are none}
+        warning: {type: string, description: 'Describes settings that let the node accept clients it should reject, and a clock that differs from the others; absent if there are none'}
         reason: {type: string}
     BackupStatus:
       type: object
@@ -5543,6 +5563,13 @@ components:
         to: {type: string, format: date-time, description: Exclusive}
         rows: {type: integer, minimum: 0, description: Estimated by Postgres}
         bytes: {type: integer, minimum: 0, description: Including indexes}
+    TimeRewound:
+      type: object
+      additionalProperties: false
+      required: [rewound, index]
+      properties:
+        rewound: {type: boolean, description: False if the cluster's time was not ahead of the leader's clock}
+        index: {type: integer, minimum: 0}
     Finalized:
       type: object
       additionalProperties: false

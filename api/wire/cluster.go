@@ -83,7 +83,7 @@ type Node struct {
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 	// Reason says why it is not healthy.
 	Reason string `json:"reason,omitempty"`
-	// Warning names the settings that let in whom they should not; empty: there are none.
+	// Warning names insecure settings, and a clock that differs from the others. It is empty if there are none.
 	Warning string `json:"warning,omitempty"`
 }
 
@@ -197,6 +197,13 @@ type ReadOnly struct {
 	Since   *time.Time `json:"since,omitempty"`
 	By      string     `json:"by,omitempty"`
 	Message string     `json:"message,omitempty"`
+}
+
+// TimeRewound is the result of setting the cluster's time back to the leader's clock.
+type TimeRewound struct {
+	// Rewound is false if the cluster's time was not ahead of that clock.
+	Rewound bool   `json:"rewound"`
+	Index   uint64 `json:"index"`
 }
 
 // Finalized has the feature level, and the log index at which the cluster reached it.

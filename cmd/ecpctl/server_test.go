@@ -239,6 +239,7 @@ func TestATour(t *testing.T) {
 	ecpctl(t, s, "", "cluster", "read-only", "off").exits(cli.ExitDone).prints("writes are allowed")
 	ecpctl(t, s, "", "create", "tenant", "late").exits(cli.ExitDone)
 	ecpctl(t, s, "", "cluster", "finalize").exits(cli.ExitDone).prints(fmt.Sprintf("feature level %d (index ", fsm.SupportedLevel))
+	ecpctl(t, s, "", "cluster", "rewind-time").exits(cli.ExitDone).prints("nothing changed")
 	ecpctl(t, s, "", "version").exits(cli.ExitDone).prints("node", "abc")
 	ecpctl(t, deadServer(t)+","+s, "", "--strong", "get", "fleets").exits(cli.ExitDone)
 }

@@ -52,6 +52,7 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
 		clusterPromote(env),
 		clusterReadOnly(env),
 		clusterFinalize(env),
+		clusterRewindTime(env),
 		clusterKeys(env),
 		clusterProfile(env),
 	)

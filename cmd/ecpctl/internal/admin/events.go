@@ -26,7 +26,7 @@ const eventKinds = `
 	proxy_collapsed proxy_connected proxy_crashed proxy_deleted proxy_disconnected proxy_recovered
 	proxy_rejected read_only_set revision_created rollout_moved secret_deleted secret_put secrets_resealed
 	source_changed source_deleted source_put source_released state_restored state_reverted tenant_deleted
-	tenant_put token_put token_revoked upgrade_moved`
+	tenant_put time_rewound token_put token_revoked upgrade_moved`
 
 // EventsCommand returns the command "ecpctl events".
 func EventsCommand(env *cli.Env) *cobra.Command {
