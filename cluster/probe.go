@@ -43,9 +43,7 @@ func (n *Node) probeAll(ctx context.Context, rt *runtime, servers []raft.Server)
 				if info, err = probe(ctx, rt.peers, id); err != nil || info.ServerId != id {
 					return
 				}
-				if info.Clock != 0 {
-					n.timekeeper.readings.record(id, info.Clock)
-				}
+				n.timekeeper.observe(info)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -165,6 +165,7 @@ func (n *Node) checkServer(ctx context.Context, rt *runtime, s raft.Server) reac
 		info, err = probeOnNewConnection(ctx, rt.peers, id)
 	}
 	check.reachable = status.Code(err) != codes.Unavailable
+	n.timekeeper.observe(info)
 	check.info = info
 	check.took = time.Since(began)
 	return check

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
@@ -17,8 +16,7 @@ import (
 )
 
 const (
-	// clockCheckInterval is how often each voter reads the other servers' clocks. Followers do so too,
-	// so that a new leader can judge its own clock without waiting for a round trip.
+	// clockCheckInterval is how often a leader without writes checks the time.
 	clockCheckInterval = 5 * time.Second
 	// minClockCheckGap limits the additional checks that refused writes ask for.
 	minClockCheckGap = 100 * time.Millisecond
@@ -69,22 +67,24 @@ func (k *timekeeper) requestCheck() {
 	}
 }
 
-// check reads all clocks. On the leader, it then corrects the time if that is necessary. It never acts
-// on older readings alone, because a clock may have been corrected since.
+// observe records the clock in a server's response to a probe. Followers probe the other voters too
+// (see watchReach), so a new leader can judge its own clock without waiting for a round trip.
+func (k *timekeeper) observe(info *clusterpb.NodeInfo) {
+	if info.GetClock() != 0 {
+		k.readings.record(info.ServerId, info.Clock)
+	}
+}
+
+// check corrects the time if this node leads and that is necessary. It first reads all clocks again,
+// because one may have been corrected since its last reading.
 func (k *timekeeper) check(ctx context.Context, rt *runtime) {
-	servers := rt.servers()
-	mayLead := slices.ContainsFunc(servers, func(s raft.Server) bool {
-		return string(s.ID) == k.n.ident.ServerID() && s.Suffrage == raft.Voter
-	})
-	if !mayLead {
-		return
-	}
 	term := rt.raft.CurrentTerm()
-	if !k.n.IsLeader() {
+	settled := !k.lacksReadings(rt) && k.judge(k.n.deps.now()).action == timeOK
+	if settled || !k.n.IsLeader() {
 		k.refusing.Store(false)
-		k.n.probeAll(ctx, rt, servers)
 		return
 	}
+	servers := rt.servers()
 	if k.lacksReadings(rt) {
 		for _, s := range servers {
 			rt.peers.redial(string(s.ID)) // the connection may be in backoff since the other node's start
