@@ -39,6 +39,8 @@
 //
 //   - The leader is lost: the other nodes elect a new one in under a second, and writes wait for it.
 //     With Timers.Probe, a leader that is only stalled gets more time.
+//   - A quorum cannot connect to the leader: it hands over to a voter that they can reach.
+//   - A link is slow: a transfer times out only when it stops making progress.
 //   - Quorum is lost: writes and strong reads fail. Everything else keeps working.
 //   - A clock is wrong: its node does not lead. If it has moved the log time into the future anyway,
 //     the leader rewinds that once two clocks agree; see timekeeper.

@@ -97,7 +97,7 @@ const (
 const (
 	CodeOutboxFull          Code = "outbox_full"          // not applied; too many events are waiting to be archived
 	CodeReadOnly            Code = "read_only"            // not applied; an operator has made the cluster read-only
-	CodeNoLeader            Code = "no_leader"            // not applied; the cluster has no leader; retry
+	CodeNoLeader            Code = "no_leader"            // not applied; the cluster has no leader, or the node cannot reach it; retry
 	CodeNotLeader           Code = "not_leader"           // not applied; the node is not the leader; retry
 	CodeUnavailable         Code = "unavailable"          // not applied; the node is temporarily unavailable; retry
 	CodeTimeout             Code = "timeout"              // not applied; the request timed out
