@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
@@ -104,5 +105,31 @@ func TestUpgradesWaitForPendingReports(t *testing.T) {
 			reply(w, 200, upgradeIn(wire.UpgradeSucceeded, "", wire.MachineUpgraded))
 		})
 		ecpctl(t, s.url, "", strings.Fields("upgrades "+verb+" --fleet edge")...).exits(cli.ExitDone).complains("edge-1")
+	}
+}
+
+// While a node is missing, the report of an Envoy that is really down stays pending.
+func TestUpgradesDoNotWaitForAnEnvoyThatIsDown(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		verb, path string
+		polls      int32
+	}{
+		{"start --to 1.40.2 --partial", "", 2},
+		{"revert", "/revert", 1},
+	} {
+		s := newCanned(t)
+		var polls atomic.Int32
+		s.onFunc("GET /tenants/default/agents", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			contact := time.Unix(int64(polls.Add(1)), 0)
+			reply(w, 200, cli.AsList([]wire.Agent{{ID: "edge-1", State: wire.AgentEnvoyDown, ReportPending: true, LastContact: contact}}))
+		})
+		s.onFunc("POST "+upgradePath+c.path, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+			reply(w, 200, upgradeIn(wire.UpgradeSucceeded, "", wire.MachineUpgraded))
+		})
+		ecpctl(t, s.url, "", strings.Fields("upgrades "+c.verb+" --fleet edge")...).exits(cli.ExitDone)
+		if polls.Load() != c.polls {
+			t.Errorf("%s began after %d polls, want %d", c.verb, polls.Load(), c.polls)
+		}
 	}
 }

@@ -79,8 +79,27 @@ func (r Reports) State(st *fsm.State, agent *fsmpb.Agent, now time.Time) string 
 
 // Pending reports whether an agent's latest report may have been lost with a node's memory.
 func (r Reports) Pending(agent *fsmpb.Agent, now time.Time) bool {
+	report := r.Of(agent)
+	if report.GetHealth() == agentapi.HealthStopped {
+		return false
+	}
+	lostUntil := r.since
+	if len(r.Missing) > 0 {
+		lostUntil = now.UnixNano()
+	}
 	due := now.Add(-agentapi.MaxSyncGap).UnixNano()
-	return r.Of(agent).GetAt() < due && r.Of(agent).GetHealth() != agentapi.HealthStopped && (len(r.Missing) > 0 || r.since > due)
+	if lostUntil <= due || lostUntil <= report.GetAt() {
+		return false
+	}
+	// Even a recent report may have a lost successor, which matters if it describes a passing state.
+	return report.GetAt() < due || report.isTransient()
+}
+
+// isTransient reports whether Envoy was in a state that normally ends within seconds.
+func (r Report) isTransient() bool {
+	running := r.GetInstance() != "" && r.GetEnvoyVersion() != ""
+	restarting := agentapi.OrderState(r.GetUpgrade().GetOrderState()) == agentapi.OrderRunning
+	return !running || restarting || r.GetUnresponsive()
 }
 
 // Health returns one of the health states of package wire, or "" if the agent is offline or reports none,

@@ -78,7 +78,7 @@ is too old, unless --partial skips those machines.`,
 			return cli.Misuse(`--to is required; "ecpctl agents list" shows the installed versions`)
 		}
 		in.Batch, in.Bake = f.batch, f.bake.String()
-		awaitReports(cmd.Context(), env, c, f.fleet)
+		awaitReports(cmd.Context(), env, c, f.fleet, false)
 		u, err := c.StartUpgrade(cmd.Context(), f.fleet, in)
 		if err != nil {
 			return err
@@ -162,7 +162,7 @@ that are not ready are skipped; run the command again to revert them later.`,
 		if err := cli.RequireFleet(f.fleet); err != nil {
 			return err
 		}
-		awaitReports(cmd.Context(), env, c, f.fleet)
+		awaitReports(cmd.Context(), env, c, f.fleet, true)
 		u, err := c.RevertUpgrade(cmd.Context(), f.fleet, wire.UpgradeRevert{Batch: f.batch, Bake: f.bake.String()})
 		if err != nil {
 			return err

@@ -22,13 +22,26 @@ const (
 const maxSyncGap = 45 * time.Second
 
 // awaitReports gives the agents of a stopped node the time to report to another one, so that they do
-// not count as offline. Errors are left to the request that follows.
-func awaitReports(ctx context.Context, env *cli.Env, c *client.Client, fleet string) {
+// not count as offline or down. Errors are left to the request that follows.
+func awaitReports(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revert bool) {
 	ctx, cancel := context.WithTimeout(ctx, maxSyncGap)
 	defer cancel()
+	contactAtStart := map[string]time.Time{}
+	awaited := func(x wire.Agent) bool {
+		if revert && x.State == wire.AgentEnvoyDown { // it is reverted in either case, and that is urgent
+			return false
+		}
+		// A report that arrives during the wait is current, even if the node is still missing.
+		return x.ReportPending && !x.LastContact.After(contactAtStart[x.ID])
+	}
 	for first := true; ; first = false {
 		agents, err := client.Collect(c.Agents(ctx, fleet))
-		i := slices.IndexFunc(agents, func(x wire.Agent) bool { return x.ReportPending })
+		if first {
+			for _, x := range agents {
+				contactAtStart[x.ID] = x.LastContact
+			}
+		}
+		i := slices.IndexFunc(agents, awaited)
 		if err != nil || i < 0 {
 			return
 		}
