@@ -46,7 +46,7 @@ need ecpctl jq sha256sum
 if $archive && [ -n "${DATABASE_URL:-}" ]; then need pg_dump; else archive=false; fi
 
 if $dry_run; then
-  say "would back up $ECP_SERVER to $to${bucket:+ and $bucket}, archive: $archive"
+  say "would back up $(all_servers) to $to${bucket:+ and $bucket}, archive: $archive"
   ecpctl cluster >&2
   exit 0
 fi

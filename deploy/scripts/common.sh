@@ -8,6 +8,17 @@ dry_run=false
 # The cluster's address, as for ecpctl.
 export ECP_SERVER="${ECP_SERVER:-http://127.0.0.1:8080}"
 
+# all_servers prints the addresses that ecpctl uses: ECP_SERVERS if its first entry is ECP_SERVER, or
+# else ECP_SERVER. That variable stays as it is, because the caller's commands may pass it to curl.
+all_servers() {
+  local all=${ECP_SERVERS:-}
+  if [ "${all%%,*}" = "$ECP_SERVER" ]; then
+    printf '%s\n' "$all"
+  else
+    printf '%s\n' "$ECP_SERVER"
+  fi
+}
+
 # usage prints the comment at the top of the script.
 usage() {
   awk 'NR > 1 { if (!/^#/) exit; sub(/^# ?/, ""); print }' "$0"

@@ -4,7 +4,8 @@
 #
 #   run-smoke-tests.sh [--server URL,URL,...] [--read-only] [--dry-run]
 #
-#   --server URLS  the nodes, each tested individually (default: ECP_SERVER)
+#   --server URLS  the nodes, each tested individually (default: ECP_SERVER, or
+#                  ECP_SERVERS if that list starts with it)
 #   --read-only    skip the checks that write
 #   --dry-run      list the checks without running them
 #
@@ -17,7 +18,7 @@ set -euo pipefail
 writes=true
 while [ $# -gt 0 ]; do
   case $1 in
-  --server) valued "$@" && ECP_SERVER=$2 && shift 2 ;;
+  --server) valued "$@" && ECP_SERVER=$2 && unset ECP_SERVERS && shift 2 ;;
   --read-only) writes=false && shift ;;
   --dry-run) dry_run=true && shift ;;
   -h | --help) usage && exit 0 ;;
@@ -25,7 +26,7 @@ while [ $# -gt 0 ]; do
   esac
 done
 need ecpctl curl jq
-IFS=, read -ra servers <<<"$ECP_SERVER"
+IFS=, read -ra servers <<<"$(all_servers)"
 
 passed=0 second=0
 # check NAME COMMAND...: its standard error is shown when it fails.

@@ -144,7 +144,7 @@ func TestInitInviteJoin(t *testing.T) {
 		}
 	}
 	export := must(first.setUp("init", "--node-id", "cp-0"))
-	values, err := exec.Command("sh", "-c", export+"; env | grep -E '^ECP_(SERVER|CA|TOKEN)='").Output()
+	values, err := exec.Command("sh", "-c", export+"; env | grep -E '^ECP_(SERVERS?|CA|TOKEN)='").Output()
 	env := strings.Split(strings.TrimSpace(must(string(values), err)), "\n")
 	ecpctl := func(args ...string) (string, error) { return runProgram(t, env, "ecpctl", args...) }
 	voters := func(want int) {
@@ -171,8 +171,13 @@ func TestInitInviteJoin(t *testing.T) {
 	}
 	voters(3)
 	testkit.Until(t, "a repeated init prints all nodes", func() bool {
-		servers := strings.Fields(must(runProgram(t, nil, "envoy-control-plane", "init", "--dir", first.dir)))[1]
-		return strings.Count(servers, "https://") == 3
+		line := must(runProgram(t, nil, "envoy-control-plane", "init", "--dir", first.dir))
+		values, err := exec.Command("sh", "-c", line+`; echo "$ECP_SERVER $ECP_SERVERS"`).Output()
+		server, servers, _ := strings.Cut(must(string(values), err), " ")
+		if strings.Contains(server, ",") {
+			t.Fatalf("ECP_SERVER is %s, which curl cannot use", server)
+		}
+		return strings.HasPrefix(servers, server+",") && strings.Count(servers, "https://") == 3
 	})
 
 	t.Log("a restart of all nodes needs no valid certificate from before")

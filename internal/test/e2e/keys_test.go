@@ -71,7 +71,7 @@ func (n *joinedNode) write(name, content string) {
 
 // export runs the line that a command has printed for ecpctl.
 func (c *joinedCluster) export(line string) {
-	values, err := exec.Command("sh", "-c", line+"; env | grep -E '^ECP_(SERVER|CA|TOKEN)='").Output()
+	values, err := exec.Command("sh", "-c", line+"; env | grep -E '^ECP_(SERVERS?|CA|TOKEN)='").Output()
 	c.env = strings.Split(strings.TrimSpace(c.must(string(values), err)), "\n")
 }
 

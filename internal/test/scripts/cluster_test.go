@@ -183,6 +183,22 @@ func TestSmokeTests(t *testing.T) {
 	if out := smoke("--read-only").must(t); !strings.Contains(out, "9 checks passed") {
 		t.Errorf("read-only:\n%s", out)
 	}
+	first, second := c.URLs()[0], c.URLs()[1]
+	for _, run := range []struct {
+		server string
+		args   []string
+		want   string
+	}{
+		{first, nil, " 9 checks passed"},
+		{second, nil, " 3 checks passed"},
+		{first, []string{"--server", first}, " 3 checks passed"},
+	} {
+		env := []string{"ECP_SERVER=" + run.server, "ECP_SERVERS=" + servers(c)}
+		s := script{name: "run-smoke-tests.sh", args: append(run.args, "--read-only"), env: env}
+		if out := s.must(t); !strings.Contains(out, run.want) {
+			t.Errorf("%v %v: want%s, got\n%s", env, run.args, run.want, out)
+		}
+	}
 	if tenants := ecpctl(t, c, "", "get", "tenants", "-o", "json"); strings.Contains(tenants, "smoke") {
 		t.Errorf("left behind: %s", tenants)
 	}

@@ -46,7 +46,8 @@ func (env *Env) addConnectionFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()
 	flags.StringVar(&env.ContextName, "context", "",
 		"`NAME` of the context to use, ignoring all connection variables (ECP_CONTEXT; default: the current context)")
-	flags.StringVar(&env.Server, "server", defaultServer, "control plane node addresses, as `URL[,URL...]` (ECP_SERVER)")
+	flags.StringVar(&env.Server, "server", defaultServer,
+		"control plane node addresses, as `URL[,URL...]` (ECP_SERVER, or ECP_SERVERS if that list starts with it)")
 	flags.StringVar(&env.Tenant, "tenant", client.DefaultTenant, "tenant to operate on (ECP_TENANT)")
 	flags.StringVar(&env.token, "token", "", "bearer token (ECP_TOKEN)")
 	flags.StringVar(&env.tokenFile, "token-file", "", "`FILE` with the bearer token (ECP_TOKEN_FILE)")
@@ -77,6 +78,7 @@ func (env *Env) resolveConnection(cmd *cobra.Command) {
 	}
 	if !given("server") {
 		env.Server = cmp.Or(fallback("server", "ECP_SERVER", selected.Server), defaultServer)
+		env.addOtherServers()
 	}
 	if env.impliedTenant = cmp.Or(env.Getenv("ECP_TENANT"), selected.Tenant); !given("tenant") {
 		env.Tenant = cmp.Or(env.impliedTenant, client.DefaultTenant)
@@ -92,6 +94,17 @@ func (env *Env) resolveConnection(cmd *cobra.Command) {
 	}
 	if env.token == "" && env.tokenFile == "" {
 		env.resolveCredentials(selected)
+	}
+}
+
+// addOtherServers replaces ECP_SERVER with the list in ECP_SERVERS, if it is that list's first entry.
+// Otherwise, the list is left over from another cluster, which must not get the requests or the token.
+func (env *Env) addOtherServers() {
+	server, all := env.Getenv("ECP_SERVER"), env.Getenv("ECP_SERVERS")
+	first, _, hasOthers := strings.Cut(all, ",")
+	if server != "" && server == first && hasOthers {
+		env.Server = all
+		env.origins["server"] = "ECP_SERVERS"
 	}
 }
 

@@ -41,9 +41,11 @@ type access struct {
 	CA      string   `json:"ca"`
 }
 
+// export prints the line for a shell. ECP_SERVER has one URL, because scripts pass it to curl.
+// ECP_SERVERS is set even for a single node, so that it replaces the list of an earlier line.
 func (a *access) export(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "export ECP_SERVER=%s ECP_CA=%s ECP_TOKEN=%s\n",
-		wire.ShellWord(strings.Join(a.Servers, ",")), wire.ShellWord(a.CA), a.Token)
+	_, err := fmt.Fprintf(w, "export ECP_SERVER=%s ECP_CA=%s ECP_SERVERS=%s ECP_TOKEN=%s\n",
+		wire.ShellWord(a.Server), wire.ShellWord(a.CA), wire.ShellWord(strings.Join(a.Servers, ",")), a.Token)
 	return err
 }
 

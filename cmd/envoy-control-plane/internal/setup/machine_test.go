@@ -206,6 +206,21 @@ func TestInitIsRepeatable(t *testing.T) {
 	wantError(t, err, "never creates a second cluster")
 }
 
+func TestExportLineHasOneURLInServer(t *testing.T) {
+	t.Parallel()
+	for want, servers := range map[string][]string{
+		"export ECP_SERVER=https://a:1 ECP_CA=ca ECP_SERVERS=https://a:1 ECP_TOKEN=t\n":             {"https://a:1"},
+		"export ECP_SERVER=https://a:1 ECP_CA=ca ECP_SERVERS=https://a:1,https://b:1 ECP_TOKEN=t\n": {"https://a:1", "https://b:1"},
+	} {
+		var line strings.Builder
+		a := access{Server: servers[0], Servers: servers, CA: "ca", Token: "t"}
+		noError(t, a.export(&line))
+		if got := strings.ReplaceAll(line.String(), "'", ""); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestExpiredAdminTokenNamesInit(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t)
