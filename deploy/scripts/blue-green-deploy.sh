@@ -10,7 +10,8 @@
 #   --state DIR           stores the snapshot and the completed steps, so that a
 #                         rerun after a failure resumes where it stopped
 #   --start CMD           starts green; it must pass $SNAPSHOT and $FROM_CLUSTER to one
-#                         initial member as --restore and --from-cluster
+#                         initial member as --restore and --from-cluster. The other nodes ignore
+#                         both variables if they inherit them
 #   --switch CMD          switches proxy and API traffic to $TO ("green" or "blue"),
 #                         for example through a Service selector, a load balancer or DNS
 #   --settle S            seconds to wait for the proxies to move to green (default 300)
@@ -93,6 +94,26 @@ connected() {
   echo "$sum"
 }
 
+# fleets SERVERS prints how many fleets all tenants have.
+fleets() {
+  local tenant all sum=0 n
+  all=$(ecpctl --server "$1" --strong get tenants -o json | jq -r '.items[].name') || return 1
+  for tenant in $all; do
+    n=$(ecpctl --server "$1" --tenant "$tenant" --strong get fleets -o json | jq '.items | length') || return 1
+    sum=$((sum + n))
+  done
+  echo "$sum"
+}
+
+# require_restored fails if green has started without the backup. It would pass the smoke tests.
+require_restored() {
+  local blue_fleets green_fleets
+  green_fleets=$(fleets "$green")
+  [ "$green_fleets" -eq 0 ] || return 0
+  blue_fleets=$(fleets "$blue")
+  [ "$blue_fleets" -eq 0 ] || die "green has none of blue's fleets; --start must pass \$SNAPSHOT to one initial member as --restore"
+}
+
 # settled checks that green has at least as many proxies as blue had, and that all are synced.
 settled() {
   local tenant all have
@@ -170,6 +191,7 @@ if ! did green-started; then
 fi
 if ! did green-tried; then
   $dry_run || within 300 "green did not become healthy" green_answers
+  $dry_run || require_restored
   run "$here/run-smoke-tests.sh" --server "$green"
   run on_green cluster read-only on -m "moving from blue" >&2
   note green-tried

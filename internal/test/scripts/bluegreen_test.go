@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -37,10 +38,14 @@ type stage struct {
 	failed      atomic.Int64
 	sent        atomic.Int64
 	post        string
+	// environment is the file in which the command of --start saves its variables.
+	environment string
+	// forgetsBackup makes that command start green without --restore.
+	forgetsBackup bool
 }
 
 func newStage(t *testing.T) *stage {
-	s := &stage{t: t}
+	s := &stage{t: t, environment: filepath.Join(t.TempDir(), "environment")}
 	database := local.TestDatabase(t)
 	s.blue = startCluster(t, "blue", database, nil)
 	var err error
@@ -68,11 +73,26 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
+// startGreen gives the nodes the variables that they would inherit on the script's machine.
 func (s *stage) startGreen(snapshot, from string) error {
 	if _, err := os.Stat(snapshot); err != nil {
 		return err
 	}
-	s.green.Options[1].Args = []string{"--restore", snapshot, "--from-cluster", from}
+	saved, err := os.ReadFile(s.environment)
+	if err != nil {
+		return err
+	}
+	inherited := strings.Split(strings.TrimSuffix(string(saved), "\x00"), "\x00")
+	if !slices.Contains(inherited, "SNAPSHOT="+snapshot) || !slices.Contains(inherited, "FROM_CLUSTER="+from) {
+		return errors.New("a script that the command runs would not get SNAPSHOT and FROM_CLUSTER")
+	}
+	for i := range s.green.Options {
+		o := &s.green.Options[i]
+		o.Env = append(slices.Clone(inherited), "DATABASE_URL="+o.DatabaseURL)
+	}
+	if !s.forgetsBackup {
+		s.green.Options[1].Args = []string{"--restore", snapshot, "--from-cluster", from}
+	}
 	return s.green.Start(context.Background())
 }
 
@@ -139,9 +159,11 @@ func (s *stage) request() error {
 }
 
 func (s *stage) script(action, state string, more ...string) script {
+	start := "env -0 >" + wire.ShellWord(s.environment) + " && " +
+		strings.TrimSuffix(s.post, "/") + `/start?snapshot=$SNAPSHOT\&from=$FROM_CLUSTER`
 	return script{name: "blue-green-deploy.sh", args: append([]string{
 		action, "--blue", servers(s.blue), "--green", servers(s.green), "--state", state, "--watch", "4",
-		"--start", strings.TrimSuffix(s.post, "/") + `/start?snapshot=$SNAPSHOT\&from=$FROM_CLUSTER`, "--switch", s.post + "$TO",
+		"--start", start, "--switch", s.post + "$TO",
 	}, more...)}
 }
 
@@ -214,6 +236,19 @@ func TestBlueGreen(t *testing.T) {
 	}
 	if code, out := s.script("rollback", state).run(t); code == 0 || !strings.Contains(out, "swapped") {
 		t.Errorf("rollback after writes: %d\n%s", code, out)
+	}
+}
+
+// TestBlueGreenNeedsTheBackup: no proxy moves to a green that has started empty.
+func TestBlueGreenNeedsTheBackup(t *testing.T) {
+	s := newStage(t)
+	s.forgetsBackup = true
+	code, out := s.script("deploy", filepath.Join(t.TempDir(), "state")).run(t)
+	if code != 1 || !strings.Contains(out, "green has none of blue's fleets") {
+		t.Errorf("exit code %d\n%s", code, out)
+	}
+	if s.readOnly(s.blue) || s.connected(s.blue) != 1 {
+		t.Error("blue does not serve as before")
 	}
 }
 

@@ -330,6 +330,7 @@ func (c *Config) LoadWith(file *File, flags *pflag.FlagSet, getenv func(string) 
 		c.origins[s.Flag], c.Given[s.Flag] = from, value
 	}
 	c.FileWarnings = append(file.warnings, c.keepIdentity(file)...)
+	c.dropInheritedFromCluster(getenv)
 	c.fill()
 	wrong = append(wrong, c.readPKI()...)
 	wrong = append(wrong, c.Identity.read(c.NodeID, getenv)...)
@@ -338,6 +339,20 @@ func (c *Config) LoadWith(file *File, flags *pflag.FlagSet, getenv func(string) 
 	wrong = append(wrong, c.readVote()...)
 	wrong = append(wrong, c.check()...)
 	return errors.Join(wrong...)
+}
+
+// dropInheritedFromCluster ignores a FROM_CLUSTER that is meant for another node. blue-green-deploy.sh
+// exports it with SNAPSHOT to the operator's command, so every node that the command starts locally
+// inherits it, although only one has the backup. The script cannot withhold the variable, because the
+// command may be a program that reads it.
+func (c *Config) dropInheritedFromCluster(getenv func(string) string) {
+	const flag = "from-cluster"
+	inherited := c.origins[flag].source == fromEnvironment && getenv("SNAPSHOT") != ""
+	if inherited && c.restore == "" {
+		c.fromCluster = ""
+		delete(c.origins, flag)
+		delete(c.Given, flag)
+	}
 }
 
 // fill sets the defaults that depend on other settings.

@@ -38,6 +38,25 @@ func TestEverySettingIsAFlag(t *testing.T) {
 	}
 }
 
+func TestVariablesOfBlueGreenDeployDoNotStopANode(t *testing.T) {
+	inherited := map[string]string{"BIND_ADDR": "127.0.0.1", "SNAPSHOT": "blue.snapshot", "FROM_CLUSTER": "blue"}
+	if _, err := parse(t, inherited); err != nil {
+		t.Errorf("a node without the backup: %v", err)
+	}
+	c, err := parse(t, inherited, "--restore", "blue.snapshot")
+	if err != nil || ClusterConfig(c).FromCluster != "blue" {
+		t.Errorf("the node with the backup does not check its origin: %v", err)
+	}
+
+	_, asFlag := parse(t, inherited, "--from-cluster", "blue")
+	_, alone := parse(t, map[string]string{"FROM_CLUSTER": "blue"})
+	for _, err := range []error{asFlag, alone} {
+		if err == nil || !strings.Contains(err.Error(), "requires --restore") {
+			t.Errorf("an intended --from-cluster without --restore gives %v", err)
+		}
+	}
+}
+
 func TestFlagsWinOverEnvironmentOverFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	text := "node-id: file\nhttp-port: 1111\nxds-port: 2222\nraft-port: 3333\njoin: [a, 'b:7946']\nvoter: false\nstop-timeout: 7s\n"
