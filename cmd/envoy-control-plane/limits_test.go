@@ -61,7 +61,10 @@ var limitSections = []struct {
 	{"Proxies", []string{
 		"xds.maxProxyStreams", "xds/session.MaxTypes", "xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize", "xds.maxNode",
 	}},
-	{"Sites", []string{"api.maxSiteRules", "api.maxListedBackends", "api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes"}},
+	{"Sites", []string{
+		"api.maxSiteRules", "api.maxListedBackends", "api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes",
+		"internal/gateway/policyapi.MaxBufferedSiteBytes",
+	}},
 	{"Live traffic", []string{
 		"internal/traffic.MaxWindow", "internal/traffic.maxBytes", "internal/traffic.maxFleetBytes", "api.maxTrafficRows", "api.trafficTimeout",
 		"api.maxNamedClusters", "internal/traffic.maxFleetRows", "archive/rollup.maxLiveBytes", "--request-log-proxies",

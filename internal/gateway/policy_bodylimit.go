@@ -25,6 +25,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
+// bufferChunkedMark is the key in the metadata of a cluster whose chunked HTTP/1.1 requests are buffered.
+const bufferChunkedMark = "ecp.buffer-chunked"
+
 // streamingLimit limits bodies without holding them. The route refuses a declared excess, and the
 // cluster counts the bytes. The route also has the buffer of requestBuffer as a fallback, which skips
 // the requests that [generator.limitedWithoutBuffer] matches.
@@ -40,14 +43,19 @@ func (b *builder) streamingLimit(p *policy, spec *policyapi.BackendTrafficPolicy
 		b.rejectField(p, at, "bodyLimit and requestBuffer both limit request bodies; remove one of them")
 	}
 	b.usesNewer(at, lint.BodySizeLimit)
+	// Some backends, such as WSGI servers, read a body without Content-Length as empty and report success.
+	// A site's limit therefore lets the buffer add that header, unless that would take too much memory.
+	bufferChunked := p.belongsToSite() && limit <= policyapi.MaxBufferedSiteBytes
 	return &setting{
 		name: policyapi.FeatureBodyLimit, summary: fmt.Sprintf("a request body of at most %d bytes", limit),
 		filters: func(*generator, *routeTable) map[string]proto.Message {
 			return map[string]proto.Message{routepolicy.DeclaredSizeFilter: refuseLongerThan(limit), routepolicy.BodyLimitFilter: bufferUpTo(limit)}
 		},
 		withLogin: func(*generator, *routeTable) map[string]proto.Message { return limitAfterLogin(limit) },
-		cluster:   func(g *generator, c *clusterv3.Cluster, _ *backend) { g.countBodies(c, size.Bytes()) },
-		split:     exemptFromCounting,
+		cluster: func(g *generator, c *clusterv3.Cluster, _ *backend) {
+			g.countBodies(c, size.Bytes(), bufferChunked)
+		},
+		split: exemptFromCounting,
 	}
 }
 
@@ -74,7 +82,7 @@ func exemptFromCounting(g *generator, routes []*routev3.Route) (out []*routev3.R
 
 // countBodies adds the limit to a cluster, and marks it. The filter has no per-route configuration, so
 // in a listener each new limit would drain connections and slow down the other sites.
-func (g *generator) countBodies(c *clusterv3.Cluster, limit uint64) {
+func (g *generator) countBodies(c *clusterv3.Cluster, limit uint64, bufferChunked bool) {
 	g.editHTTPOptions(c, func(options *upstreamhttpv3.HttpProtocolOptions) {
 		counter := g.pack(&xdstypev3.TypedStruct{ // an Any of an unknown type breaks an older Envoy's /config_dump
 			TypeUrl: g.pack(&bodysizev3.BodySizeLimit{}).GetTypeUrl(),
@@ -88,11 +96,15 @@ func (g *generator) countBodies(c *clusterv3.Cluster, limit uint64) {
 		// field that was released together with the filter. It limits no rate.
 		mark := g.pack(&localratelimitv3.LocalRateLimit{StatPrefix: "version_probe", EnableRetryAfterHeader: true})
 		c.Metadata = &corev3.Metadata{TypedFilterMetadata: map[string]*anypb.Any{routepolicy.StreamedSizeFilter: mark}}
+		if bufferChunked {
+			c.Metadata.FilterMetadata = map[string]*structpb.Struct{bufferChunkedMark: {}}
+		}
 	})
 }
 
 // limitedWithoutBuffer matches a request for a cluster that countBodies has marked, if the request has
-// a length or Envoy is new enough to count. An expression that fails does not match, so the limit holds.
+// a length or Envoy is new enough to count. [bufferChunkedMark] excludes HTTP/1.1 from the second case, so
+// that gRPC still streams. An expression that fails does not match, so the limit holds.
 // Envoy's matchers accept CEL only as a syntax tree.
 func (g *generator) limitedWithoutBuffer() *predicate {
 	call := func(operator string, operands ...*expr.Expr) *expr.Expr {
@@ -105,13 +117,17 @@ func (g *generator) limitedWithoutBuffer() *predicate {
 		}
 		return e
 	}
-	has := func(table *expr.Expr, key string) *expr.Expr {
-		text := &expr.Constant{ConstantKind: &expr.Constant_StringValue{StringValue: key}}
-		return call("@in", &expr.Expr{ExprKind: &expr.Expr_ConstExpr{ConstExpr: text}}, table)
+	text := func(value string) *expr.Expr {
+		constant := &expr.Constant{ConstantKind: &expr.Constant_StringValue{StringValue: value}}
+		return &expr.Expr{ExprKind: &expr.Expr_ConstExpr{ConstExpr: constant}}
 	}
+	has := func(table *expr.Expr, key string) *expr.Expr { return call("@in", text(key), table) }
 	marked := has(attribute("xds", "cluster_metadata", "typed_filter_metadata"), routepolicy.StreamedSizeFilter)
 	declared := has(attribute("request", "headers"), "content-length")
 	counts := attribute("xds", "cluster_metadata", "typed_filter_metadata", routepolicy.StreamedSizeFilter, "enable_retry_after_header")
-	condition := &xdstypev3.CelExpression{CelExprParsed: &expr.ParsedExpr{Expr: call("_&&_", marked, call("_||_", declared, counts))}}
+	http1 := call("_==_", attribute("request", "protocol"), text("HTTP/1.1"))
+	needsLength := call("_&&_", http1, has(attribute("xds", "cluster_metadata", "filter_metadata"), bufferChunkedMark))
+	streams := call("_&&_", counts, call("!_", needsLength))
+	condition := &xdstypev3.CelExpression{CelExprParsed: &expr.ParsedExpr{Expr: call("_&&_", marked, call("_||_", declared, streams))}}
 	return g.customPredicate(&xdsmatcherv3.HttpAttributesCelMatchInput{}, &xdsmatcherv3.CelMatcher{ExprMatch: condition})
 }

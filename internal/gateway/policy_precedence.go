@@ -83,10 +83,13 @@ func (l *listener) scopes(kind string) [3]scope {
 	return [3]scope{{kind, p.key, string(l.Name)}, {kind, p.key, ""}, {kind, gw.key, ""}}
 }
 
+// belongsToSite reports whether a policy holds the options of "ecpctl expose".
+func (p *policy) belongsToSite() bool { return p.object.GetLabels()[policyapi.LabelExposePolicy] != "" }
+
 // exemptsRedirect reports whether a policy, which may be nil, is the empty one that a site has for its
 // redirect to HTTPS. The user has not chosen to opt out, so it must not open a rule that they add there.
 func (p *policy) exemptsRedirect() bool {
-	return p != nil && p.object.GetLabels()[policyapi.LabelExposePolicy] != "" && len(p.settings) == 0 && p.invalid == ""
+	return p != nil && p.belongsToSite() && len(p.settings) == 0 && p.invalid == ""
 }
 
 // mostSpecific returns the first policy that is in force in the scopes, or nil.
@@ -133,7 +136,7 @@ func (b *builder) override(gw *gateway, winner, loser *policy) {
 		return
 	}
 	// The user may not know that the options of a site are a policy, so the loss of any of them counts.
-	ofSite := loser.object.GetLabels()[policyapi.LabelExposePolicy] != ""
+	ofSite := loser.belongsToSite()
 	var dropped []string
 	for _, s := range loser.settings {
 		if (s.restricts() || ofSite) && winner.setting(s.name) == nil && (!s.isLogin() || !slices.ContainsFunc(winner.settings, (*setting).isLogin)) {

@@ -15,7 +15,7 @@ import (
 // exceptSitePaths keeps the health check of a site from the backends of "ecpctl expose --path", which are
 // other applications. A separate policy for their rules would make the site refuse ambiguous paths.
 func exceptSitePaths(p *policy, s *setting) *setting {
-	if p.object.GetLabels()[policyapi.LabelExposePolicy] == "" {
+	if !p.belongsToSite() {
 		return s
 	}
 	check := s.cluster

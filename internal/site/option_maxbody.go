@@ -32,6 +32,10 @@ func maxBodyOption() option {
 		write: func(p *Plan, to object) error {
 			limit := quantityOf(p.patch.MaxBody)
 			if limit == "" || !p.change.Lacks(policyapi.LevelApplications) {
+				if limit.Bytes() > policyapi.MaxBufferedSiteBytes {
+					p.notice("max_body", "with a limit above %dMiB, chunked uploads are streamed without Content-Length, and a backend "+
+						"that needs that header reads an empty body; for such a backend, lower the limit", policyapi.MaxBufferedSiteBytes>>20)
+				}
 				delete(to, "requestBuffer")
 				return writeTrafficSetting(to, "max_body", "bodyLimit", limit)
 			}

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,6 +36,21 @@ func TestMaxBodyStreamsOnceItIsSetAgain(t *testing.T) {
 	f.hasSpec(plainSpec + `,"sticky_target":true}`)
 	f.patch(`{}`, "sticky_target")
 	f.has(trafficID, "!Policy")
+}
+
+func TestLargeMaxBodyHasANotice(t *testing.T) {
+	f := newFleet(t)
+	for size, want := range map[string]bool{"1MB": false, "16MiB": false, "16777217": true, "10GB": true} {
+		patch := &wire.SitePatch{SiteSpec: wire.SiteSpec{MaxBody: size}}
+		p, err := (&Change{Host: "a.test", Patch: patch}).Plan(f.stored)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := slices.ContainsFunc(p.notices, func(n wire.FieldError) bool { return strings.Contains(n.Detail, "Content-Length") })
+		if got != want || len(p.warnings) > 0 {
+			t.Errorf("%s has the notices %v and the warnings %v", size, p.notices, p.warnings)
+		}
+	}
 }
 
 func TestHealthCheckAcceptsEverySuccess(t *testing.T) {

@@ -4,6 +4,10 @@ package policyapi
 // they need. Pruning spares them, and earlier releases of ecpctl do not know the label.
 const LabelExposePolicy = "ecp.internal/expose-policy"
 
+// MaxBufferedSiteBytes is the largest `--max-body` with which proxies buffer a site's chunked
+// HTTP/1.1 uploads to add Content-Length. With a larger one, those uploads are streamed without it.
+const MaxBufferedSiteBytes = 16 << 20
+
 // The names of the rules that `ecpctl expose` adds for --path, and for --public alone, start with these.
 const (
 	ExposePathRule   = "expose-path-"

@@ -57,7 +57,8 @@ type ClientSettings struct {
 // TrafficSettings is the value of [AnnotationSettings] on a BackendTrafficPolicy.
 type TrafficSettings struct {
 	RateLimit RateLimitSettings `json:"rateLimit,omitzero"`
-	// BodyLimit is the size of the largest request body. Unlike with requestBuffer, bodies are streamed.
+	// BodyLimit is the size of the largest request body. Unlike with requestBuffer, bodies are streamed;
+	// [MaxBufferedSiteBytes] describes the exception for sites.
 	BodyLimit *Quantity `json:"bodyLimit,omitzero"`
 	// StickyEndpoint keeps a client on one endpoint, with a cookie that has the endpoint's address.
 	StickyEndpoint bool `json:"stickyEndpoint,omitzero"`
