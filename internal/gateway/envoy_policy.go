@@ -148,11 +148,7 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	for _, s := range rp.settings {
 		features[s.name] = s.metadata()
 		rp.guarded, rp.cors, strip = rp.guarded || s.restricts(), cmp.Or(rp.cors, s.cors), append(strip, s.strip...)
-		filters := s.filters
-		if s.withLogin != nil && slices.ContainsFunc(rp.settings, (*setting).isLogin) {
-			filters = s.withLogin
-		}
-		if filters != nil {
+		if filters := s.filtersAmong(rp.settings); filters != nil {
 			for name, config := range filters(g, t) {
 				if rp.filters[name] = g.enableFilter(); config != nil {
 					rp.filters[name] = g.pack(config)
@@ -186,6 +182,20 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	sum := sha256.Sum256(encoded)
 	rp.digest = string(sum[:])
 	return rp
+}
+
+// filtersAmong returns the hook, or nil, that configures a setting's filters on a route with the given settings.
+func (s *setting) filtersAmong(all []*setting) func(*generator, *routeTable) map[string]proto.Message {
+	isOtherLogin := func(x *setting) bool { return x.isLogin() && x.name != policyapi.FeatureBasicAuth }
+	switch {
+	case !slices.ContainsFunc(all, (*setting).isLogin):
+		return s.filters
+	case s.withOnlyPassword != nil && !slices.ContainsFunc(all, isOtherLogin):
+		return s.withOnlyPassword
+	case s.withLogin != nil:
+		return s.withLogin
+	}
+	return s.filters
 }
 
 func (s *setting) metadata() *structpb.Value {

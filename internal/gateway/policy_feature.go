@@ -76,6 +76,8 @@ type setting struct {
 	filters func(g *generator, t *routeTable) map[string]proto.Message
 	// withLogin replaces filters for the routes that also have a login.
 	withLogin func(g *generator, t *routeTable) map[string]proto.Message
+	// withOnlyPassword replaces both for the routes whose only login is basic authentication.
+	withOnlyPassword func(g *generator, t *routeTable) map[string]proto.Message
 	// route edits a complete route, whose slices and match other routes share. Its effect is cached, so it
 	// may depend only on the documents of the policy and the route.
 	route func(g *generator, e *routev3.Route, x *rule)

@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -78,10 +79,39 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 	if distinct != nil {
 		filters[routepolicy.DigestFilter] = digestHeaders(distinct)
 	}
-	return &setting{
+	s := &setting{
 		name: policyapi.FeatureRateLimit, summary: strings.Join(summaries, "; "),
 		filters: func(*generator, *routeTable) map[string]proto.Message { return filters },
 	}
+	if p.belongsToSite() && len(early.Descriptors) > 0 {
+		s.withOnlyPassword = func(*generator, *routeTable) map[string]proto.Message {
+			exempting := maps.Clone(filters)
+			exempting[routepolicy.ClientLimitFilter] = exemptChallenges(early)
+			return exempting
+		}
+	}
+	return s
+}
+
+// exemptChallenges returns a limit that counts only the requests with an Authorization header. Many
+// clients send each request without the password first, and would get only half of the rate.
+//
+// It is safe only if a password is the route's only login, because a request without the header then
+// always gets 401 and tests nothing. An authorization server could accept a cookie, or add the header.
+func exemptChallenges(limit *localratelimitv3.LocalRateLimit) *localratelimitv3.LocalRateLimit {
+	const header = "authorization"
+	present := &routev3.HeaderMatcher{Name: header, HeaderMatchSpecifier: &routev3.HeaderMatcher_PresentMatch{PresentMatch: true}}
+	action := &routev3.RateLimit_Action{ActionSpecifier: &routev3.RateLimit_Action_HeaderValueMatch_{
+		HeaderValueMatch: &routev3.RateLimit_Action_HeaderValueMatch{DescriptorValue: header, Headers: []*routev3.HeaderMatcher{present}},
+	}}
+	limit = proto.CloneOf(limit)
+	for _, rule := range limit.RateLimits {
+		rule.Actions = append(rule.Actions, action)
+	}
+	for _, d := range limit.Descriptors {
+		d.Entries = append(d.Entries, &ratelimitv3.RateLimitDescriptor_Entry{Key: "header_match", Value: header})
+	}
+	return limit
 }
 
 // setRetryAfter tells refused clients the time in which they regain a request. Every Envoy can send a

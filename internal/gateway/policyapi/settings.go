@@ -69,7 +69,8 @@ type TrafficSettings struct {
 
 // RateLimitSettings applies to the rules whose only selector is a sourceCIDR of the type Distinct.
 type RateLimitSettings struct {
-	// BeforeLogin also counts the requests that a login refuses.
+	// BeforeLogin also counts the requests that a login refuses. In the policy of a site, it
+	// exempts those without credentials if a password is the only login.
 	BeforeLogin bool `json:"beforeLogin,omitzero"`
 	// IPv6Prefix is the length of the prefix that identifies an IPv6 client. The default is 128.
 	IPv6Prefix uint32 `json:"ipv6Prefix,omitzero"`

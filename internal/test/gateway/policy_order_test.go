@@ -82,6 +82,7 @@ func (policies) AroundLogins() []scenario {
 		await: []call{get("password", 9, wrong, "429"), get("plain", 9, right, "429")},
 		calls: []call{
 			get("password", 2, wrong, "401"), get("password", 2, right, "429"), get("password", 3, right, "a"),
+			get("password", 4, nil, "401"), get("password", 4, nil, "429"), // only a site's limit exempts the challenge
 			get("url", 2, wrong, "401"), get("url", 2, wrong, "429"),
 			get("password", 1, ipv6(":1"), "a"), get("password", 1, ipv6("0:0:8000::2"), "429"), get("password", 1, ipv6("0:1::1"), "a"),
 			get("plain", 2, wrong, "401"), get("plain", 2, right, "a"), get("plain", 1, ipv6(":1"), "a"), get("plain", 1, ipv6(":2"), "a"),
