@@ -37,7 +37,7 @@ func (n *Node) rememberAddresses() {
 		}
 	}
 	for _, m := range rt.gossip.Members() {
-		if _, member := next[m.Meta.GetServerId()]; member {
+		if _, member := next[m.Meta.GetServerId()]; member && n.sharesHistory(m.Meta) {
 			next[m.Meta.GetServerId()] = m.GossipAddress
 		}
 	}

@@ -45,6 +45,9 @@ func (n *Node) onLeader(ctx context.Context, remote func(context.Context, cluste
 }
 
 func (n *Node) onLeaderOnce(ctx context.Context, remote func(context.Context, clusterpb.PeerClient) (*clusterpb.Outcome, error), local func(context.Context) error) error {
+	if err := n.fence.refusal(); err != nil {
+		return err
+	}
 	rt := n.rt.Load()
 	if rt == nil {
 		return errNoLeader

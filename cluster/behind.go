@@ -19,9 +19,11 @@ const (
 )
 
 // Unconfirmed reports whether the node's state may be outdated: for a few seconds, the node has had
-// no leader or has lacked committed entries. That includes a lost quorum, and the replay of the log
-// after a start. It does not block.
-func (n *Node) Unconfirmed() bool { return n.unconfirmed.Load() || n.Stale() || !n.ready.Load() }
+// no leader or has lacked committed entries. That includes a lost quorum, a fence, and the replay of
+// the log after a start. It does not block.
+func (n *Node) Unconfirmed() bool {
+	return n.unconfirmed.Load() || n.Stale() || !n.ready.Load() || n.fenced()
+}
 
 // Behind reports whether the node has stopped receiving changes while other nodes may have a quorum,
 // so that its clients should try those. A node that reaches no peer cannot tell a partition from a

@@ -32,6 +32,9 @@ func (p *proposer) queueBudget(ctx context.Context, level uint32) {
 // admit queues a client's write behind everything that the quotas depend on: the initialization of
 // the cluster, which sets the feature level, and this leader's budget.
 func (p *proposer) admit(ctx context.Context, body []byte) (*proposal, error) {
+	if err := p.n.fence.refusal(); err != nil {
+		return nil, err
+	}
 	st := p.n.State()
 	if st.Identity().GetClusterId() == "" {
 		return nil, errNotLeader // the caller retries, as during an election

@@ -51,7 +51,8 @@
 //   - A disk fails: the node stops writing, leaves Raft and serves its state from memory.
 //   - Data is corrupt: the node stops with an error that says what to do. It never repairs or
 //     truncates its log, because it has acknowledged those entries.
-//   - The disks of a majority are permanently lost: see Recovery.
+//   - The disks of a majority are permanently lost: see Recovery. Nodes that were down during
+//     a recovery refuse writes and proxies when they learn of it: see fence.
 //
 // # Tests
 //

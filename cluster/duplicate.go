@@ -87,7 +87,7 @@ func (n *Node) findDuplicates(ctx context.Context, rt *runtime) map[string]strin
 		var hosts []string
 		for _, a := range all {
 			info, err := probe(ctx, rt.peers, "@"+a)
-			if err != nil || nodeOf(info.ServerId) != id {
+			if err != nil || nodeOf(info.ServerId) != id || n.acrossRecovery(info) {
 				continue
 			}
 			// One host may have two addresses, but it names only one.

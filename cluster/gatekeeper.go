@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,6 +29,8 @@ func (n *Node) Admit(h *clusterpb.Hello) string {
 		return "a Raft connection must specify a target node and a cluster id"
 	case foreign != "":
 		return foreign
+	case h.Kind == clusterpb.Hello_RAFT && n.fenced():
+		return fencedRefusal
 	case h.Kind == clusterpb.Hello_RAFT && id.ClusterId == "":
 		return n.adoptCluster(h.ClusterId)
 	}
@@ -67,17 +68,26 @@ func (n *Node) Believe(w *clusterpb.Welcome) string {
 	return n.foreign(w.ServerId, w.ClusterId, w.Recoveries)
 }
 
+const fencedRefusal = "the node is fenced because the cluster was recovered without it"
+
+// raftGatekeeper decides about outgoing Raft connections. A fenced node makes none, so that it gives no
+// quorum to nodes that are not fenced, such as those of an earlier release.
+type raftGatekeeper struct{ *Node }
+
+// Believe implements transport.Gatekeeper.
+func (g raftGatekeeper) Believe(w *clusterpb.Welcome) string {
+	if g.fenced() {
+		return fencedRefusal
+	}
+	return g.Node.Believe(w)
+}
+
 // foreign returns why a server does not belong to this node's cluster. It returns "" if it does,
 // or if one of the two has no cluster yet.
 //
 // The data of both servers must have gone through the same recoveries (see Recovery). If one list
 // continues the other, the server with the shorter list is outdated: the cluster was recovered
-// without its data.
-//
-// An outdated node says so in log and Health, but does not stop. If the outdated nodes are a majority
-// of the old voters, they go on as the old cluster. Otherwise, somebody who tries a recovery on a copy
-// of a data directory could stop a healthy cluster. Only an operator can know whether nodes are lost
-// for good.
+// without its data. See fence for what an outdated node does then.
 func (n *Node) foreign(serverID, clusterID string, recoveries []string) string {
 	id := n.ident.get()
 	if id.ClusterId == "" || clusterID == "" {
@@ -86,21 +96,18 @@ func (n *Node) foreign(serverID, clusterID string, recoveries []string) string {
 	if clusterID != id.ClusterId {
 		return fmt.Sprintf("this node belongs to cluster %s, not %s", id.ClusterId, clusterID)
 	}
-	const wayOut = "move its data directory aside so that it joins as a new member"
 	switch {
 	case slices.Equal(recoveries, id.Recoveries):
 		return ""
 	case supersedes(recoveries, id.Recoveries):
-		reason := fmt.Sprintf("the cluster was recovered (%s) without the data of %s: %s", lastRecovery(recoveries), n.ident.ServerID(), wayOut)
-		if old := n.outdated.Swap(&reason); old == nil || *old != reason {
-			n.log.Error("this node no longer belongs to its cluster", "reason", reason, "told_by", serverID)
-		}
-		return reason
+		n.fence.suspect(recoveries[len(id.Recoveries)])
+		return fmt.Sprintf("the cluster was recovered (%s) without the data of %s", lastRecovery(recoveries), n.ident.ServerID())
 	}
 	reason := fmt.Sprintf("%s and %s have gone through different recoveries of the cluster (%s, %s): stop one of them",
 		serverID, n.ident.ServerID(), cmp.Or(lastRecovery(recoveries), "none"), cmp.Or(lastRecovery(id.Recoveries), "none"))
 	if supersedes(id.Recoveries, recoveries) {
-		reason = fmt.Sprintf("the cluster was recovered (%s) without the data of %s: %s", lastRecovery(id.Recoveries), serverID, wayOut)
+		reason = fmt.Sprintf("the cluster was recovered (%s) without the data of %s: unless that was a trial, "+
+			"move its data directory aside so that it joins as a new member", lastRecovery(id.Recoveries), serverID)
 	}
 	now := time.Now().UnixNano()
 	if last := n.refusedAt.Load(); now-last > int64(logEvery) && n.refusedAt.CompareAndSwap(last, now) {
@@ -122,30 +129,17 @@ func lastRecovery(recoveries []string) string {
 	return recoveries[len(recoveries)-1]
 }
 
-// foreignProbeEvery is how often a node probes those of another recovery.
-const foreignProbeEvery = 2 * time.Second
+// sharesHistory reports whether a node in gossip belongs to this node's cluster, and to the same side
+// of its last recovery.
+func (n *Node) sharesHistory(m *clusterpb.Meta) bool {
+	id := n.ident.get()
+	return m.ClusterId == id.ClusterId && m.Recovery == lastRecovery(id.Recoveries)
+}
 
-// probeForeign probes the nodes of this cluster that have another recovery according to
-// gossip, which carries only the last one. The probe compares the whole lists, and so
-// finds out which side is outdated. Otherwise lost nodes that are a majority of the old
-// voters could continue the old cluster, and no log would tell.
-func (n *Node) probeForeign(ctx context.Context) error {
-	rt := n.rt.Load()
-	for pause(ctx, foreignProbeEvery) {
-		id := n.ident.get()
-		if id.ClusterId == "" || n.outdated.Load() != nil {
-			continue
-		}
-		for _, m := range rt.gossip.Members() {
-			if m.Meta.ClusterId != id.ClusterId || m.Meta.Recovery == lastRecovery(id.Recoveries) {
-				continue
-			}
-			if _, err := probe(ctx, rt.peers, "@"+m.RaftAddress()); err != nil { // Believe is called within
-				n.log.Debug("a node that went through a different disaster recovery is not responding", "server_id", m.Meta.ServerId, "error", err)
-			}
-		}
-	}
-	return nil
+// acrossRecovery reports whether a node has this node's cluster id, but other recoveries.
+func (n *Node) acrossRecovery(info *clusterpb.NodeInfo) bool {
+	id := n.ident.get()
+	return info.ClusterId == id.ClusterId && !slices.Equal(info.Recoveries, id.Recoveries)
 }
 
 // adoptRecoveries lets a node without data join a recovered cluster, if it has asked
@@ -158,7 +152,6 @@ func (n *Node) adoptRecoveries(recoveries []string) error {
 	if err != nil {
 		return err
 	}
-	n.outdated.Store(nil)
 	n.log.Info("the cluster was recovered; joining the recovered cluster", "recovery", lastRecovery(recoveries))
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 type Health struct {
 	// Ready becomes true when the node has applied everything that was
 	// acknowledged before its start. The loss of the leader does not change it,
-	// the removal of the node does.
+	// the removal or fencing of the node does.
 	Ready bool
 	// Leader is the leader's node id, "" while none is known.
 	Leader string
@@ -32,26 +32,27 @@ func (n *Node) Health() Health {
 	h := Health{Ready: n.Ready(), Leader: n.LeaderID()}
 	if w := n.bootstrap.waitsFor.Load(); w != nil {
 		h.Reasons = append(h.Reasons, "not in a cluster yet: waiting for "+*w)
-	} else if !h.Ready && !n.removed() {
+	} else if !h.Ready && !n.removed() && !n.fenced() {
 		h.Reasons = append(h.Reasons, "catching up with the cluster")
 	}
 	if reason := n.degraded(); reason != "" {
 		h.Reasons = append(h.Reasons, reason)
 	}
+	h.Reasons = append(h.Reasons, n.formerMemberWarnings()...)
 	return h
 }
 
-// Ready reports whether the node has caught up since its start and has not been
-// removed.
-func (n *Node) Ready() bool { return n.ready.Load() && !n.removed() }
+// Ready reports whether the node has caught up since its start, and is neither
+// removed nor fenced.
+func (n *Node) Ready() bool { return n.ready.Load() && !n.removed() && !n.fenced() }
 
 // degraded returns the problem of a node that has started, "" for none.
 func (n *Node) degraded() string {
+	if reason := n.fencedReason(); reason != "" {
+		return reason
+	}
 	if f := n.failed.Load(); f != nil {
 		return *f
-	}
-	if o := n.outdated.Load(); o != nil {
-		return *o
 	}
 	if n.removed() {
 		return removedReason
@@ -117,8 +118,12 @@ func (n *Node) info() *clusterpb.NodeInfo {
 		Recoveries: id.Recoveries,
 		Clock:      n.deps.now().UnixNano(), Seed: n.initialBackup(), Reason: n.degraded(), Stale: n.Stale(), Draining: n.deps.Draining(),
 		SupportedLevel: n.deps.supports, Backup: n.deps.Backup(), Archive: n.deps.Archive(),
-		Warnings: n.cfg.Warnings,
+		Warnings: slices.Concat(n.cfg.Warnings, n.formerMemberWarnings()),
 	}
+	out.RecoveryNotices = n.recoveryNotices()
+	out.Fenced = n.fenced()
+	out.IgnoredRecoveries = n.fence.ignoredIDs()
+	out.QuorumSpan = n.currentQuorumSpan()
 	if expiry := n.deps.CertificateExpiry(); !expiry.IsZero() {
 		out.CertificateExpiry = expiry.UnixNano()
 	}
@@ -129,7 +134,7 @@ func (n *Node) info() *clusterpb.NodeInfo {
 		out.DiskFull, out.SnapshotUnreadable = rt.stores.Short(), rt.stores.Unreadable() != nil
 		out.Blocked = rt.reach.blocked()
 		out.Unreachable = rt.reach.unreachable() // second, so that it is at least as recent
-		out.OutOfRaft = n.failed.Load() != nil || rt.stores.Watch.Hanging() > n.cfg.StoreQuiet
+		out.OutOfRaft = out.Fenced || n.failed.Load() != nil || rt.stores.Watch.Hanging() > n.cfg.StoreQuiet
 		if servers, term, ok := n.membership.committed(rt); ok && term == out.Term {
 			for _, s := range servers {
 				out.Members = append(out.Members, string(s.ID))

@@ -48,8 +48,9 @@ type Node struct {
 	stale atomic.Bool
 	// unconfirmed and behind are set by watchLag.
 	unconfirmed, behind atomic.Bool
-	// outdated is set when the cluster was recovered without this node's data.
-	outdated atomic.Pointer[string]
+	// fence stops the node when the cluster was recovered without it. quorum is its evidence.
+	fence  *fence
+	quorum quorumSpan
 	// duplicates are the hosts that share a node id, by that id.
 	duplicates atomic.Pointer[map[string]string]
 	// refusedAt is when the log last named a refused node, in Unix nanoseconds.
@@ -96,6 +97,9 @@ func New(cfg Config, deps Deps) (*Node, error) {
 	}
 	n.bootstrap, n.membership = &bootstrapper{n: n}, newMembership(n)
 	n.timekeeper = newTimekeeper(n)
+	if n.fence, err = newFence(ident, deps.now()); err != nil {
+		return nil, err
+	}
 	if err := n.allowRejoin(); err != nil { // a full disk must not keep the node from starting
 		n.log.Warn("cannot record that this node may rejoin the cluster", "error", err)
 	}
@@ -244,7 +248,7 @@ func (n *Node) JoinAddresses() []string {
 	}
 	var out []string
 	for _, m := range rt.gossip.Members() {
-		if _, port, err := net.SplitHostPort(m.GossipAddress); err == nil && m.Meta.ClusterId == n.ident.ClusterID() {
+		if _, port, err := net.SplitHostPort(m.GossipAddress); err == nil && n.sharesHistory(m.Meta) {
 			out = append(out, net.JoinHostPort(m.Meta.Host, port))
 		}
 	}
@@ -271,9 +275,8 @@ func (n *Node) Loads() []Load {
 	}
 	members := rt.gossip.Members()
 	loads := make([]Load, 0, len(members))
-	id := n.ident.get()
 	for _, m := range members {
-		if m.Meta.ClusterId != id.ClusterId || m.Meta.Recovery != lastRecovery(id.Recoveries) {
+		if !n.sharesHistory(m.Meta) {
 			continue // a node of another cluster, or from before a recovery
 		}
 		loads = append(loads, Load{

@@ -116,7 +116,8 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 					silent[m.Meta.ServerId] = true
 					return
 				}
-				if info.ServerId != self {
+				// A trial recovery on a copy responds with the server id of the original.
+				if info.ServerId != self && !dismisses(v.infos[info.ServerId], info) {
 					v.infos[info.ServerId] = info
 				}
 			})
@@ -168,12 +169,34 @@ func (v probeResults) members() (members map[string]*clusterpb.NodeInfo, wait st
 	return members, ""
 }
 
-// outdated reports whether another node's data comes from a later recovery.
+// outdated reports whether another node's data comes from a later recovery that was not a trial, or
+// whether the node's own recovery was a trial.
 func (v probeResults) outdated(info *clusterpb.NodeInfo) bool {
 	for _, other := range v.infos {
-		if other.ClusterId == info.ClusterId && supersedes(other.Recoveries, info.Recoveries) {
+		later := other.ClusterId == info.ClusterId && supersedes(other.Recoveries, info.Recoveries)
+		if later && !v.isTrial(other) {
+			return true
+		}
+	}
+	return v.isTrial(info)
+}
+
+// isTrial reports whether a node belongs to a recovery that the original cluster ignores.
+func (v probeResults) isTrial(info *clusterpb.NodeInfo) bool {
+	for _, other := range v.infos {
+		if dismisses(other, info) {
 			return true
 		}
 	}
 	return false
+}
+
+// dismisses reports whether original, which may be nil, is in a working cluster that treats the recovery
+// of the other node as a trial.
+func dismisses(original, recovered *clusterpb.NodeInfo) bool {
+	if original.GetQuorumSpan() == nil || original.ClusterId != recovered.ClusterId {
+		return false
+	}
+	return supersedes(recovered.Recoveries, original.Recoveries) &&
+		slices.Contains(original.IgnoredRecoveries, recovered.Recoveries[len(original.Recoveries)])
 }

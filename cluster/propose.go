@@ -113,6 +113,9 @@ func pause(ctx context.Context, d time.Duration) bool {
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
 func (n *Node) proposeOnce(ctx context.Context, body []byte) (*fsmpb.Result, error) {
+	if err := n.fence.refusal(); err != nil {
+		return nil, err
+	}
 	rt := n.rt.Load()
 	if rt == nil {
 		return nil, errNoLeader

@@ -154,7 +154,7 @@ func (n *Node) checkServers(ctx context.Context, rt *runtime, servers []raft.Ser
 func (n *Node) checkServer(ctx context.Context, rt *runtime, s raft.Server) reachCheck {
 	id := string(s.ID)
 	check := reachCheck{serverID: id}
-	if !n.canConnect(ctx, append([]string{rt.directAddress(s.Address)}, n.addressesOf(id)...)) {
+	if !n.canConnect(ctx, append([]string{n.directAddress(rt, s.Address)}, n.addressesOf(id)...)) {
 		return check
 	}
 	began := time.Now()

@@ -174,6 +174,9 @@ func askTerm(ctx context.Context, p *peers, serverID string) uint64 {
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	began := time.Now()
 	for {
+		if by := n.fence.fencedBy(); by != nil {
+			return 0, fencedError(by)
+		}
 		index, err := n.readIndexOnce(ctx)
 		if err == nil {
 			return index, nil

@@ -23,7 +23,8 @@ import (
 // gone. All entries of the survivor count as committed, even if they were not.
 //
 // The cluster gets a new membership and a new epoch. The epoch names the old one, so that the archive
-// can continue. The cluster refuses nodes with other data, see Node.foreign.
+// can continue. The cluster refuses nodes with other data, see Node.foreign, and those nodes
+// stop serving, see fence.
 //
 // raft.RecoverCluster is not used: it works in steps, and a crash between them leaves a mixture
 // of old and new.
@@ -213,6 +214,9 @@ func (r *Recovery) decide(s *store.Stores, ident *identity) error {
 		Configuration: raft.Configuration{Servers: r.Voters}, ConfigurationIndex: 1,
 	}, r.State.Recovered(r.ID))
 	if err != nil {
+		return err
+	}
+	if err := r.record(); err != nil {
 		return err
 	}
 	if err := r.crash("staged"); err != nil {

@@ -197,8 +197,13 @@ func refusedBothWays(t *testing.T, recovered, lost *Node) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	client, err := lost.rt.Load().peers.clientOf(recovered.ident.ServerID())
-	must(t, err)
+	var client clusterpb.PeerClient
+	testkit.Until(t, "Raft has restarted after the fencing", func() bool {
+		if rt := lost.rt.Load(); rt != nil {
+			client, _ = rt.peers.clientOf(recovered.ident.ServerID())
+		}
+		return client != nil
+	})
 	if _, err := client.Join(ctx, &clusterpb.JoinRequest{ServerId: lost.ident.ServerID(), Address: lost.cfg.address()}); err == nil {
 		t.Error("a lost node could ask to join")
 	}
@@ -214,7 +219,7 @@ func TestRecoverTwoSurvivorsOfFive(t *testing.T) {
 		// Alone it has no majority, and the other voter must be recovered first.
 		one.up()
 		two.up()
-		testkit.Until(t, "the second learns of the recovery", func() bool { return two.node.outdated.Load() != nil })
+		testkit.Until(t, "the second learns of the recovery", func() bool { return two.node.fenced() })
 		if one.node.Ready() || two.node.Ready() {
 			t.Error("ready without a majority")
 		}
@@ -240,12 +245,12 @@ func TestRecoverTwoSurvivorsOfFive(t *testing.T) {
 		propose(t, two.node, "after")
 
 		// Three lost nodes are a majority of the five. They start beside the recovered
-		// ones, continue as a cluster of their own, and know that they are outdated.
+		// ones, and are fenced.
 		for _, s := range d.lost {
 			s.up()
 		}
 		for _, s := range d.lost {
-			testkit.Until(t, s.cfg.NodeID+" learns of the recovery", func() bool { return s.node.outdated.Load() != nil })
+			testkit.Until(t, s.cfg.NodeID+" learns of the recovery", func() bool { return s.node.fenced() })
 			refusedBothWays(t, one.node, s.node)
 		}
 		// A new node that finds both joins the recovered cluster.
@@ -464,7 +469,7 @@ func TestNewNodeFollowsTheRecovery(t *testing.T) {
 		one.up()
 		awaitReady(t, one, fresh)
 		checkRecovered(t, fresh.node, d, r)
-		if fresh.node.outdated.Load() != nil {
+		if fresh.node.fenced() {
 			t.Error("it believes that it is a lost node")
 		}
 	})

@@ -69,6 +69,9 @@ func (n *Node) watchRemoval(ctx context.Context) error {
 // for none. The leader of an older term than this node's may not know of it yet.
 func (n *Node) excludedBy(infos map[string]*clusterpb.NodeInfo, r *raft.Raft) string {
 	for id, info := range infos {
+		if n.acrossRecovery(info) {
+			continue // a recovered cluster lacks its former members, but it may be only a trial
+		}
 		if info.ClusterId == n.ident.ClusterID() && len(info.Members) > 0 && info.Term >= r.CurrentTerm() &&
 			!slices.Contains(info.Members, n.ident.ServerID()) {
 			return id

@@ -81,10 +81,13 @@ func authorizeStream(srv any, stream grpc.ServerStream, call *grpc.StreamServerI
 }
 
 // Probe implements clusterpb.PeerServer.
-func (s *server) Probe(ctx context.Context, _ *clusterpb.ProbeRequest) (*clusterpb.NodeInfo, error) {
-	if rt := s.n.rt.Load(); rt != nil {
-		rt.reach.noteCall(transport.CallerOf(ctx).Hello.GetSource())
+func (s *server) Probe(ctx context.Context, req *clusterpb.ProbeRequest) (*clusterpb.NodeInfo, error) {
+	hello := transport.CallerOf(ctx).Hello
+	// A call from a recovered copy does not show that its original is running.
+	if rt := s.n.rt.Load(); rt != nil && slices.Equal(hello.GetRecoveries(), s.n.ident.get().Recoveries) {
+		rt.reach.noteCall(hello.GetSource())
 	}
+	s.n.fence.hear(req.GetRecoveryNotices(), time.Now())
 	return s.n.info(), nil
 }
 

@@ -68,8 +68,10 @@ func (n *Node) runOnce(ctx context.Context) error {
 	group.Go(func() error { return rt.mux.Run(context.WithoutCancel(ctx)) })
 	group.Go(func() error { return ignoreClosed(rt.grpc.Serve(rt.mux.RPC())) })
 	for _, part := range []func(context.Context) error{
-		rt.gossip.Run, rt.proposer.run, rt.forwarder.run, rt.reader.run, n.watchLeadership, n.watchLeader, n.bootstrap.run, n.membership.run, n.watchStore, n.becomeReady, n.becomeStale,
-		n.probeForeign, n.watchDuplicates, n.autoFinalize, n.enforceLevel, n.watchRemoval, n.renewSnapshot, n.compact, n.watchLag,
+		rt.gossip.Run, rt.proposer.run, rt.forwarder.run, rt.reader.run, n.watchLeader, n.bootstrap.run, n.membership.run, n.watchStore,
+		n.watchRecoveries, n.watchQuorum,
+		n.fence.whenOpen(n.watchLeadership), n.fence.whenOpen(n.becomeReady), n.fence.whenOpen(n.becomeStale),
+		n.watchDuplicates, n.autoFinalize, n.enforceLevel, n.watchRemoval, n.renewSnapshot, n.compact, n.watchLag,
 		n.suspectLeader, n.watchReach, n.timekeeper.run,
 	} {
 		group.Go(func() error { return part(ctx) })
@@ -153,7 +155,8 @@ func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 	rt.peers = newPeers(dialer, n.addressesOf, n.deps.env.rpc)
 	rt.grpc = newServer(n)
 	self := transport.Address(n.ident.ServerID(), n.cfg.address())
-	rt.streams = transport.NewStreams(rt.mux.Raft(), dialer, self, n.gossipAddresses)
+	raftDialer := transport.NewDialer(n.deps.env.dial, raftGatekeeper{n}, n.deps.PeerTLS, n.log)
+	rt.streams = transport.NewStreams(rt.mux.Raft(), raftDialer, self, n.gossipAddresses)
 	rt.gossip = n.deps.env.gossip(n.gossipConfig())
 	rt.trans = transport.NewRaft(transport.RaftConfig{
 		Streams: rt.streams, ID: raft.ServerID(n.ident.ServerID()), Timeout: raftTimeout, Log: hlog,

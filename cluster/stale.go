@@ -12,7 +12,7 @@ import (
 
 // Stale reports whether the node serves the last committed state of its own disk because
 // it has found no majority since its start. The cluster may have a newer state.
-func (n *Node) Stale() bool { return n.stale.Load() && !n.ready.Load() && !n.removed() }
+func (n *Node) Stale() bool { return n.stale.Load() && !n.ready.Load() && !n.removed() && !n.fenced() }
 
 // becomeStale makes the node Stale when it has found no majority for StaleAfter.
 func (n *Node) becomeStale(ctx context.Context) error {
@@ -26,10 +26,6 @@ func (n *Node) becomeStale(ctx context.Context) error {
 	}
 	rt := n.rt.Load()
 	if rt == nil || n.ready.Load() || n.removed() {
-		return nil
-	}
-	if n.outdated.Load() != nil {
-		n.log.Error("not serving the state on disk: there is no quorum, and this node's data is obsolete because the cluster was recovered from another node's data")
 		return nil
 	}
 	if err := n.machine.applyFromDisk(rt.stores); err != nil {

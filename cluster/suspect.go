@@ -78,7 +78,7 @@ func (n *Node) heartbeatGap() time.Duration {
 // process states that it no longer leads, for example after a quick restart.
 func (n *Node) leaderIsGone(ctx context.Context, rt *runtime, leader raft.ServerAddress) bool {
 	id, _ := transport.SplitAddress(leader)
-	address := rt.directAddress(leader)
+	address := n.directAddress(rt, leader)
 	deadline := time.Now().Add(2 * n.cfg.Probe)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -94,9 +94,12 @@ func (n *Node) leaderIsGone(ctx context.Context, rt *runtime, leader raft.Server
 
 // directAddress returns a server's Raft port at its IP address if gossip knows that, and otherwise at
 // its configured host. An IP address needs no DNS, whose failures would affect all followers at once.
-func (rt *runtime) directAddress(server raft.ServerAddress) string {
+func (n *Node) directAddress(rt *runtime, server raft.ServerAddress) string {
 	id, address := transport.SplitAddress(server)
 	for _, m := range rt.gossip.Members() {
+		if !n.sharesHistory(m.Meta) {
+			continue // a recovered copy has the server id of its original
+		}
 		if ip, _, err := net.SplitHostPort(m.GossipAddress); err == nil && m.Meta.ServerId == id && !m.Meta.AddressGuessed {
 			address = net.JoinHostPort(ip, strconv.Itoa(int(m.Meta.RaftPort)))
 		}

@@ -769,9 +769,11 @@ func (x *Chunk) GetData() []byte {
 }
 
 type ProbeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in NodeInfo. This is how a recovered cluster tells its former members.
+	RecoveryNotices []*RecoveryNotice `protobuf:"bytes,70,rep,name=recovery_notices,json=recoveryNotices,proto3" json:"recovery_notices,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ProbeRequest) Reset() {
@@ -802,6 +804,247 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ProbeRequest) GetRecoveryNotices() []*RecoveryNotice {
+	if x != nil {
+		return x.RecoveryNotices
+	}
+	return nil
+}
+
+// RecoveryNotice describes a recovery to the nodes that took no part in it.
+type RecoveryNotice struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The recoveries that the data had gone through before, oldest first.
+	Earlier []string `protobuf:"bytes,3,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	// A node of the recovered cluster, and its host and Raft port.
+	ServerId string `protobuf:"bytes,4,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
+	Address  string `protobuf:"bytes,5,opt,name=address,proto3" json:"address,omitempty"`
+	// The term of the last entry in the recovered data; 0 if unknown.
+	LastTerm uint64 `protobuf:"varint,6,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	// Nanoseconds since the recovery; absent if unknown. It is a duration because
+	// the clocks of two machines may disagree.
+	Age           *int64 `protobuf:"varint,7,opt,name=age,proto3,oneof" json:"age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryNotice) Reset() {
+	*x = RecoveryNotice{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryNotice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryNotice) ProtoMessage() {}
+
+func (x *RecoveryNotice) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryNotice.ProtoReflect.Descriptor instead.
+func (*RecoveryNotice) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RecoveryNotice) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RecoveryNotice) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *RecoveryNotice) GetEarlier() []string {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+func (x *RecoveryNotice) GetServerId() string {
+	if x != nil {
+		return x.ServerId
+	}
+	return ""
+}
+
+func (x *RecoveryNotice) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *RecoveryNotice) GetLastTerm() uint64 {
+	if x != nil {
+		return x.LastTerm
+	}
+	return 0
+}
+
+func (x *RecoveryNotice) GetAge() int64 {
+	if x != nil && x.Age != nil {
+		return *x.Age
+	}
+	return 0
+}
+
+// QuorumSpan is the current period in which a cluster has had a quorum.
+type QuorumSpan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Nanoseconds since it began, and since the quorum was last confirmed.
+	Age         int64 `protobuf:"varint,1,opt,name=age,proto3" json:"age,omitempty"`
+	Unconfirmed int64 `protobuf:"varint,2,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// Entries of this term and later ones were written during the period.
+	FirstTerm uint64 `protobuf:"varint,3,opt,name=first_term,json=firstTerm,proto3" json:"first_term,omitempty"`
+	// The servers that have responded to a leader during the period.
+	Servers       []string `protobuf:"bytes,4,rep,name=servers,proto3" json:"servers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuorumSpan) Reset() {
+	*x = QuorumSpan{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuorumSpan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuorumSpan) ProtoMessage() {}
+
+func (x *QuorumSpan) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuorumSpan.ProtoReflect.Descriptor instead.
+func (*QuorumSpan) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *QuorumSpan) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
+func (x *QuorumSpan) GetUnconfirmed() int64 {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return 0
+}
+
+func (x *QuorumSpan) GetFirstTerm() uint64 {
+	if x != nil {
+		return x.FirstTerm
+	}
+	return 0
+}
+
+func (x *QuorumSpan) GetServers() []string {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+// RecoveryRecords is the content of recoveries.json.
+type RecoveryRecords struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The recoveries that were performed on this data directory.
+	Performed []*RecoveryRecords_Performed `protobuf:"bytes,1,rep,name=performed,proto3" json:"performed,omitempty"`
+	// The recoveries that fence this node until an operator decides.
+	Fences []*RecoveryNotice `protobuf:"bytes,2,rep,name=fences,proto3" json:"fences,omitempty"`
+	// Ids of the recoveries that were only trials.
+	Ignored       []string `protobuf:"bytes,3,rep,name=ignored,proto3" json:"ignored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryRecords) Reset() {
+	*x = RecoveryRecords{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryRecords) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryRecords) ProtoMessage() {}
+
+func (x *RecoveryRecords) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryRecords.ProtoReflect.Descriptor instead.
+func (*RecoveryRecords) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RecoveryRecords) GetPerformed() []*RecoveryRecords_Performed {
+	if x != nil {
+		return x.Performed
+	}
+	return nil
+}
+
+func (x *RecoveryRecords) GetFences() []*RecoveryNotice {
+	if x != nil {
+		return x.Fences
+	}
+	return nil
+}
+
+func (x *RecoveryRecords) GetIgnored() []string {
+	if x != nil {
+		return x.Ignored
+	}
+	return nil
 }
 
 type NodeInfo struct {
@@ -859,19 +1102,28 @@ type NodeInfo struct {
 	// When the first of its certificates expires, nanoseconds since the Unix epoch;
 	// 0 without any.
 	CertificateExpiry int64 `protobuf:"varint,52,opt,name=certificate_expiry,json=certificateExpiry,proto3" json:"certificate_expiry,omitempty"`
-	// Settings with which the node accepts clients that it should refuse.
+	// Settings with which the node accepts clients that it should refuse, and
+	// former members that run with data from before a recovery.
 	Warnings []string `protobuf:"bytes,53,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Server ids of the nodes to which its last attempt to connect failed.
 	Unreachable []string `protobuf:"bytes,41,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
 	// Those of them that are known to be running, because they keep calling it.
-	Blocked       []string `protobuf:"bytes,42,rep,name=blocked,proto3" json:"blocked,omitempty"`
+	Blocked []string `protobuf:"bytes,42,rep,name=blocked,proto3" json:"blocked,omitempty"`
+	// The recoveries that were performed on its data, and those that fence it.
+	RecoveryNotices []*RecoveryNotice `protobuf:"bytes,70,rep,name=recovery_notices,json=recoveryNotices,proto3" json:"recovery_notices,omitempty"`
+	// It refuses writes and proxies because it has missed a recovery.
+	Fenced bool `protobuf:"varint,71,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	// See RecoveryRecords.ignored.
+	IgnoredRecoveries []string `protobuf:"bytes,72,rep,name=ignored_recoveries,json=ignoredRecoveries,proto3" json:"ignored_recoveries,omitempty"`
+	// Absent if its cluster has no quorum, as far as it knows.
+	QuorumSpan    *QuorumSpan `protobuf:"bytes,73,opt,name=quorum_span,json=quorumSpan,proto3" json:"quorum_span,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +1135,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +1148,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NodeInfo) GetServerId() string {
@@ -1144,6 +1396,34 @@ func (x *NodeInfo) GetBlocked() []string {
 	return nil
 }
 
+func (x *NodeInfo) GetRecoveryNotices() []*RecoveryNotice {
+	if x != nil {
+		return x.RecoveryNotices
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetFenced() bool {
+	if x != nil {
+		return x.Fenced
+	}
+	return false
+}
+
+func (x *NodeInfo) GetIgnoredRecoveries() []string {
+	if x != nil {
+		return x.IgnoredRecoveries
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetQuorumSpan() *QuorumSpan {
+	if x != nil {
+		return x.QuorumSpan
+	}
+	return nil
+}
+
 type PromiseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Promise       *Promise               `protobuf:"bytes,1,opt,name=promise,proto3" json:"promise,omitempty"`
@@ -1153,7 +1433,7 @@ type PromiseRequest struct {
 
 func (x *PromiseRequest) Reset() {
 	*x = PromiseRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1445,7 @@ func (x *PromiseRequest) String() string {
 func (*PromiseRequest) ProtoMessage() {}
 
 func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1458,7 @@ func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseRequest.ProtoReflect.Descriptor instead.
 func (*PromiseRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PromiseRequest) GetPromise() *Promise {
@@ -1199,7 +1479,7 @@ type PromiseReply struct {
 
 func (x *PromiseReply) Reset() {
 	*x = PromiseReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1491,7 @@ func (x *PromiseReply) String() string {
 func (*PromiseReply) ProtoMessage() {}
 
 func (x *PromiseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1504,7 @@ func (x *PromiseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseReply.ProtoReflect.Descriptor instead.
 func (*PromiseReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PromiseReply) GetGranted() bool {
@@ -1262,7 +1542,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1554,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1567,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinRequest) GetServerId() string {
@@ -1327,7 +1607,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1619,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1632,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveRequest) GetNodeId() string {
@@ -1372,7 +1652,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1664,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1677,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TransferRequest) GetNodeId() string {
@@ -1418,7 +1698,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1710,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1723,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DrainRequest) GetOn() bool {
@@ -1469,7 +1749,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1761,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1774,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *VoteRequest) GetWilling() bool {
@@ -1514,7 +1794,7 @@ type FinalizeRequest struct {
 
 func (x *FinalizeRequest) Reset() {
 	*x = FinalizeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1806,7 @@ func (x *FinalizeRequest) String() string {
 func (*FinalizeRequest) ProtoMessage() {}
 
 func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1819,7 @@ func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FinalizeRequest) GetBy() string {
@@ -1560,7 +1840,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1852,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1865,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Outcome) GetCode() string {
@@ -1612,7 +1892,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1904,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1917,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProposeRequest) GetCommand() []byte {
@@ -1657,7 +1937,7 @@ type ProposeReply struct {
 
 func (x *ProposeReply) Reset() {
 	*x = ProposeReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1949,7 @@ func (x *ProposeReply) String() string {
 func (*ProposeReply) ProtoMessage() {}
 
 func (x *ProposeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1962,7 @@ func (x *ProposeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeReply.ProtoReflect.Descriptor instead.
 func (*ProposeReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ProposeReply) GetResult() *fsmpb.Result {
@@ -1709,7 +1989,7 @@ type ProposeManyRequest struct {
 
 func (x *ProposeManyRequest) Reset() {
 	*x = ProposeManyRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +2001,7 @@ func (x *ProposeManyRequest) String() string {
 func (*ProposeManyRequest) ProtoMessage() {}
 
 func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +2014,7 @@ func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeManyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ProposeManyRequest) GetCommands() [][]byte {
@@ -1754,7 +2034,7 @@ type ProposeManyReply struct {
 
 func (x *ProposeManyReply) Reset() {
 	*x = ProposeManyReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +2046,7 @@ func (x *ProposeManyReply) String() string {
 func (*ProposeManyReply) ProtoMessage() {}
 
 func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +2059,7 @@ func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyReply.ProtoReflect.Descriptor instead.
 func (*ProposeManyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ProposeManyReply) GetReplies() []*ProposeReply {
@@ -1797,7 +2077,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +2089,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +2102,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 type ReadIndexReply struct {
@@ -1835,7 +2115,7 @@ type ReadIndexReply struct {
 
 func (x *ReadIndexReply) Reset() {
 	*x = ReadIndexReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +2127,7 @@ func (x *ReadIndexReply) String() string {
 func (*ReadIndexReply) ProtoMessage() {}
 
 func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +2140,7 @@ func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexReply.ProtoReflect.Descriptor instead.
 func (*ReadIndexReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadIndexReply) GetIndex() uint64 {
@@ -1885,7 +2165,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +2177,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +2190,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type ConfirmReply struct {
@@ -1923,7 +2203,7 @@ type ConfirmReply struct {
 
 func (x *ConfirmReply) Reset() {
 	*x = ConfirmReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +2215,7 @@ func (x *ConfirmReply) String() string {
 func (*ConfirmReply) ProtoMessage() {}
 
 func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2228,7 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
 func (*ConfirmReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConfirmReply) GetServerId() string {
@@ -1976,7 +2256,7 @@ type QueryRequest struct {
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2268,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2281,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *QueryRequest) GetQuery() *fsmpb.Query {
@@ -2029,7 +2309,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2321,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2334,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QueryReply) GetAnswer() *fsmpb.Answer {
@@ -2074,6 +2354,68 @@ func (x *QueryReply) GetOutcome() *Outcome {
 func (x *QueryReply) GetTraffic() *trafficpb.Answer {
 	if x != nil {
 		return x.Traffic
+	}
+	return nil
+}
+
+type RecoveryRecords_Performed struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Notice *RecoveryNotice        `protobuf:"bytes,1,opt,name=notice,proto3" json:"notice,omitempty"`
+	// By this machine's clock, in nanoseconds since the Unix epoch.
+	At int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	// Hosts and Raft ports of the members before the recovery.
+	FormerAddresses []string `protobuf:"bytes,3,rep,name=former_addresses,json=formerAddresses,proto3" json:"former_addresses,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *RecoveryRecords_Performed) Reset() {
+	*x = RecoveryRecords_Performed{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryRecords_Performed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryRecords_Performed) ProtoMessage() {}
+
+func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryRecords_Performed.ProtoReflect.Descriptor instead.
+func (*RecoveryRecords_Performed) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{12, 0}
+}
+
+func (x *RecoveryRecords_Performed) GetNotice() *RecoveryNotice {
+	if x != nil {
+		return x.Notice
+	}
+	return nil
+}
+
+func (x *RecoveryRecords_Performed) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *RecoveryRecords_Performed) GetFormerAddresses() []string {
+	if x != nil {
+		return x.FormerAddresses
 	}
 	return nil
 }
@@ -2153,8 +2495,34 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\fFetchRequest\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\x0e\n" +
-	"\fProbeRequest\"\xa0\b\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"Y\n" +
+	"\fProbeRequest\x12I\n" +
+	"\x10recovery_notices\x18F \x03(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x0frecoveryNotices\"\xcc\x01\n" +
+	"\x0eRecoveryNotice\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x18\n" +
+	"\aearlier\x18\x03 \x03(\tR\aearlier\x12\x1b\n" +
+	"\tserver_id\x18\x04 \x01(\tR\bserverId\x12\x18\n" +
+	"\aaddress\x18\x05 \x01(\tR\aaddress\x12\x1b\n" +
+	"\tlast_term\x18\x06 \x01(\x04R\blastTerm\x12\x15\n" +
+	"\x03age\x18\a \x01(\x03H\x00R\x03age\x88\x01\x01B\x06\n" +
+	"\x04_age\"y\n" +
+	"\n" +
+	"QuorumSpan\x12\x10\n" +
+	"\x03age\x18\x01 \x01(\x03R\x03age\x12 \n" +
+	"\vunconfirmed\x18\x02 \x01(\x03R\vunconfirmed\x12\x1d\n" +
+	"\n" +
+	"first_term\x18\x03 \x01(\x04R\tfirstTerm\x12\x18\n" +
+	"\aservers\x18\x04 \x03(\tR\aservers\"\xac\x02\n" +
+	"\x0fRecoveryRecords\x12G\n" +
+	"\tperformed\x18\x01 \x03(\v2).ecp.cluster.v1.RecoveryRecords.PerformedR\tperformed\x126\n" +
+	"\x06fences\x18\x02 \x03(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06fences\x12\x18\n" +
+	"\aignored\x18\x03 \x03(\tR\aignored\x1a~\n" +
+	"\tPerformed\x126\n" +
+	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xef\t\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2198,7 +2566,12 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x12certificate_expiry\x184 \x01(\x03R\x11certificateExpiry\x12\x1a\n" +
 	"\bwarnings\x185 \x03(\tR\bwarnings\x12 \n" +
 	"\vunreachable\x18) \x03(\tR\vunreachable\x12\x18\n" +
-	"\ablocked\x18* \x03(\tR\ablocked\"C\n" +
+	"\ablocked\x18* \x03(\tR\ablocked\x12I\n" +
+	"\x10recovery_notices\x18F \x03(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x0frecoveryNotices\x12\x16\n" +
+	"\x06fenced\x18G \x01(\bR\x06fenced\x12-\n" +
+	"\x12ignored_recoveries\x18H \x03(\tR\x11ignoredRecoveries\x12;\n" +
+	"\vquorum_span\x18I \x01(\v2\x1a.ecp.cluster.v1.QuorumSpanR\n" +
+	"quorumSpan\"C\n" +
 	"\x0ePromiseRequest\x121\n" +
 	"\apromise\x18\x01 \x01(\v2\x17.ecp.cluster.v1.PromiseR\apromise\"p\n" +
 	"\fPromiseReply\x12\x18\n" +
@@ -2279,100 +2652,110 @@ func file_cluster_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_cluster_clusterpb_cluster_proto_goTypes = []any{
-	(Hello_Kind)(0),             // 0: ecp.cluster.v1.Hello.Kind
-	(*Hello)(nil),               // 1: ecp.cluster.v1.Hello
-	(*Welcome)(nil),             // 2: ecp.cluster.v1.Welcome
-	(*Meta)(nil),                // 3: ecp.cluster.v1.Meta
-	(*Identity)(nil),            // 4: ecp.cluster.v1.Identity
-	(*Promise)(nil),             // 5: ecp.cluster.v1.Promise
-	(*Seed)(nil),                // 6: ecp.cluster.v1.Seed
-	(*StageRequest)(nil),        // 7: ecp.cluster.v1.StageRequest
-	(*FetchRequest)(nil),        // 8: ecp.cluster.v1.FetchRequest
-	(*Chunk)(nil),               // 9: ecp.cluster.v1.Chunk
-	(*ProbeRequest)(nil),        // 10: ecp.cluster.v1.ProbeRequest
-	(*NodeInfo)(nil),            // 11: ecp.cluster.v1.NodeInfo
-	(*PromiseRequest)(nil),      // 12: ecp.cluster.v1.PromiseRequest
-	(*PromiseReply)(nil),        // 13: ecp.cluster.v1.PromiseReply
-	(*JoinRequest)(nil),         // 14: ecp.cluster.v1.JoinRequest
-	(*RemoveRequest)(nil),       // 15: ecp.cluster.v1.RemoveRequest
-	(*TransferRequest)(nil),     // 16: ecp.cluster.v1.TransferRequest
-	(*DrainRequest)(nil),        // 17: ecp.cluster.v1.DrainRequest
-	(*VoteRequest)(nil),         // 18: ecp.cluster.v1.VoteRequest
-	(*FinalizeRequest)(nil),     // 19: ecp.cluster.v1.FinalizeRequest
-	(*Outcome)(nil),             // 20: ecp.cluster.v1.Outcome
-	(*ProposeRequest)(nil),      // 21: ecp.cluster.v1.ProposeRequest
-	(*ProposeReply)(nil),        // 22: ecp.cluster.v1.ProposeReply
-	(*ProposeManyRequest)(nil),  // 23: ecp.cluster.v1.ProposeManyRequest
-	(*ProposeManyReply)(nil),    // 24: ecp.cluster.v1.ProposeManyReply
-	(*ReadIndexRequest)(nil),    // 25: ecp.cluster.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),      // 26: ecp.cluster.v1.ReadIndexReply
-	(*ConfirmRequest)(nil),      // 27: ecp.cluster.v1.ConfirmRequest
-	(*ConfirmReply)(nil),        // 28: ecp.cluster.v1.ConfirmReply
-	(*QueryRequest)(nil),        // 29: ecp.cluster.v1.QueryRequest
-	(*QueryReply)(nil),          // 30: ecp.cluster.v1.QueryReply
-	(*fsmpb.BackupReport)(nil),  // 31: ecp.fsm.v1.BackupReport
-	(*fsmpb.ArchiveReport)(nil), // 32: ecp.fsm.v1.ArchiveReport
-	(*fsmpb.Result)(nil),        // 33: ecp.fsm.v1.Result
-	(*fsmpb.Query)(nil),         // 34: ecp.fsm.v1.Query
-	(*trafficpb.Query)(nil),     // 35: ecp.traffic.v1.Query
-	(*fsmpb.Answer)(nil),        // 36: ecp.fsm.v1.Answer
-	(*trafficpb.Answer)(nil),    // 37: ecp.traffic.v1.Answer
+	(Hello_Kind)(0),                   // 0: ecp.cluster.v1.Hello.Kind
+	(*Hello)(nil),                     // 1: ecp.cluster.v1.Hello
+	(*Welcome)(nil),                   // 2: ecp.cluster.v1.Welcome
+	(*Meta)(nil),                      // 3: ecp.cluster.v1.Meta
+	(*Identity)(nil),                  // 4: ecp.cluster.v1.Identity
+	(*Promise)(nil),                   // 5: ecp.cluster.v1.Promise
+	(*Seed)(nil),                      // 6: ecp.cluster.v1.Seed
+	(*StageRequest)(nil),              // 7: ecp.cluster.v1.StageRequest
+	(*FetchRequest)(nil),              // 8: ecp.cluster.v1.FetchRequest
+	(*Chunk)(nil),                     // 9: ecp.cluster.v1.Chunk
+	(*ProbeRequest)(nil),              // 10: ecp.cluster.v1.ProbeRequest
+	(*RecoveryNotice)(nil),            // 11: ecp.cluster.v1.RecoveryNotice
+	(*QuorumSpan)(nil),                // 12: ecp.cluster.v1.QuorumSpan
+	(*RecoveryRecords)(nil),           // 13: ecp.cluster.v1.RecoveryRecords
+	(*NodeInfo)(nil),                  // 14: ecp.cluster.v1.NodeInfo
+	(*PromiseRequest)(nil),            // 15: ecp.cluster.v1.PromiseRequest
+	(*PromiseReply)(nil),              // 16: ecp.cluster.v1.PromiseReply
+	(*JoinRequest)(nil),               // 17: ecp.cluster.v1.JoinRequest
+	(*RemoveRequest)(nil),             // 18: ecp.cluster.v1.RemoveRequest
+	(*TransferRequest)(nil),           // 19: ecp.cluster.v1.TransferRequest
+	(*DrainRequest)(nil),              // 20: ecp.cluster.v1.DrainRequest
+	(*VoteRequest)(nil),               // 21: ecp.cluster.v1.VoteRequest
+	(*FinalizeRequest)(nil),           // 22: ecp.cluster.v1.FinalizeRequest
+	(*Outcome)(nil),                   // 23: ecp.cluster.v1.Outcome
+	(*ProposeRequest)(nil),            // 24: ecp.cluster.v1.ProposeRequest
+	(*ProposeReply)(nil),              // 25: ecp.cluster.v1.ProposeReply
+	(*ProposeManyRequest)(nil),        // 26: ecp.cluster.v1.ProposeManyRequest
+	(*ProposeManyReply)(nil),          // 27: ecp.cluster.v1.ProposeManyReply
+	(*ReadIndexRequest)(nil),          // 28: ecp.cluster.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),            // 29: ecp.cluster.v1.ReadIndexReply
+	(*ConfirmRequest)(nil),            // 30: ecp.cluster.v1.ConfirmRequest
+	(*ConfirmReply)(nil),              // 31: ecp.cluster.v1.ConfirmReply
+	(*QueryRequest)(nil),              // 32: ecp.cluster.v1.QueryRequest
+	(*QueryReply)(nil),                // 33: ecp.cluster.v1.QueryReply
+	(*RecoveryRecords_Performed)(nil), // 34: ecp.cluster.v1.RecoveryRecords.Performed
+	(*fsmpb.BackupReport)(nil),        // 35: ecp.fsm.v1.BackupReport
+	(*fsmpb.ArchiveReport)(nil),       // 36: ecp.fsm.v1.ArchiveReport
+	(*fsmpb.Result)(nil),              // 37: ecp.fsm.v1.Result
+	(*fsmpb.Query)(nil),               // 38: ecp.fsm.v1.Query
+	(*trafficpb.Query)(nil),           // 39: ecp.traffic.v1.Query
+	(*fsmpb.Answer)(nil),              // 40: ecp.fsm.v1.Answer
+	(*trafficpb.Answer)(nil),          // 41: ecp.traffic.v1.Answer
 }
 var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	0,  // 0: ecp.cluster.v1.Hello.kind:type_name -> ecp.cluster.v1.Hello.Kind
 	5,  // 1: ecp.cluster.v1.Identity.promise:type_name -> ecp.cluster.v1.Promise
 	6,  // 2: ecp.cluster.v1.Promise.members:type_name -> ecp.cluster.v1.Seed
-	5,  // 3: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
-	31, // 4: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
-	32, // 5: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
-	5,  // 6: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
-	11, // 7: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
-	33, // 8: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
-	20, // 9: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	22, // 10: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
-	20, // 11: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	34, // 12: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	35, // 13: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	36, // 14: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
-	20, // 15: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	37, // 16: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	10, // 17: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
-	12, // 18: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
-	14, // 19: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
-	15, // 20: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
-	16, // 21: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
-	21, // 22: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
-	23, // 23: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
-	25, // 24: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	27, // 25: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	29, // 26: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	19, // 27: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	17, // 28: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	18, // 29: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 30: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 31: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	11, // 32: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	13, // 33: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	20, // 34: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	20, // 35: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	20, // 36: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	22, // 37: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	24, // 38: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	26, // 39: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	28, // 40: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	30, // 41: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	22, // 42: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	20, // 43: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	20, // 44: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	20, // 45: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 46: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	32, // [32:47] is the sub-list for method output_type
-	17, // [17:32] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	11, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
+	34, // 4: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
+	11, // 5: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
+	5,  // 6: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
+	35, // 7: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
+	36, // 8: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	11, // 9: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
+	12, // 10: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
+	5,  // 11: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
+	14, // 12: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
+	37, // 13: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	23, // 14: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	25, // 15: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
+	23, // 16: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	38, // 17: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	39, // 18: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	40, // 19: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	23, // 20: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	41, // 21: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	11, // 22: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
+	10, // 23: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
+	15, // 24: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
+	17, // 25: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
+	18, // 26: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
+	19, // 27: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
+	24, // 28: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
+	26, // 29: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
+	28, // 30: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
+	30, // 31: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	32, // 32: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	22, // 33: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	20, // 34: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	21, // 35: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 36: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 37: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	14, // 38: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	16, // 39: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	23, // 40: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	23, // 41: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	23, // 42: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	25, // 43: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	27, // 44: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	29, // 45: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	31, // 46: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	33, // 47: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	25, // 48: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	23, // 49: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	23, // 50: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	23, // 51: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 52: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	38, // [38:53] is the sub-list for method output_type
+	23, // [23:38] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_cluster_proto_init() }
@@ -2380,13 +2763,14 @@ func file_cluster_clusterpb_cluster_proto_init() {
 	if File_cluster_clusterpb_cluster_proto != nil {
 		return
 	}
+	file_cluster_clusterpb_cluster_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_cluster_proto_rawDesc), len(file_cluster_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

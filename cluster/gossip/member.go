@@ -55,12 +55,15 @@ func addressesOf(all []Member, serverID string) []string {
 	return out
 }
 
-// newest keeps only the last start of each server.
+// newest keeps only the last start of each server. A recovered copy of a data directory has the server
+// id of the original, and must not hide it.
 func newest(all []Member) []Member {
-	byID := map[string]Member{}
+	type key struct{ server, recovery string }
+	byID := map[key]Member{}
 	for _, m := range all {
-		if old, ok := byID[m.Meta.ServerId]; !ok || old.Meta.Start < m.Meta.Start {
-			byID[m.Meta.ServerId] = m
+		id := key{m.Meta.ServerId, m.Meta.Recovery}
+		if old, ok := byID[id]; !ok || old.Meta.Start < m.Meta.Start {
+			byID[id] = m
 		}
 	}
 	out := make([]Member, 0, len(byID))
