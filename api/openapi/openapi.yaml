@@ -5441,7 +5441,7 @@ components:
         api_address: {type: string}
         xds_address: {type: string}
         certificate_expiry: {type: string, format: date-time, description: 'Earliest expiry of the node''s certificates, if any'}
-        warning: {type: string, description: 'Describes settings that let the node accept clients it should reject, and a clock that differs from the others; absent if there are none'}
+        warning: {type: string, description: 'Describes settings that let the node accept clients it should reject, a clock that differs from the others, and former members that run with data from before a recovery; absent if there are none'}
         reason: {type: string}
     BackupStatus:
       type: object

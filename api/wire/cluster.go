@@ -83,7 +83,8 @@ type Node struct {
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 	// Reason says why it is not healthy.
 	Reason string `json:"reason,omitempty"`
-	// Warning names insecure settings, and a clock that differs from the others. It is empty if there are none.
+	// Warning names insecure settings, a clock that differs from the others, and former members that run
+	// with data from before a recovery. It is empty if there are none.
 	Warning string `json:"warning,omitempty"`
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
@@ -182,6 +183,14 @@ func TestDoctorAndRecover(t *testing.T) {
 	request(t, http.MethodGet, first.URL()+"/api/v1/tenants/before")
 	lost := p.start(options[1])
 	testkit.Until(t, "the lost node says what to do", func() bool { return strings.Contains(readyText(t, lost), "move its data directory aside") })
+	recovery := cluster.StoredIdentity(data(0)).Recoveries[0]
+	testkit.Until(t, "the fence is stored", func() bool { return cluster.IgnoreRecovery(data(1), recovery, true) == nil })
+	stdout, _ = p.run(0, "recover", "--data-dir", data(1), "--ignore", recovery)
+	says(t, stdout, "Nothing was changed", "--yes")
+	_, stderr = p.run(1, "recover", "--data-dir", data(1), "--ignore", "typo", "--yes")
+	says(t, stderr, "not waiting for a decision")
+	_, stderr = p.run(2, "recover", "--data-dir", data(1), "--ignore", recovery, "--voters", self)
+	says(t, stderr, "cannot be combined")
 	lost.Kill()
 	options[1].Dir = t.TempDir()
 	fresh := p.start(options[1])

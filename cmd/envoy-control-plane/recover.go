@@ -18,7 +18,7 @@ import (
 
 // recoverCommand makes a new cluster of the data of a surviving node.
 func recoverCommand() *cobra.Command {
-	var dir, token string
+	var dir, token, ignore string
 	var voters []string
 	var yes bool
 	cmd := &cobra.Command{
@@ -41,11 +41,22 @@ itself, is enough. Another surviving node can also be a voter if its data ends a
 the same Raft index and term. Specify it as <node id>/<incarnation>=..., where the
 incarnation is the id of its data directory, which the doctor command shows. Then
 run the same command on that node with the --recovery value that the first run
-prints.`,
+prints.
+
+Nodes that were down during the recovery refuse writes and proxies once they learn
+of it. If the recovery was only a trial, run this command with --ignore on one of
+them, which may be running; all of them then resume. A cluster that kept its quorum
+during a trial on a copy of a data directory ignores the trial automatically.`,
 		Example: `  envoy-control-plane recover --data-dir /var/lib/ecp --voters cp-0=cp-0.example.com:7000
   envoy-control-plane recover --data-dir /var/lib/ecp --voters cp-0=cp-0.example.com:7000 --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("ignore") {
+				if len(voters) > 0 || token != "" {
+					return config.UsageError{Err: errors.New("--ignore cannot be combined with --voters or --recovery")}
+				}
+				return ignoreRecovery(cmd.OutOrStdout(), dir, ignore, yes)
+			}
 			parsed, err := cluster.ParseVoters(voters)
 			if err != nil {
 				return config.UsageError{Err: fmt.Errorf("--voters: %w", err)}
@@ -69,8 +80,24 @@ prints.`,
 		"which must be stopped [DATA_DIR]")
 	cmd.Flags().StringSliceVar(&voters, "voters", nil, "voters of the recovered cluster, comma-separated")
 	cmd.Flags().StringVar(&token, "recovery", "", "when recovering several voters, the value that this command printed on the first voter")
+	cmd.Flags().StringVar(&ignore, "ignore", "", "instead of recovering, declare that the recovery with this id was only a trial, "+
+		"so that the original cluster resumes")
 	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery; without this flag nothing is changed")
 	return cmd
+}
+
+// ignoreRecovery lets a fenced node and its cluster resume.
+func ignoreRecovery(out io.Writer, dir, recovery string, yes bool) error {
+	if err := cluster.IgnoreRecovery(dir, recovery, !yes); err != nil {
+		return err
+	}
+	if !yes {
+		_, err := fmt.Fprintf(out, "The original cluster would resume, without the changes made since recovery %s.\n"+
+			"Nothing was changed. Stop the recovered cluster, unless no proxy or client can reach it.\nThen add: --yes\n", recovery)
+		return err
+	}
+	_, err := fmt.Fprintf(out, "ignored: %s\nThe node resumes within seconds, or at its next start, and tells the other nodes.\n", recovery)
+	return err
 }
 
 // writeRecovery prints what the recovery changes.
@@ -123,6 +150,6 @@ func writeRecovered(out io.Writer, r *cluster.Recovery) error {
 		err = errors.Join(err, more)
 	}
 	_, more := fmt.Fprintln(out, `Start the node as usual. Move the data directories of all other nodes aside: these nodes then join as new ones and are promoted.
-Never start a node with an old data directory again.`)
+A node that returns with its old data directory refuses writes and proxies once it learns of the recovery.`)
 	return errors.Join(err, more)
 }

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/cluster"
@@ -110,8 +108,6 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 		log: log.With("part", "reaper"), cluster: s.cluster,
 		every: 5 * time.Second, grace: orphan.NodeGrace, retention: c.ProxyRetention,
 	}
-	s.grpc = grpc.NewServer(append(s.xds.ServerOptions(), grpc.Creds(s.xds.Credentials()))...)
-	s.xds.Register(s.grpc)
 	return s, nil
 }
 

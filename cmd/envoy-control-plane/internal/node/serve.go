@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"google.golang.org/grpc"
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/archive"
@@ -68,7 +67,6 @@ type server struct {
 	backup  *backup.Keeper // nil if no backups are made
 	api     *api.Server
 	reaper  *reaper
-	grpc    *grpc.Server
 
 	requests *requestlog.Store
 
