@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/stats"
@@ -322,6 +323,16 @@ func (p *peers) redial(serverID string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drop(serverID)
+}
+
+// endBackoff is like redial, but only for a connection that is waiting to reconnect. Closing a
+// working connection would make the outcome of its requests unknown.
+func (p *peers) endBackoff(serverID string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if conn, ok := p.conns[serverID].(*grpcConn); ok && conn.GetState() == connectivity.TransientFailure {
+		p.drop(serverID)
+	}
 }
 
 // drop closes a connection without waiting for it; p.mu is held.

@@ -87,7 +87,7 @@ func (k *timekeeper) check(ctx context.Context, rt *runtime) {
 	servers := rt.servers()
 	if k.lacksReadings(rt) {
 		for _, s := range servers {
-			rt.peers.redial(string(s.ID)) // the connection may be in backoff since the other node's start
+			rt.peers.endBackoff(string(s.ID)) // the connection may be in backoff since the other node's start
 		}
 	}
 	infos := k.n.probeAll(ctx, rt, servers)
