@@ -382,8 +382,8 @@ func (n *Node) fencedReason() string {
 	dir := resolvedPath(n.cfg.DataDir)
 	return fmt.Sprintf("the cluster was recovered (%s, running at %s) without the data of %s, which refuses writes "+
 		"and proxies until you decide. To join the recovered cluster, stop the node, move its data directory aside "+
-		"(mv %s %s) and start it again. If the recovery was only a trial, run this on the node's host: "+
-		"envoy-control-plane recover --data-dir %s --ignore %s --yes",
+		"(mv %s %s) and start it again. If the recovery was only a trial, run "+
+		"\"envoy-control-plane recover --data-dir %s --ignore %s --yes\" on the node's host",
 		by.Id, by.Address, n.ident.ServerID(), shellWord(dir), shellWord(dir+".before-"+by.Id), shellWord(dir), by.Id)
 }
 

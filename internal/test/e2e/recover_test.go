@@ -106,7 +106,7 @@ func (c *lostQuorum) loseAndRecover() {
 // awaitFence waits until a node is fenced, and returns the two commands that it prints.
 func (c *lostQuorum) awaitFence(n *joinedNode) (join, resume string) {
 	c.t.Helper()
-	commands := regexp.MustCompile(`\((mv .*)\) and start it again.*: (envoy-control-plane recover .* --yes)$`)
+	commands := regexp.MustCompile(`\((mv .*)\) and start it again.*"(envoy-control-plane recover .* --yes)"`)
 	testkit.Eventually(c.t, "the node is fenced", func() error {
 		var status wire.Cluster
 		out, err := c.ecpctl(n, "cluster", "-o", "json")
