@@ -79,6 +79,7 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 	default:
 		manager.CommonHttpProtocolOptions.HeadersWithUnderscoresAction = corev3.HttpProtocolOptions_REJECT_REQUEST
 	}
+	g.removeListenerLookalikes(manager, l)
 	if l.clientCA != nil {
 		// An unverified certificate's names prove nothing, so the backend gets only the certificate.
 		verified := !l.insecureFallback
@@ -115,12 +116,7 @@ const forgedHeaders = `x_(?:forwarded|envoy)[-_].*|x-(?:forwarded|envoy)(?:-.*)?
 
 // removeForgedHeaders returns an extension that runs before routing and before all filters.
 func (g *generator) removeForgedHeaders() *corev3.TypedExtensionConfig {
-	names := &matcherv3.StringMatcher{
-		MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: forgedHeaders}},
-	}
-	remove := &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_RemoveOnMatch_{
-		RemoveOnMatch: &mutationv3.HeaderMutation_RemoveOnMatch{KeyMatcher: names},
-	}}
+	remove := removeMatching(&matcherv3.RegexMatcher{Regex: forgedHeaders})
 	return &corev3.TypedExtensionConfig{
 		Name:        fsm.GeneratedPrefix + "forged-headers",
 		TypedConfig: g.pack(&earlymutationv3.HeaderMutation{Mutations: []*mutationv3.HeaderMutation{remove}}),

@@ -1,7 +1,7 @@
 -- Converts the checks of ext_authz to the protocol of nginx, Caddy and Traefik.
 
 local function describes_request(name)
-  name = name:gsub("_", "-")
+  name = name:gsub("%p", "-") -- a CGI or PHP server may read any punctuation as a hyphen
   return name:find("^x%-forwarded%-") or name:find("^x%-original%-") or name:find("^x%-envoy%-")
     or name == "forwarded" or name == "x-real-ip"
 end

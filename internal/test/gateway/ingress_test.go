@@ -136,10 +136,12 @@ func TestIngress(t *testing.T) {
 				header: headers{
 					"X-Forwarded-For: 192.0.2.1", "X-Forwarded-Host: y", "X-Forwarded-Port: 1", "X-Forwarded-Proto: y", "X-Scheme: y",
 					"X-Real-IP: 192.0.2.1", "Proxy: y", "X-Auth-Request-Redirect: /", "Ssl-Client-Verify: SUCCESS", "Remote_User: root",
+					"Ssl.Client.Verify: SUCCESS", "X.Real.IP: 192.0.2.1", "App.Version: 1",
 				},
 				sawHeader: headers{
 					"X-Forwarded-For: " + inside, "X-Forwarded-Host: x.test", "X-Forwarded-Port: 443", "X-Forwarded-Proto: https", "X-Scheme: https",
 					"X-Real-IP: " + inside, "Proxy", "X-Auth-Request-Redirect", "Ssl-Client-Verify", "Remote_User",
+					"Ssl.Client.Verify", "X.Real.IP", "App.Version: 1",
 				},
 			},
 		},

@@ -114,6 +114,7 @@ metadata: {labels: {ecp.internal/pass-through: "true"}}`))
 		url: "http://x.test/webhooks", header: headers{"Remote-User: ann", "Remote_User: ann", "X-Real-IP: forged", "Authorization: Bearer own"},
 		want: "a", sawHeader: headers{"Remote-User", "Remote_User", "X-Real-IP", "Authorization: Bearer own"},
 	})
+	f.check(t, forging("http://x.test/webhooks", "Remote.User", "X.Real.IP", "X-Forwarded.Host"))
 	for name, config := range f.generated(t, "cluster") {
 		if strings.Contains(config, "/healthz") != strings.Contains(name, "gateway/default/x.test/") {
 			t.Errorf("only the site's own targets must be checked: %s", config)

@@ -1,0 +1,99 @@
+package gateway
+
+import (
+	"regexp"
+	"strings"
+
+	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	earlymutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/early_header_mutation/header_mutation/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// CGI and its descendants turn header names into variables. All of them read an underscore as a
+// hyphen, PHP also a dot, and some servers any punctuation. So Remote.User can pass for Remote-User,
+// and a header that the proxy vouches for must be removed in every spelling. Dropping all names with
+// punctuation, as nginx does, would break the applications that use such names.
+
+// Classes of the punctuation that a header name can have. They use ranges, because each range is
+// one instruction for RE2.
+const (
+	anySeparator = `[!-.^-\x60|-~]`
+	// otherSeparator lacks the hyphen, and rareSeparator also the underscore.
+	otherSeparator = `[!-,.^-\x60|-~]`
+	rareSeparator  = `[!-,.^\x60|-~]`
+)
+
+var separator = regexp.MustCompile(anySeparator)
+
+// removeAllSpellings removes a header, whose name is in lower case, with any separators.
+func removeAllSpellings(name string) *mutationv3.HeaderMutation {
+	words := separator.Split(name, -1)
+	if len(words) == 1 {
+		return &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: name}}
+	}
+	for i, word := range words {
+		words[i] = regexp.QuoteMeta(word)
+	}
+	return removeMatching(spellingsMatcher(strings.Join(words, anySeparator)))
+}
+
+func removeMatching(names *matcherv3.RegexMatcher) *mutationv3.HeaderMutation {
+	matcher := &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: names}}
+	return &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_RemoveOnMatch_{
+		RemoveOnMatch: &mutationv3.HeaderMutation_RemoveOnMatch{KeyMatcher: matcher},
+	}}
+}
+
+// A lookalike is a spelling of a header with at least one separator other than a hyphen. In these
+// patterns, "_" stands for such a separator, "~" for any separator, and "…" for any text. Each pattern
+// must stay within Envoy's default limit of 100 instructions.
+
+// forwardedLookalikes returns the patterns for X-Forwarded-*, X-Envoy-* and X-Real-IP.
+func forwardedLookalikes() []string {
+	return []string{
+		`x(?:_(?:forwarded|envoy)~…|-(?:forwarded|envoy)(?:-…)?_…)`,
+		`x(?:_real~|-real_)ip`,
+	}
+}
+
+// nginxLookalikes returns the patterns for the other headers that ingress-nginx sets or removes.
+func nginxLookalikes() []string {
+	return []string{
+		`ssl(?:_client~…|-client(?:-…)?_…)|x(?:_scheme|(?:_sent~|-sent_)from)`,
+		`x(?:(?:_original~|-original_)forwarded~|-original-forwarded_)for`,
+		`x(?:(?:_auth~|-auth_)request~|-auth-request_)redirect`,
+	}
+}
+
+// removeLookalikes removes the headers that match some patterns, with the class separators for "_".
+func removeLookalikes(patterns []string, separators string) (out []*mutationv3.HeaderMutation) {
+	expand := strings.NewReplacer("_", separators, "~", anySeparator, "…", "[!-~]*")
+	for _, pattern := range patterns {
+		out = append(out, removeMatching(&matcherv3.RegexMatcher{Regex: expand.Replace(pattern)}))
+	}
+	return out
+}
+
+// removeListenerLookalikes protects the headers in which a listener describes the client's certificate,
+// or describes the client as ingress-nginx does.
+func (g *generator) removeListenerLookalikes(m *hcmv3.HttpConnectionManager, l *listener) {
+	if l.clientCA == nil && !l.clientSettings.NginxHeaders {
+		return
+	}
+	patterns := forwardedLookalikes()
+	if l.clientSettings.NginxHeaders {
+		patterns = append(patterns, nginxLookalikes()...)
+	}
+	separators := otherSeparator
+	if l.port.gateway.AllowUnderscores { // the owner has turned this safeguard off
+		separators = rareSeparator
+	}
+	m.EarlyHeaderMutationExtensions = append(m.EarlyHeaderMutationExtensions, &corev3.TypedExtensionConfig{
+		Name:        fsm.GeneratedPrefix + "lookalike-headers",
+		TypedConfig: g.pack(&earlymutationv3.HeaderMutation{Mutations: removeLookalikes(patterns, separators)}),
+	})
+}
