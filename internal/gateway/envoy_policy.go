@@ -203,6 +203,9 @@ func (s *setting) metadata() *structpb.Value {
 		policyapi.MetadataPolicy:  structpb.NewStringValue(s.policy.id),
 		policyapi.MetadataSummary: structpb.NewStringValue(shorten(s.summary)),
 	}
+	if s.onlyTokens {
+		fields[policyapi.MetadataOnlyTokens] = structpb.NewBoolValue(true)
+	}
 	secrets := &structpb.ListValue{}
 	for _, name := range s.secrets {
 		secrets.Values = append(secrets.Values, structpb.NewStringValue(name))

@@ -56,8 +56,10 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 	if !p.merges {
 		b.checkInheritedProviders(p, nil)
 	}
+	checksAddress := func(r policyapi.AuthorizationRule) bool { return len(r.Principal.ClientCIDRs) > 0 }
 	return &setting{
 		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
+		onlyTokens: len(a.Rules) > 0 && !slices.ContainsFunc(a.Rules, checksAddress),
 		filters: func(g *generator, _ *routeTable) map[string]proto.Message {
 			return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(p, a, true)}
 		},

@@ -51,9 +51,17 @@ func (g *generator) accountHas(provider, name string, list bool, values ...strin
 		return orPredicate(whole, g.claimMatches(provider, path, list, matchers))
 	}
 	if name == policyapi.EmailClaim {
-		return andPredicate(whole, notPredicate(g.accountHas(provider, "email_verified", false, "false")))
+		return andPredicate(whole, g.addressIsTrusted(provider))
 	}
 	return whole
+}
+
+// addressIsTrusted matches the tokens whose email_verified is true or "true". It also matches those
+// without that claim, because Entra ID never sends it.
+func (g *generator) addressIsTrusted(provider string) *predicate {
+	anyValue := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_PresentMatch{PresentMatch: true}}
+	present := g.claimMatches(provider, []string{policyapi.EmailVerifiedClaim}, false, []*matcherv3.ValueMatcher{anyValue})
+	return orPredicate(notPredicate(present), g.accountHas(provider, policyapi.EmailVerifiedClaim, false, "true"))
 }
 
 func (g *generator) claimMatches(provider string, path []string, list bool, matchers []*matcherv3.ValueMatcher) *predicate {

@@ -92,6 +92,8 @@ type setting struct {
 	secrets []string
 	// strip names the request headers that clients must not set.
 	strip []string
+	// onlyTokens means that authorization rules check tokens, but no addresses.
+	onlyTokens bool
 	// sendsPath means that an HTTP server decides on the path of each request.
 	sendsPath bool
 	// hashesAddress means that the client's address chooses the endpoint, also for a TCPRoute or TLSRoute.

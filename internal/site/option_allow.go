@@ -44,7 +44,7 @@ func allowOption() option {
 }
 
 // rulePrefix starts the names of the authorization rules that the options own. Each of these rules
-// has all allowed networks, and at most one claim.
+// has all allowed networks, and at most one claim besides email_verified.
 const rulePrefix = "expose"
 
 func isOwnRule(r object) bool {

@@ -134,6 +134,7 @@ func (p *Plan) writeClaimRules(to object, items []string) {
 }
 
 // claimRules returns the rules that admit a client from the networks with any of the claims.
+// email_verified names nobody, so beside other claims it is a further condition of each rule.
 func claimRules(provider string, items, networks []string) (rules []object) {
 	add := func(name string, principal object) {
 		if networks != nil {
@@ -146,10 +147,22 @@ func claimRules(provider string, items, networks []string) (rules []object) {
 		claim, value, _ := strings.Cut(item, "=")
 		claims[claim] = append(claims[claim], value)
 	}
+	var conditions []object
+	// Without the account settings, the condition would deny every token in which the claim is a boolean.
+	if values := claims[policyapi.EmailVerifiedClaim]; values != nil && provider == policyapi.SettingsMarker {
+		conditions = []object{{"name": policyapi.EmailVerifiedClaim, "valueType": "String", "values": values}}
+		delete(claims, policyapi.EmailVerifiedClaim)
+	}
+	addClaims := func(required []object) {
+		add(fmt.Sprintf("%s-claim-%d", rulePrefix, len(rules)), object{"jwt": object{"provider": provider, "claims": required}})
+	}
+	if conditions != nil && len(claims) == 0 {
+		addClaims(conditions)
+	}
 	for _, name := range slices.Sorted(maps.Keys(claims)) {
 		for _, valueType := range []string{"String", "StringArray"} { // only the provider knows which it is
 			claim := object{"name": name, "valueType": valueType, "values": claims[name]}
-			add(fmt.Sprintf("%s-claim-%d", rulePrefix, len(rules)), object{"jwt": object{"provider": provider, "claims": []object{claim}}})
+			addClaims(append([]object{claim}, conditions...))
 		}
 	}
 	if rules == nil {

@@ -39,6 +39,19 @@ func TestOnlyNewlyGivenClaimsGetAccountSettings(t *testing.T) {
 	}
 }
 
+func TestEmailVerifiedIsAFurtherCondition(t *testing.T) {
+	const verified = `{"name":"email_verified","valueType":"String","values":["true"]}`
+	const alone = `"claims":[` + verified
+	f := newFleet(t)
+	f.patch(withOIDC + `,"oidc_allow":["email_verified=true"]}`)
+	f.has(securityID, alone, "!StringArray")
+
+	const items = `"oidc_allow":["email=ann@a.test","email_verified=true","groups=ops"]}`
+	f.patch("{" + items)
+	f.has(securityID, `["ann@a.test"]},`+verified, `["ops"]},`+verified, "!"+alone, `!["ann@a.test"]}]`, `!["ops"]}]`)
+	f.hasSpec(plainSpec + `,"oidc_issuer":"https://id.test","oidc_client_id":"wiki",` + items)
+}
+
 func TestGroupsScopeFollowsTheProvider(t *testing.T) {
 	const scope = `"profile","groups"`
 	unlisted := strings.NewReplacer("id.test", "other.test", `"jwks_uri"`, `"no_groups_scope":true,"jwks_uri"`).Replace(withOIDC)

@@ -24,6 +24,8 @@ const (
 	MetadataSummary = "summary"
 	// MetadataSecrets lists the secrets with the feature's passwords or API keys, if it has any.
 	MetadataSecrets = "secrets"
+	// MetadataOnlyTokens is true for authorization rules that check tokens, but no addresses.
+	MetadataOnlyTokens = "only_tokens"
 )
 
 // Names of the features that can refuse a request. Other features also have names in snake case.

@@ -31,7 +31,8 @@ type SecuritySettings struct {
 //
 //   - A name with dots also selects the claim with that whole name.
 //   - A value also matches the boolean or integer that it spells.
-//   - [EmailClaim] ignores ASCII case, accepts "@DOMAIN", and never matches if email_verified is false.
+//   - [EmailClaim] ignores ASCII case, accepts "@DOMAIN", and matches only if [EmailVerifiedClaim] is
+//     true or absent.
 type AccountSettings struct {
 	// Provider is the actual JWT provider of those rules.
 	Provider string `json:"provider"`
@@ -39,6 +40,9 @@ type AccountSettings struct {
 
 // EmailClaim is the claim with an account's address.
 const EmailClaim = "email"
+
+// EmailVerifiedClaim says whether the provider has verified an account's address.
+const EmailVerifiedClaim = "email_verified"
 
 // ClientSettings is the value of [AnnotationSettings] on a ClientTrafficPolicy.
 type ClientSettings struct {

@@ -26,7 +26,11 @@ type Description struct {
 }
 
 // Feature is an effective setting of a policy.
-type Feature struct{ Policy, Summary string }
+type Feature struct {
+	Policy, Summary string
+	// OnlyTokens is [policyapi.MetadataOnlyTokens].
+	OnlyTokens bool
+}
 
 // IsUnavailable is a cheaper way to get [Description.Unavailable].
 func IsUnavailable(metadata *corev3.Metadata) bool {
@@ -56,7 +60,11 @@ func Of(metadata *corev3.Metadata) Description {
 	}
 	for name, value := range fields[policyapi.MetadataFeatures].GetStructValue().GetFields() {
 		f := value.GetStructValue().GetFields()
-		d.Features[name] = Feature{f[policyapi.MetadataPolicy].GetStringValue(), f[policyapi.MetadataSummary].GetStringValue()}
+		d.Features[name] = Feature{
+			Policy:     f[policyapi.MetadataPolicy].GetStringValue(),
+			Summary:    f[policyapi.MetadataSummary].GetStringValue(),
+			OnlyTokens: f[policyapi.MetadataOnlyTokens].GetBoolValue(),
+		}
 		for _, secret := range f[policyapi.MetadataSecrets].GetListValue().GetValues() {
 			d.Secrets = append(d.Secrets, secret.GetStringValue())
 		}

@@ -46,10 +46,12 @@ func (e *evaluation) describePolicies(p routepolicy.Description) {
 
 // addPolicyProtection adds the protection that a route's policies give.
 func addPolicyProtection(found []string, p routepolicy.Description) []string {
-	for name := range p.Features {
+	for name, feature := range p.Features {
 		switch name {
 		case policyapi.FeatureAuthorization:
-			found = appendNew(found, "allow_list")
+			if !feature.OnlyTokens { // such rules are part of the login
+				found = appendNew(found, "allow_list")
+			}
 		case policyapi.FeatureBasicAuth, policyapi.FeatureAPIKey, policyapi.FeatureJWT, policyapi.FeatureOIDC,
 			policyapi.FeatureExtAuth, policyapi.FeatureRateLimit:
 			found = appendNew(found, name)

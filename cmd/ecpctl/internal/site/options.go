@@ -37,7 +37,7 @@ func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
 	flags.StringVar(&s.OIDCIssuer, "oidc-issuer", "", "require a login at the OpenID Connect provider with this `URL`")
 	flags.StringVar(&s.OIDCClientID, "oidc-client-id", "", "the site's client `ID` at that provider")
 	flags.StringVar(&f.clientSecret, "oidc-client-secret-file", "", "`FILE` with the site's client secret")
-	flags.StringArrayVar(&s.OIDCAllow, "oidc-allow", nil, "admit only accounts whose ID token has `CLAIM=VALUE`, or email=@DOMAIN; repeat for alternatives")
+	flags.StringArrayVar(&s.OIDCAllow, "oidc-allow", nil, "admit only accounts whose ID token has `CLAIM=VALUE`, or email=@DOMAIN; repeat for alternatives, but email_verified=true must always hold")
 	flags.StringVar(&s.RateLimit, "rate-limit", "", "limit each client address to a `RATE` per proxy: N/s, N/m or N/h")
 	flags.StringVar(&s.HealthCheck, "health-check", "", "request `PATH` from each target, and skip those that do not respond with 2xx")
 	flags.BoolVar(&s.Sticky, "sticky", false, "keep each client on one target, with a cookie")
