@@ -56,6 +56,7 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 	if !p.merges {
 		b.checkInheritedProviders(p, nil)
 	}
+	a = p.requireVerified(a)
 	checksAddress := func(r policyapi.AuthorizationRule) bool { return len(r.Principal.ClientCIDRs) > 0 }
 	return &setting{
 		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
@@ -189,7 +190,7 @@ func (g *generator) authorizationMatcher(p *policy, a *policyapi.Authorization, 
 	size := 0 // each value of a claim repeats the claim's name
 	for i, r := range a.Rules {
 		if (r.Principal.JWT == nil || tokens) && g.fits(size) {
-			cases = append(cases, &matcherCase{Predicate: g.principal(p, r.Principal), OnMatch: decide(cmp.Or(r.Name, "rule-"+strconv.Itoa(i)), r.Action)})
+			cases = append(cases, &matcherCase{Predicate: g.principal(p, r), OnMatch: decide(cmp.Or(r.Name, "rule-"+strconv.Itoa(i)), r.Action)})
 			size += proto.Size(cases[len(cases)-1])
 		}
 	}
@@ -198,7 +199,8 @@ func (g *generator) authorizationMatcher(p *policy, a *policyapi.Authorization, 
 	return matcher
 }
 
-func (g *generator) principal(owner *policy, p policyapi.Principal) *predicate {
+func (g *generator) principal(owner *policy, r policyapi.AuthorizationRule) *predicate {
+	p := r.Principal
 	var all []*predicate
 	if len(p.ClientCIDRs) > 0 {
 		ranges := &ipmatcherv3.Ip{StatPrefix: "client_cidrs"}
@@ -209,12 +211,16 @@ func (g *generator) principal(owner *policy, p policyapi.Principal) *predicate {
 	}
 	if jwt := p.JWT; jwt != nil {
 		provider, account := owner.tokenProvider(jwt)
-		has := g.claimIsOneOf
-		if account {
-			has = g.accountHas
-		}
 		for _, claim := range jwt.Claims {
+			has := g.claimIsOneOf
+			if account || claim.ValueType == valueTypeAccount {
+				has = g.accountHas
+			}
 			all = append(all, has(provider, claim.Name, claim.ValueType == "StringArray", claim.Values...))
+			exactAddress := claim.Name == policyapi.EmailClaim && !account
+			if exactAddress && owner.isSiteClaimRule(r) { // accountHas includes this condition
+				all = append(all, g.addressIsTrusted(provider))
+			}
 		}
 		for _, name := range jwt.Scopes {
 			all = append(all, orPredicate(g.claimIsOneOf(provider, "scope", true, name), g.claimIsOneOf(provider, "scp", true, name)))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // allowOption admits only clients from some networks.
@@ -49,7 +50,7 @@ const rulePrefix = "expose"
 
 func isOwnRule(r object) bool {
 	name := get[string](r, "name")
-	return name == rulePrefix || strings.HasPrefix(name, rulePrefix+"-claim-")
+	return name == rulePrefix || strings.HasPrefix(name, policyapi.SiteClaimRulePrefix)
 }
 
 func ownRules(policy object) (own []object) {

@@ -121,7 +121,7 @@ func (p *Plan) writeClaimRules(to object, items []string) {
 	switch _, unreadable := to[settingsField].(string); {
 	case unreadable || !slices.ContainsFunc(items, needsAccountSettings):
 	case p.change.Lacks(policyapi.LevelApplications):
-		p.notice("oidc_allow", "claims are still compared as exact strings, without domains, URLs as names or email_verified; "+
+		p.notice("oidc_allow", "claims are still compared as exact strings, without domains, URLs as names or booleans; "+
 			"set them again after `ecpctl cluster finalize`")
 	default:
 		provider, at(to, settingsField)["accounts"] = policyapi.SettingsMarker, object{"provider": idTokenProvider}
@@ -149,12 +149,13 @@ func claimRules(provider string, items, networks []string) (rules []object) {
 	}
 	var conditions []object
 	// Without the account settings, the condition would deny every token in which the claim is a boolean.
+	// The claim then gets its own rules, which the translator turns into a condition.
 	if values := claims[policyapi.EmailVerifiedClaim]; values != nil && provider == policyapi.SettingsMarker {
 		conditions = []object{{"name": policyapi.EmailVerifiedClaim, "valueType": "String", "values": values}}
 		delete(claims, policyapi.EmailVerifiedClaim)
 	}
 	addClaims := func(required []object) {
-		add(fmt.Sprintf("%s-claim-%d", rulePrefix, len(rules)), object{"jwt": object{"provider": provider, "claims": required}})
+		add(fmt.Sprintf("%s%d", policyapi.SiteClaimRulePrefix, len(rules)), object{"jwt": object{"provider": provider, "claims": required}})
 	}
 	if conditions != nil && len(claims) == 0 {
 		addClaims(conditions)

@@ -13,3 +13,6 @@ const (
 	ExposePathRule   = "expose-path-"
 	ExposePublicRule = "expose-public-"
 )
+
+// SiteClaimRulePrefix starts the names of the authorization rules that `ecpctl expose --oidc-allow` writes.
+const SiteClaimRulePrefix = "expose-claim-"
