@@ -5,13 +5,17 @@ import (
 	"strconv"
 	"strings"
 
+	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	headermutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/header_mutation/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // cors works like a CORS filter on each rule that has none.
@@ -36,15 +40,35 @@ func (b *builder) cors(_ *policy, spec *policyapi.SecurityPolicySpec) *setting {
 	if c.MaxAge != "" {
 		config.MaxAge = strconv.Itoa(int(c.MaxAge.Value().Seconds()))
 	}
+	anyOrigin := slices.Contains(c.AllowOrigins, "*") && !c.AllowCredentials
 	return &setting{
 		name: policyapi.FeatureCORS, summary: summary, cors: f, filters: fixedFilter(corsFilter, config),
-		route: func(_ *generator, e *routev3.Route, _ *rule) {
+		route: func(g *generator, e *routev3.Route, x *rule) {
+			fromIngress := x.route.object.GetLabels()[kinds.LabelIngressAccess] != ""
+			if anyOrigin && fromIngress {
+				g.sendWildcardOrigin(e)
+			}
 			vary := varyOrigin()
 			if !slices.ContainsFunc(e.ResponseHeadersToAdd, func(h *corev3.HeaderValueOption) bool { return proto.Equal(h, vary) }) {
 				e.ResponseHeadersToAdd = append(slices.Clip(e.ResponseHeadersToAdd), vary)
 			}
 		},
 	}
+}
+
+// sendWildcardOrigin responds with a literal "*", as ingress-nginx does. Envoy's CORS filter repeats the
+// origin, so a backend that allows credentials would let any page read the responses for a signed-in user.
+func (g *generator) sendWildcardOrigin(e *routev3.Route) {
+	wildcard := &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Append{Append: &corev3.HeaderValueOption{
+		Header:       &corev3.HeaderValue{Key: "access-control-allow-origin", Value: "*"},
+		AppendAction: corev3.HeaderValueOption_OVERWRITE_IF_EXISTS,
+	}}}
+	// Only this filter sees a response after the CORS filter.
+	e.TypedPerFilterConfig[routepolicy.LateHeadersFilter] = g.pack(&headermutationv3.HeaderMutationPerRoute{
+		Mutations: &headermutationv3.Mutations{ResponseMutations: []*mutationv3.HeaderMutation{wildcard}},
+	})
+	// A converted route may be attached to a listener that lacks the filter.
+	e.ResponseHeadersToRemove = append(slices.Clip(e.ResponseHeadersToRemove), "access-control-allow-credentials")
 }
 
 func convertNames[T ~string](names []string) (out []T) {

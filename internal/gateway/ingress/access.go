@@ -227,7 +227,8 @@ func (s *source) parseCORS() {
 		ExposeHeaders: list("cors-expose-headers", ""), MaxAge: seconds(s.number("cors-max-age", 20*24*60*60)),
 		AllowCredentials: s.flag("cors-allow-credentials", true),
 	}
-	// Browsers refuse credentials with nginx's literal "*". Envoy repeats the origin, which they accept.
+	// Browsers refuse credentials with nginx's literal "*". If the policy allowed them, Envoy would repeat
+	// the origin, which browsers accept.
 	if slices.Contains(s.cors.AllowOrigins, "*") && s.cors.AllowCredentials {
 		s.cors.AllowOrigins, s.cors.AllowCredentials = []string{"*"}, false
 		s.report(Note, "enable-cors", "Credentials are not allowed with the origin *; browsers refuse them with ingress-nginx too.")

@@ -69,7 +69,7 @@ var annotations = []annotation{
 		"other TLS connections get 421, and HTTP is served as usual. A wildcard, a login or other access control on the host blocks the whole host."},
 	{
 		"enable-cors cors-allow-origin cors-allow-methods cors-allow-headers cors-expose-headers cors-allow-credentials cors-max-age",
-		converted, "CORS with the defaults of ingress-nginx. The origin `*` never allows credentials. A wildcard such as `*.example.com` is partial, because it covers several labels. " +
+		converted, "CORS with the defaults of ingress-nginx. The origin `*` is sent literally, and never allows credentials. A wildcard such as `*.example.com` is partial, because it covers several labels. " +
 			"An invalid origin is dropped, which is partial too.",
 	},
 	{

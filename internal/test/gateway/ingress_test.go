@@ -450,7 +450,14 @@ validation: {hostname: backend.test, caCertificateRefs: [{group: "", kind: Confi
 			{url: "http://limited.test/", want: "a"},
 			{url: "http://limited.test/", want: "429"},
 			{url: "http://limited.test/", from: inside, want: "a"},
-			{url: "http://cors.test/", header: headers{"Origin: https://o.test"}, want: "a", gotHeader: headers{"Access-Control-Allow-Origin: https://o.test", "Access-Control-Allow-Credentials"}},
+			{
+				url: "http://cors.test/", header: headers{"Origin: https://o.test", "Test-Respond: Access-Control-Allow-Credentials: true"},
+				want: "a", gotHeader: headers{"Access-Control-Allow-Origin: *", "Access-Control-Allow-Credentials"},
+			},
+			{
+				url: "https://cors.test/", method: "OPTIONS", header: headers{"Origin: https://o.test", "Access-Control-Request-Method: PUT"},
+				want: "200", gotHeader: headers{"Access-Control-Allow-Origin: *", "Access-Control-Allow-Credentials"},
+			},
 			{url: "http://origin.test/", header: headers{"Origin: https://a.o.test"}, want: "a", gotHeader: headers{"Access-Control-Allow-Credentials: true"}},
 			{url: "http://origin.test/", header: headers{"Origin: https://q.test"}, want: "a", gotHeader: headers{"Access-Control-Allow-Origin"}},
 			{url: "http://sticky.test/", header: headers{"Cookie: route=1"}, want: "a", gotHeader: headers{"Set-Cookie"}},
