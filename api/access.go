@@ -249,10 +249,7 @@ func (c *call) revocations(kind string, after func(string) iter.Seq[*fsmpb.Revoc
 	if err != nil {
 		return nil, err
 	}
-	// The state keeps expired revocations, in case the clock is wrong.
-	now := time.Now().UnixNano()
-	unexpired := func(r *fsmpb.Revocation) bool { return r.GetNotAfter() == 0 || r.GetNotAfter() > now }
-	return paged(p, after(p.after), (*fsmpb.Revocation).GetFingerprint, unexpired, func(r *fsmpb.Revocation) wire.Revocation {
+	return paged(p, after(p.after), (*fsmpb.Revocation).GetFingerprint, nil, func(r *fsmpb.Revocation) wire.Revocation {
 		return wire.Revocation{
 			Fingerprint: r.GetFingerprint(), NotAfter: nanosJSON(r.GetNotAfter()), Message: r.GetMessage(),
 			Index: r.GetIndex(), At: instantJSON(r.GetAt()), By: r.GetBy(),

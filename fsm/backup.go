@@ -102,6 +102,7 @@ func (t *transition) restoreState(c *fsmpb.RestoreState) (*fsmpb.Result, *Error)
 	t.emitRestored(c.Sha256, from)
 	t.separateOwners(present, from.access)
 	t.voidInvitations()
+	t.capRestoredTimes(from)
 	t.pauseRestored()
 	t.cancelRestoredUpgrades()
 	return &fsmpb.Result{}, nil
@@ -166,6 +167,7 @@ func (t *transition) continueFrom(from *State) {
 	t.proxies = proxies.Commit()
 	t.indexProxies()
 	t.recount()
+	t.capRestoredTimes(from)
 	t.pauseRestored()
 }
 

@@ -20,9 +20,8 @@ func addDuration(total, duration int64) int64 { return min(total, math.MaxInt64-
 // rewindTime sets the log time back to the leader's clock. It works while the cluster is read-only or
 // the outbox is full, because no other command is accepted until the time is right.
 //
-// Records of when something happened, such as the times of revisions and events, keep their wrong
-// dates. Only the times from which a wait is measured move, or the wait would last until the wrong
-// date.
+// Records of when something happened, such as events, keep their wrong dates. Only the times from which
+// a wait is measured move, or the wait would last until the wrong date.
 func (t *transition) rewindTime() (*fsmpb.Result, *Error) {
 	if t.entryStamp <= 0 {
 		return nil, Refusal(CodeInvalid, "the leader's clock is not set")
@@ -34,17 +33,31 @@ func (t *transition) rewindTime() (*fsmpb.Result, *Error) {
 	t.stamp = t.entryStamp
 	t.rewound = addDuration(t.rewound, previous-t.stamp)
 
+	t.expireFutureJoinTokens()
+	t.voidInvitations()
+	t.capFutureTimes()
+
+	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TimeRewound{TimeRewound: &fsmpb.TimeRewound{PreviousTime: previous}}})
+	return &fsmpb.Result{}, nil
+}
+
+// capFutureTimes restarts the waits that began after the log time.
+func (t *transition) capFutureTimes() {
 	t.rewindTenants()
+	t.revisions = t.rewindRevisions(t.revisions)
+	t.held = t.rewindRevisions(t.held)
 	t.rewindRollouts()
 	t.rewindProxies()
 	t.rewindAgents()
 	t.rewindBackgroundWork()
-	t.expireFutureJoinTokens()
-	t.voidInvitations()
 	t.recount() // the size of an encoded time depends on its value
+}
 
-	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TimeRewound{TimeRewound: &fsmpb.TimeRewound{PreviousTime: previous}}})
-	return &fsmpb.Result{}, nil
+// capRestoredTimes runs after a restore, because the backup may have been taken under a wrong time.
+func (t *transition) capRestoredTimes(backup *State) {
+	if t.level >= LevelTime && backup.stamp > t.stamp {
+		t.capFutureTimes()
+	}
 }
 
 // capTimes lowers each of the times to the log time.
@@ -67,9 +80,30 @@ func editRows[Row proto.Message](rows *table[Row], edit func(Row)) *table[Row] {
 	return edited.Commit()
 }
 
-// rewindTenants keeps the history of a new tenant visible: queries hide what precedes FirstAt.
+// rewindTenants keeps the history of a new tenant visible, because queries hide what precedes FirstAt.
+// If the name had an earlier owner, FirstAt stays, because it hides that owner's history.
 func (t *transition) rewindTenants() {
-	t.tenants = editRows(t.tenants, func(tenant *fsmpb.Tenant) { t.capTimes(&tenant.FirstAt) })
+	t.tenants = editRows(t.tenants, func(tenant *fsmpb.Tenant) {
+		if tenant.FirstTenantSeq <= 1 {
+			t.capTimes(&tenant.FirstAt)
+		}
+	})
+}
+
+// rewindRevisions dates the revisions from the future to now. The deadlines of canaries, the stall check
+// and the site check all count from those dates.
+func (t *transition) rewindRevisions(rows *table[*Revision]) *table[*Revision] {
+	edited := rows.Txn()
+	for k, old := range rows.All() {
+		if old.Info.At <= t.stamp {
+			continue
+		}
+		revision := *old
+		revision.Info = proto.CloneOf(old.Info)
+		revision.Info.At = t.stamp
+		edited.Insert(k, &revision)
+	}
+	return edited.Commit()
 }
 
 // rewindRollouts restarts the bake times and timeouts that began in the future.
@@ -125,8 +159,17 @@ func (t *transition) rewindBackgroundWork() {
 	t.upgrades = editRows(t.upgrades, func(u *fsmpb.Upgrade) {
 		t.capTimes(&u.StartedAt, &u.WaveStartedAt, &u.EndedAt)
 	})
-	t.sources = editRows(t.sources, func(s *fsmpb.Source) { t.capTimes(&s.ReleasedAt) })
+	t.sources = editRows(t.sources, func(s *fsmpb.Source) {
+		t.capTimes(&s.ReleasedAt)
+		if s.Status != nil {
+			t.capTimes(&s.Status.Since)
+			for _, service := range s.Status.Services {
+				t.capTimes(&service.Since)
+			}
+		}
+	})
 	t.certificates = editRows(t.certificates, func(c *fsmpb.ManagedCertificate) {
+		t.capTimes(&c.At)
 		// A regular renewal is scheduled from the certificate's dates, and a retry from the clock.
 		if progress := c.Progress; progress.GetFailures() > 0 || progress.GetOrder() != "" {
 			t.capTimes(&progress.Next)

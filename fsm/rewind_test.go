@@ -55,6 +55,7 @@ func TestRewindNeedsItsLevel(t *testing.T) {
 
 func TestRewindRestartsWaits(t *testing.T) {
 	m := newRolling(t, 3)
+	m.ok(putJoinToken("early", "edge", 1))
 	m.now += year
 	m.ok(putTenant("new"))
 	m.change("2")
@@ -66,10 +67,12 @@ func TestRewindRestartsWaits(t *testing.T) {
 
 	tenant, _ := m.state.Tenant("new")
 	proxy, _ := m.state.Proxy("default", "late")
+	revision, _ := m.state.Revision("default", "edge", 0)
 	rollout := m.rollout()
 	for name, at := range map[string]int64{
 		"the tenant's history": tenant.FirstAt,
 		"the bake time":        m.fleet().Proof.BakingSince,
+		"the revision":         revision.Info.At,
 		"the rollout":          rollout.StartedAt,
 		"the rollout's step":   rollout.Steps[rollout.Step].Since,
 		"the proxy's status":   proxy.ChangedAt,
@@ -79,8 +82,38 @@ func TestRewindRestartsWaits(t *testing.T) {
 			t.Errorf("%s begins %s after the rewind", name, time.Duration(at-m.now))
 		}
 	}
+	wantCounted(t, m.state)
 	m.bake()
 	m.delivers(2, 2, 4)
+	m.ok(joinAgent("early", "a", "m1"))
+}
+
+func TestRestoreOfABackupFromTheFuture(t *testing.T) {
+	m := newRolling(t, 1)
+	m.now += year
+	m.change("2")
+	backup := m.take(m.machine)
+	m.now -= year
+	m.ok(rewindTime())
+	m.ok(restore(backup, "e2"))
+	if started := m.rollout().StartedAt; started > m.now {
+		t.Errorf("the restored rollout starts in %s", time.Duration(started-m.now))
+	}
+	wantCounted(t, m.state)
+}
+
+// Two clocks that are behind must not reveal the history of a name's earlier owner.
+func TestRewindKeepsOwnersApart(t *testing.T) {
+	m := newMachine(t)
+	m.ok(putTenant("acme"))
+	m.ok(deleteTenant("acme"))
+	m.ok(putTenant("acme"))
+	created := m.now
+	m.now -= year
+	m.ok(rewindTime())
+	if tenant, _ := m.state.Tenant("acme"); tenant.FirstAt != created {
+		t.Errorf("the tenant's history begins %s before its creation", time.Duration(created-tenant.FirstAt))
+	}
 }
 
 func TestRewindRevivesNoCredential(t *testing.T) {
@@ -105,6 +138,7 @@ func TestRewindRevivesNoCredential(t *testing.T) {
 		t.Error("a revoked certificate is valid again")
 	}
 	m.refused(fsm.CodeTokenExpired, joinAgent("late", "a", "m4"))
+	m.refused(fsm.CodeTokenNotFound, joinAgent("early", "a", "m4")) // it was pruned
 	for _, invitation := range []*fsmpb.Command{used, usedLater} {
 		c := invitation.GetRedeemInvitation()
 		m.refused(fsm.CodeTokenExpired, redeem(c.Id, "thief", c.IssuedAt))

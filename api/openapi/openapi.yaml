@@ -2408,7 +2408,7 @@ paths:
       tags: [access]
       summary: Revoke a proxy certificate
       description: |
-        Connections that use the certificate close within a second. The revocation is kept until the certificate expires, or
+        Connections that use the certificate close within a second. The revocation is kept at least until the certificate expires, or
         indefinitely without `not_after`. If an agent's proxy is connected with the certificate, or used it last, the agent is removed too.
       parameters: [*key]
       requestBody:
@@ -2442,7 +2442,7 @@ paths:
       operationId: revokeSignedToken
       tags: [access]
       summary: Revoke a signed token
-      description: The revocation is kept for the maximum lifetime of a signed token, or until `not_after`.
+      description: The revocation is kept at least for the maximum lifetime of a signed token, or until `not_after`.
       parameters: [*key]
       requestBody:
         content:

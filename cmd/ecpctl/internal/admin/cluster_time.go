@@ -15,7 +15,7 @@ func clusterRewindTime(env *cli.Env) *cobra.Command {
 more than ten minutes in the future. The leader repairs that automatically if a second node's clock
 agrees with its own. Otherwise, check that the leader's clock is right, and run this command.
 
-No data is lost, and changes keep their wrong dates. Node invitations become void, and so do join
+No data is lost, and events keep their wrong dates. Node invitations become void, and so do join
 tokens that were created under the wrong time.`,
 		Example: `  ecpctl cluster rewind-time`,
 		Args:    cli.NoArguments,
