@@ -124,7 +124,9 @@ func (n *Node) transferTarget(ctx context.Context, rt *runtime, nodeID string) (
 		}
 		infos = n.probeAll(ctx, rt, voters)
 	}
-	best := successorOf(voters, infos, func(info *clusterpb.NodeInfo) bool { return info.Voter })
+	best := successorOf(voters, infos, func(info *clusterpb.NodeInfo) bool {
+		return info.Voter && n.timekeeper.isCredible(info.ServerId) // any other would hand the leadership back
+	})
 	for _, s := range voters {
 		if id := string(s.ID); id == best || nodeID != "" && infos[id] != nil {
 			return &s, nil

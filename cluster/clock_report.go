@@ -13,8 +13,8 @@ import (
 // ClockSkew has the same threshold.
 const warnSkew = 5 * time.Second
 
-// skew returns this node's clock minus the median clock of the other nodes. With at least two others,
-// a single wrong clock cannot move the median.
+// skew returns this node's clock minus the median clock of the other nodes. Of two middle clocks, the
+// later one counts.
 func (k *timekeeper) skew() time.Duration {
 	var skews []time.Duration
 	for _, clock := range k.readings.recent(k.n.deps.now()) {
@@ -31,8 +31,13 @@ func (k *timekeeper) skew() time.Duration {
 // difference would keep it from leading. infos are the responses to the probe that the report is
 // based on.
 func (k *timekeeper) reportClocks(nodes []*fsmpb.NodeReport, infos map[string]*clusterpb.NodeInfo) {
-	clocks := slices.DeleteFunc(k.clocks(k.n.deps.now()), func(c serverClock) bool { return infos[c.serverID] == nil })
-	for _, clock := range clocks {
+	now := k.n.deps.now()
+	silent := func(c serverClock) bool { return infos[c.serverID] == nil }
+	clocks := slices.DeleteFunc(k.decidingClocks(now), silent)
+	if len(clocks) == 0 {
+		return
+	}
+	for _, clock := range slices.DeleteFunc(k.clocks(now), silent) {
 		i := slices.IndexFunc(nodes, func(r *fsmpb.NodeReport) bool { return r.Id == nodeOf(clock.serverID) })
 		if i < 0 {
 			continue

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,12 +113,38 @@ func (k *timekeeper) clocks(now time.Time) []serverClock {
 	return append([]serverClock{{serverID: k.n.ident.ServerID()}}, k.readings.recent(now)...)
 }
 
+// decidingClocks leaves the non-voters out of clocks if enough voters remain to outvote one of them.
+// Many non-voters may share a wrong clock, and none of them could take over.
+func (k *timekeeper) decidingClocks(now time.Time) []serverClock {
+	const enoughVoters = 3
+	all := k.clocks(now)
+	rt := k.n.rt.Load()
+	if rt == nil || len(all) <= enoughVoters {
+		return all
+	}
+	deciding := append(voterIDs(rt.servers()), k.n.ident.ServerID())
+	voters := slices.DeleteFunc(slices.Clone(all), func(c serverClock) bool { return !slices.Contains(deciding, c.serverID) })
+	if len(voters) < enoughVoters {
+		return all
+	}
+	return voters
+}
+
+// isCredible reports whether a server's clock would let it lead. An unknown clock would.
+func (k *timekeeper) isCredible(serverID string) bool {
+	now := k.n.deps.now()
+	reference := k.judge(now).reference
+	return !slices.ContainsFunc(k.clocks(now), func(c serverClock) bool {
+		return c.serverID == serverID && !c.agrees(reference, k.n.cfg.MaxSkew)
+	})
+}
+
 func (k *timekeeper) judge(now time.Time) timeVerdict {
 	tolerance := k.n.cfg.MaxSkew
 	last := k.lastStamp.Load()
 	st := k.n.State()
 	return timeEvidence{
-		clocks:    k.clocks(now),
+		clocks:    k.decidingClocks(now),
 		logAhead:  time.Unix(0, st.Stamp()).Sub(now),
 		steady:    last != nil && last.offset(now).Abs() <= tolerance,
 		canRewind: st.FeatureLevel() >= fsm.LevelTime,
@@ -141,10 +168,9 @@ func (k *timekeeper) correct(ctx context.Context, rt *runtime, v timeVerdict, in
 
 // handOver transfers the leadership to a voter whose clock agrees with the reference.
 func (k *timekeeper) handOver(ctx context.Context, rt *runtime, v timeVerdict, infos map[string]*clusterpb.NodeInfo) error {
-	credible := agreeingWith(v.reference, k.clocks(k.n.deps.now()), k.n.cfg.MaxSkew)
-	successor := successorOf(rt.servers(), infos, func(info *clusterpb.NodeInfo) bool {
-		return slices.ContainsFunc(credible, func(c serverClock) bool { return c.serverID == info.ServerId })
-	})
+	credible := func(info *clusterpb.NodeInfo) bool { return k.isCredible(info.ServerId) }
+	staying := func(info *clusterpb.NodeInfo) bool { return credible(info) && info.Voter && !info.Draining }
+	successor := cmp.Or(successorOf(rt.servers(), infos, staying), successorOf(rt.servers(), infos, credible))
 	if successor == "" {
 		return errors.New("no voter with a credible clock can take over")
 	}

@@ -75,8 +75,12 @@ func TestNodeWithAWrongClockIsElected(t *testing.T) {
 		survivors := others(sites, old)
 		wrong := survivors[0] // the lowest id asks for votes first
 		clocks[wrong].set(2 * time.Hour)
+		term := old.node.Term()
 		old.kill()
 		propose(t, wrong.node, "after")
+		if wrong.node.Term() < term+2 {
+			t.Error("there was only one election, so the node with the wrong clock never led")
+		}
 		wantNeverRewound(t, wrong.node)
 		if leader(t, sites) == wrong {
 			t.Error("the node with the wrong clock leads")
@@ -124,6 +128,49 @@ func TestLeaderWhoseClockJumpsHandsOver(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTransferAvoidsAWrongClock(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites, clocks := clockedSites(t, 3, fsm.SupportedLevel)
+		old := leader(t, sites)
+		wrong, right := others(sites, old)[0], others(sites, old)[1]
+		for range 2 { // either may be the first choice
+			wrong, right = right, wrong
+			clocks[wrong].set(2 * time.Hour)
+			clocks[right].set(0)
+			must(t, old.node.TransferLeadership(t.Context(), old.cfg.NodeID))
+			term := leader(t, sites).node.Term()
+			must(t, old.node.StepDown(t.Context()))
+			propose(t, old.node, "to-"+right.cfg.NodeID)
+			if got := leader(t, sites); got != right || got.node.Term() != term+1 {
+				t.Errorf("%s leads in term %d, want %s in term %d", got.cfg.NodeID, got.node.Term(), right.cfg.NodeID, term+1)
+			}
+		}
+	})
+}
+
+func TestNonVotersDoNotOutvoteTheVoters(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites := newSites(t, 7, func(i int, c *Config, d *Deps) {
+			c.BootstrapExpect = 3
+			c.Join = c.Join[:3]
+			if i >= 3 {
+				c.BootstrapExpect = 0
+				c.NonVoter = true
+				d.now = func() time.Time { return time.Now().Add(2 * time.Hour) }
+			}
+		})
+		upAll(sites[:3])
+		awaitReady(t, sites[:3]...)
+		upAll(sites[3:])
+		awaitReady(t, sites...)
+		time.Sleep(time.Second) // the leader reads their clocks
+		proposeOnce(t, sites[0].node, "after")
+		if !reportOn(t, sites[0], sites[1]).Healthy || reportOn(t, sites[0], sites[6]).Healthy {
+			t.Error("the status blames the voters")
+		}
+	})
 }
 
 // With two clocks, nothing tells which one is wrong. Writes continue in all four cases.
