@@ -88,12 +88,15 @@ func (r *reporter) dropEarlierStreams(ctx context.Context) bool {
 		drop := &fsmpb.Command{By: commandSubject, Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{
 			Node: r.config.NodeID, ThroughStart: r.nodeStart() - 1,
 		}}}
-		if _, ok := r.proposeUntilApplied(ctx, drop); !ok {
+		index, ok := r.proposeUntilApplied(ctx, drop)
+		if !ok {
 			return false
 		}
 		st := r.state.Load()
-		if st == nil {
-			return true
+		for ; st == nil || st.Index() < index; st = r.state.Load() { // the node may still be catching up
+			if !wait.Sleep(ctx, minRetry) {
+				return false
+			}
 		}
 		previous, known := st.NodeStart(r.config.NodeID)
 		if !known || previous.Start <= r.nodeStart() {
