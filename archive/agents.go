@@ -13,8 +13,8 @@ import (
 // removalsAfter selects which of the given enrolment IDs a cluster removed after a backup, in any
 // epoch. The IDs are random, so a machine that joined again under the same proxy ID does not match.
 const removalsAfter = `SELECT tenant, data->>'proxy', data->>'enrolment', coalesce(data->>'message', '')
-	FROM archive_epochs JOIN fleet_events USING (cluster, epoch)
-	WHERE cluster = $1 AND seq > $2 AND kind = 'agent_removed' AND data->>'enrolment' IN (SELECT unnest($3::text[]))
+	FROM ` + afterBackup + `
+	AND kind = 'agent_removed' AND data->>'enrolment' IN (SELECT unnest($4::text[]))
 	ORDER BY at, seq`
 
 // repeatRemovals removes the agents that the parent cluster removed after the backup.
@@ -26,7 +26,8 @@ func (s *session) repeatRemovals(ctx context.Context, tx pgx.Tx, st *fsm.State) 
 	if len(enrolments) == 0 {
 		return nil
 	}
-	rows, err := tx.Query(ctx, removalsAfter, st.Identity().GetParentClusterId(), int64(st.Identity().GetParentSeq()), enrolments)
+	id := st.Identity()
+	rows, err := tx.Query(ctx, removalsAfter, id.GetParentClusterId(), int64(id.GetParentSeq()), id.GetParentEpoch(), enrolments)
 	if err != nil {
 		return fmt.Errorf("load the agents removed after the backup: %w", err)
 	}

@@ -141,9 +141,11 @@ const kindTimeRewound = "time_rewound"
 // rewind discards what was aggregated for the days after a rewind of the log time, which would otherwise
 // be counted twice when they really come. Every status that began after the rewind begins with it.
 func (d *digest) rewind(ctx context.Context, to time.Time) error {
-	// The writer's role may not delete these rows.
+	// The writer's role may not delete these rows. The database's clock protects the days that have really
+	// passed, in case the rewind itself comes from wrong clocks.
 	_, err := d.tx.Exec(ctx, `UPDATE fleet_days SET connected_us = 0, disconnected_us = 0
-		WHERE cluster = $1 AND epoch = $2 AND day > $3`, d.span.clusterID, d.span.epoch, dayOf(to))
+		WHERE cluster = $1 AND epoch = $2 AND day > $3 AND day > (now() AT TIME ZONE 'UTC')::date`,
+		d.span.clusterID, d.span.epoch, dayOf(to))
 	if err != nil {
 		return fmt.Errorf("reset daily aggregates of the future: %w", err)
 	}

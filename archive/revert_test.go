@@ -427,3 +427,28 @@ func TestRandomReverts(t *testing.T) {
 		})
 	}
 }
+
+// After a revert, a revocation can have a lower number than the backup that precedes it.
+func TestRevocationAfterARevertReachesANewCluster(t *testing.T) {
+	t.Parallel()
+	r := newRevertible(t, fsm.SupportedLevel)
+	token := &fsmpb.PutToken{Name: "leaked", Hash: []byte("x"), Grant: &fsmpb.Grant{Role: fsmpb.Grant_ADMIN}}
+	r.log.do(&fsmpb.Command{Op: &fsmpb.Command_PutToken{PutToken: token}})
+	r.archive()
+	earlier := r.copyDisks()
+	r.change(30)
+	r.archive()
+	child := r.log.branch(&fsmpb.Identity{
+		ClusterId: "c2", Epoch: "e2", ParentClusterId: "c", ParentEpoch: "e", ParentSeq: r.log.State().Seq(),
+	})
+
+	r.revert(earlier)
+	r.log.do(&fsmpb.Command{Op: &fsmpb.Command_RevokeToken{RevokeToken: &fsmpb.RevokeToken{Name: "leaked"}}})
+	r.archive()
+
+	child.start(r.dsn, 1)
+	testkit.Until(t, "the token is revoked in the new cluster", func() bool {
+		_, valid := child.State().Access().Token("leaked")
+		return !valid
+	})
+}

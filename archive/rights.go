@@ -15,12 +15,19 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
+// afterBackup selects the events that cluster $1 had after a backup at event $2 of epoch $3. A later
+// epoch that left its parent before that event, as after a reverted disk, has reused the numbers.
+const afterBackup = `archive_epochs e JOIN fleet_events USING (cluster, epoch)
+	LEFT JOIN LATERAL (SELECT created_at FROM archive_epochs WHERE cluster = $1 AND epoch = $3) backup ON true
+	WHERE cluster = $1 AND seq > CASE WHEN e.created_at > backup.created_at THEN least($2, e.parent_seq) ELSE $2 END`
+
 // rightsAfter selects what happened to rights in a cluster after a backup, also after restores in place: these
-// give nobody a right back either. The times of the events do not order them, because the log time can be
-// rewound.
-const rightsAfter = `SELECT kind, data FROM archive_epochs JOIN fleet_events USING (cluster, epoch)
-	WHERE cluster = $1 AND tenant = '' AND seq > $2 AND kind IN ('binding_put', 'binding_deleted', 'token_revoked', 'certificate_revoked')
-	ORDER BY archive_epochs.created_at, seq`
+// give nobody a right back either. Events of earlier epochs were lost before the backup, so they grant nothing.
+// The times of the events do not order them, because the log time can be rewound.
+const rightsAfter = `SELECT kind, data FROM ` + afterBackup + `
+	AND tenant = '' AND kind IN ('binding_put', 'binding_deleted', 'token_revoked', 'certificate_revoked')
+	AND (kind = 'binding_put' AND e.created_at < backup.created_at) IS NOT TRUE
+	ORDER BY e.created_at, seq`
 
 // repeatRights replays, in a new cluster that was restored from a backup, the permission changes and
 // agent removals that its parent made after the backup. It runs before the epoch's rows are stored,
@@ -30,7 +37,7 @@ func (s *session) repeatRights(ctx context.Context, tx pgx.Tx, st *fsm.State) er
 	if id.GetParentClusterId() == "" || id.GetParentClusterId() == s.clusterID {
 		return nil
 	}
-	rows, err := tx.Query(ctx, rightsAfter, id.GetParentClusterId(), int64(id.GetParentSeq()))
+	rows, err := tx.Query(ctx, rightsAfter, id.GetParentClusterId(), int64(id.GetParentSeq()), id.GetParentEpoch())
 	if err != nil {
 		return fmt.Errorf("load the permission changes made after the backup: %w", err)
 	}
