@@ -93,6 +93,9 @@ func TestBlockedLeaderWithoutSuccessorIsExplained(t *testing.T) {
 		requireNoLeaderError(t, sites[1], "node n2 cannot connect to the Raft port of the leader, n1")
 		time.Sleep(20 * time.Second)
 		propose(t, sites[0].node, "through-the-leader")
+		if reason := reasonOf(t, sites[0], "n2"); !strings.Contains(reason, "cannot connect to the Raft port of the leader") {
+			t.Errorf("writes through n2 fail, but it is reported with the reason %q", reason)
+		}
 		requireTerm(t, sites[:2], term)
 		for _, s := range sites[:2] {
 			if reason := reasonOf(t, s, "n1"); !strings.Contains(reason, "n2 cannot connect to its Raft port") {

@@ -27,6 +27,24 @@ func (k *timekeeper) skew() time.Duration {
 	return skews[(len(skews)-1)/2]
 }
 
+// timeAhead returns how far the log time is ahead of this node's clock if the node leads, and otherwise 0.
+func (k *timekeeper) timeAhead() time.Duration {
+	if !k.n.IsLeader() {
+		return 0
+	}
+	return max(0, time.Unix(0, k.n.State().Stamp()).Sub(k.n.deps.now()))
+}
+
+// warnings reports a log time that is ahead by too little to stop writes. Rollouts still wait for it.
+func (k *timekeeper) warnings() []string {
+	ahead := k.timeAhead()
+	if ahead <= warnSkew || ahead > k.n.cfg.MaxSkew {
+		return nil
+	}
+	return []string{fmt.Sprintf("its clock is %s the timestamp of the last change, which delays rollouts: "+
+		"if that clock is wrong, correct it; otherwise wait, or %s", aheadOrBehind(-ahead), k.rewindAdvice())}
+}
+
 // reportClocks marks the nodes whose clocks differ from the others. A node is unhealthy if the
 // difference would keep it from leading. infos are the responses to the probe that the report is
 // based on.

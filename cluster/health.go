@@ -82,6 +82,9 @@ func (n *Node) degraded() string {
 	if n.leaderServer() == "" {
 		return "no leader"
 	}
+	if slices.Contains(rt.reach.blocked(), n.leaderServer()) {
+		return n.whyNoLeader() // this node receives changes, but cannot forward writes
+	}
 	if last := rt.raft.LastContact(); rt.raft.State() != raft.Leader && time.Since(last) > 2*time.Second {
 		return fmt.Sprintf("no contact with the leader for %s", time.Since(last).Round(time.Second))
 	}
@@ -118,7 +121,7 @@ func (n *Node) info() *clusterpb.NodeInfo {
 		Recoveries: id.Recoveries,
 		Clock:      n.deps.now().UnixNano(), Seed: n.initialBackup(), Reason: n.degraded(), Stale: n.Stale(), Draining: n.deps.Draining(),
 		SupportedLevel: n.deps.supports, Backup: n.deps.Backup(), Archive: n.deps.Archive(),
-		Warnings: slices.Concat(n.cfg.Warnings, n.formerMemberWarnings()),
+		Warnings: slices.Concat(n.cfg.Warnings, n.formerMemberWarnings(), n.timekeeper.warnings()),
 	}
 	out.RecoveryNotices = n.recoveryNotices()
 	out.Fenced = n.fenced()

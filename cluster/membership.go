@@ -243,7 +243,7 @@ func (m *membership) record(ctx context.Context, rt *runtime, why string) {
 			err = fsm.ResultError(r)
 		}
 	}
-	if err != nil {
+	if err != nil && !m.n.timekeeper.refusing.Load() { // the timekeeper logs its reason once
 		m.n.log.Warn("cannot store the membership in the replicated state yet", "error", err)
 	}
 }

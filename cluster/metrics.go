@@ -53,6 +53,8 @@ type collector struct{ n *Node }
 
 type descs struct {
 	leader, voter, state, term, commit, applied, lastContact, writes, writeSeconds, full, nodes, gossip, peers, ready, readOnly, level, skew *prometheus.Desc
+
+	timeAhead *prometheus.Desc
 }
 
 func newDescs() descs {
@@ -77,6 +79,7 @@ func newDescs() descs {
 		readOnly:     d("ecp_read_only", "1 while the cluster is read-only and rejects tenant writes."),
 		level:        d("ecp_feature_level", "Feature level of the cluster: the version of the replicated data format, which every node must support. After an upgrade, ecpctl cluster finalize raises it."),
 		skew:         d("ecp_cluster_clock_skew_seconds", "The leader's clock minus the median clock of the other nodes; 0 on followers."),
+		timeAhead:    d("ecp_cluster_time_ahead_seconds", "How far the timestamp of the last change is ahead of the leader's clock; 0 on followers."),
 	}
 }
 
@@ -85,7 +88,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	d := &c.n.descs
 	for _, x := range []*prometheus.Desc{
 		d.leader, d.voter, d.state, d.term, d.commit, d.applied, d.lastContact, d.writes, d.writeSeconds, d.full, d.nodes, d.gossip, d.ready, d.readOnly,
-		d.level, d.skew, d.peers,
+		d.level, d.skew, d.timeAhead, d.peers,
 	} {
 		ch <- x
 	}
@@ -129,6 +132,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		skew = c.n.timekeeper.skew()
 	}
 	gauge(d.skew, skew.Seconds())
+	gauge(d.timeAhead, c.n.timekeeper.timeAhead().Seconds())
 	gauge(d.term, float64(r.CurrentTerm()))
 	gauge(d.commit, float64(r.CommitIndex()))
 	gauge(d.applied, float64(r.AppliedIndex()))

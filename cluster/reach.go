@@ -89,7 +89,7 @@ func (n *Node) watchReach(ctx context.Context) error {
 		called := rt.reach.lastCalls()
 		checks := n.checkServers(ctx, rt, n.serversToCheck(rt, servers, leader, allVoters))
 		if ctx.Err() != nil {
-			break
+			continue // the checks were canceled, and the loop ends
 		}
 		wasBlocked := rt.reach.blocked()
 		rt.reach.record(n.ident.ServerID(), servers, checks, began, called)

@@ -19,10 +19,10 @@ func (c *skewedClock) set(offset time.Duration) { c.offset.Store(int64(offset)) 
 // wrongClock sets a host's clock ahead (direction 1) or behind (-1). There are only a few offsets, so
 // that two wrong clocks sometimes agree. All are shorter than the life of an idempotency key, on which
 // the clients rely.
-func wrongClock(direction time.Duration) func(*simulation, *simHost, uint64) func() {
+func wrongClock(direction int) func(*simulation, *simHost, uint64) func() {
 	offsets := []time.Duration{time.Minute, 11 * time.Minute, 2 * time.Hour}
 	return func(_ *simulation, h *simHost, salt uint64) func() {
-		h.clock.set(direction * offsets[salt%uint64(len(offsets))])
+		h.clock.set(time.Duration(direction) * offsets[salt%uint64(len(offsets))])
 		return func() { h.clock.set(0) }
 	}
 }

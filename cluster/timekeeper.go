@@ -175,7 +175,7 @@ func (k *timekeeper) handOver(ctx context.Context, rt *runtime, v timeVerdict, i
 		return errors.New("no voter with a credible clock can take over")
 	}
 	k.n.log.Warn("transferring leadership, because this node's clock differs from the others",
-		"to", nodeOf(successor), "ahead_by", -v.reference.offset.Round(time.Second))
+		"to", nodeOf(successor), "ahead_by", (-v.reference.offset).Round(time.Second).String())
 	return k.n.transferAsLeader(ctx, nodeOf(successor))
 }
 
@@ -194,7 +194,7 @@ func (k *timekeeper) rewind(ctx context.Context, rt *runtime, v timeVerdict) err
 	if err := fsm.ResultError(result); err != nil {
 		return err
 	}
-	k.n.log.Warn("rewound the log time, which a wrong clock had moved into the future", "by", v.logAhead.Round(time.Second))
+	k.n.log.Warn("rewound the log time, which a wrong clock had moved into the future", "by", v.logAhead.Round(time.Second).String())
 	return nil
 }
 
@@ -258,13 +258,17 @@ func (k *timekeeper) explain(v timeVerdict) string {
 			leader, aheadOrBehind(-v.reference.offset), nodeOf(v.reference.serverID))
 	case timeRewind, timeAskOperator:
 	}
-	remedy := `run "ecpctl cluster rewind-time"`
-	if k.n.State().FeatureLevel() < fsm.LevelTime {
-		remedy = `upgrade all nodes, run "ecpctl cluster finalize", and then "ecpctl cluster rewind-time"`
-	}
 	return fmt.Sprintf("the clock of the leader, %s, shows %s, which is %s the timestamp of the last change: "+
 		"if that clock is wrong, correct it; otherwise %s",
-		leader, k.n.deps.now().UTC().Format(time.RFC3339), aheadOrBehind(-v.logAhead), remedy)
+		leader, k.n.deps.now().UTC().Format(time.RFC3339), aheadOrBehind(-v.logAhead), k.rewindAdvice())
+}
+
+// rewindAdvice names the commands that rewind the log time.
+func (k *timekeeper) rewindAdvice() string {
+	if k.n.State().FeatureLevel() < fsm.LevelTime {
+		return `upgrade all nodes, run "ecpctl cluster finalize", and then "ecpctl cluster rewind-time"`
+	}
+	return `run "ecpctl cluster rewind-time"`
 }
 
 // aheadOrBehind words an offset, such as "2h0m0s ahead of".

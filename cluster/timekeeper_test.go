@@ -222,6 +222,9 @@ func TestSingleNodeNamesTheCommand(t *testing.T) {
 		s := sites[0]
 		clocks[s].set(-5 * time.Minute)
 		proposeOnce(t, s.node, "a-little-behind")
+		if got := reportOn(t, s, s); !got.Healthy || !strings.Contains(strings.Join(got.Warnings, ""), command) {
+			t.Errorf("got %v", got)
+		}
 
 		stampFuture(t, sites, clocks)
 		s.kill()
@@ -233,6 +236,9 @@ func TestSingleNodeNamesTheCommand(t *testing.T) {
 		}
 		if got := reportOn(t, s, s); got.Healthy || !strings.Contains(got.Reason, command) {
 			t.Errorf("got %v", got)
+		}
+		if got := s.node.timekeeper.timeAhead().Round(time.Hour); got != 2*time.Hour {
+			t.Errorf("the metric is %s", got)
 		}
 		applied(t, s.node, rewindTime())
 		proposeOnce(t, s.node, "after")

@@ -69,12 +69,12 @@ groups:
           description: Either a disk needed for quorum or the network between the voters is slow.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/SlowCommits.md
       - alert: ClockSkew
-        expr: abs(ecp_cluster_clock_skew_seconds) > 5
+        expr: abs(ecp_cluster_clock_skew_seconds) > 5 or ecp_cluster_time_ahead_seconds > 5
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
-          description: The leader timestamps every log entry. If its clock is too far ahead, writes fail.
+          description: The leader's clock differs from the other nodes', or is behind the timestamp of the last change. Rollouts may wait, and writes may fail.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/ClockSkew.md
       - alert: HostClockUnsynchronised
         expr: node_timex_sync_status == 0 or abs(node_timex_offset_seconds) > 0.5

@@ -293,6 +293,19 @@ tests:
         exp_samples:
           - labels: '{alertname="ClockSkew"}'
             value: 1
+  - name: "ClockSkew fires: a single node is behind its last change"
+    interval: 1m
+    input_series:
+      - series: 'ecp_cluster_clock_skew_seconds{job="envoy-control-plane", instance="a"}'
+        values: '0x60'
+      - series: 'ecp_cluster_time_ahead_seconds{job="envoy-control-plane", instance="a"}'
+        values: '7200x60'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="ClockSkew", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="ClockSkew"}'
+            value: 1
   - name: "ClockSkew stays silent: a fifth of a second"
     interval: 1m
     input_series:
