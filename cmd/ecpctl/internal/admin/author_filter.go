@@ -41,9 +41,10 @@ func newest[T any](
 			all, next = own, more
 		default:
 			all, next = append(all, own...), ""
+			// Only merged lists are sorted. The server's order is better, because times can be rewound.
+			slices.SortStableFunc(all, func(a, b T) int { return at(b).Compare(at(a)) })
 		}
 	}
-	slices.SortStableFunc(all, func(a, b T) int { return at(b).Compare(at(a)) })
 	if limit > 0 && len(all) > limit {
 		all = all[:limit]
 	}
