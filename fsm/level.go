@@ -109,7 +109,7 @@ func knownFrom(c *fsmpb.Command) uint32 {
 		return LevelReadOnly
 	case *fsmpb.Command_RecordMembership:
 		return LevelMembership
-	case *fsmpb.Command_RecordRevert:
+	case *fsmpb.Command_RecordRevert, *fsmpb.Command_RewindTime:
 		return LevelTime
 	case *fsmpb.Command_SetBudget:
 		return LevelBudget
@@ -129,8 +129,6 @@ func knownFrom(c *fsmpb.Command) uint32 {
 	case *fsmpb.Command_PutJoinToken, *fsmpb.Command_RevokeJoinToken, *fsmpb.Command_JoinAgent,
 		*fsmpb.Command_RemoveAgent, *fsmpb.Command_RecordCrash, *fsmpb.Command_RedeemInvitation:
 		return LevelAgents
-	case *fsmpb.Command_RewindTime:
-		return LevelTime
 	case *fsmpb.Command_Reseal:
 		return LevelOperations
 	case *fsmpb.Command_DrainAgent:
