@@ -96,7 +96,8 @@ func ignoreRecovery(out io.Writer, dir, recovery string, yes bool) error {
 			"Nothing was changed. Stop the recovered cluster, unless no proxy or client can reach it.\nThen add: --yes\n", recovery)
 		return err
 	}
-	_, err := fmt.Fprintf(out, "ignored: %s\nThe node resumes within seconds, or at its next start, and tells the other nodes.\n", recovery)
+	_, err := fmt.Fprintf(out, "ignored: %s\nThe node resumes within seconds, or at its next start, and tells the other nodes.\n"+
+		"Stop the recovered cluster now: while it runs, it accepts writes and keeps its proxies.\n", recovery)
 	return err
 }
 
