@@ -52,6 +52,8 @@ type Raft struct {
 	campaign     campaign
 	idle         idleFollowers
 	sealed       bool // pump refuses everything: Raft is about to be restarted
+	// doubted is the last snapshot that mayBeLate has refused. Only pump uses it.
+	doubted shorterSnapshot
 
 	rpcs chan raft.RPC
 	done chan struct{}
@@ -164,6 +166,10 @@ var errSealed = errors.New("raft is being restarted")
 // entries after the snapshot, so that the leader sends the snapshot again and again. Only
 // a restart makes Raft read the store again.
 func (t *Raft) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
+	if t.mayBeLate(req) {
+		t.wg.Go(func() { refuse(rpc, errMayBeLate) })
+		return
+	}
 	r, ok := t.ask(rpc)
 	if !ok {
 		return
@@ -174,6 +180,30 @@ func (t *Raft) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 		t.diverged()
 	}
 	rpc.RespChan <- r
+}
+
+var errMayBeLate = errors.New("the snapshot is shorter than this node's log, and is accepted only if it is sent again")
+
+// shorterSnapshot is a snapshot, together with the longer log that it would replace.
+type shorterSnapshot struct {
+	term, index uint64
+	logIndex    uint64
+}
+
+// mayBeLate reports whether a snapshot must be refused, because the leader may have given up on it.
+//
+// Raft clears the whole log for every snapshot. If a request that has timed out arrives after its retry
+// and after further entries, that would erase entries which this node has acknowledged. The leader
+// repeats a snapshot that it really wants to send, so one that is shorter than the log must come twice.
+func (t *Raft) mayBeLate(req *raft.InstallSnapshotRequest) bool {
+	f := t.follower.Load()
+	if f == nil || (*f).LastIndex() <= req.LastLogIndex {
+		return false
+	}
+	offered := shorterSnapshot{term: req.Term, index: req.LastLogIndex, logIndex: (*f).LastIndex()}
+	repeated := offered == t.doubted
+	t.doubted = offered
+	return !repeated
 }
 
 // refuse answers with an error, after reading the bytes that follow a snapshot.

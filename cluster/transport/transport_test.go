@@ -251,25 +251,25 @@ func TestSnapshotOverALongerLogSealsRaft(t *testing.T) {
 			rpc.Respond(&raft.RequestVoteResponse{Term: 5, Granted: true}, nil)
 		}
 	})
-	install := func(last uint64) {
-		t.Helper()
-		resp := &raft.InstallSnapshotResponse{}
-		err := a.raft.InstallSnapshot("b/1", b.address, &raft.InstallSnapshotRequest{
+	install := func(last uint64) error {
+		return a.raft.InstallSnapshot("b/1", b.address, &raft.InstallSnapshotRequest{
 			RPCHeader: header(a, "a/1"), SnapshotVersion: 1, Term: 5, LastLogIndex: last, LastLogTerm: 4, Size: 100,
 			Configuration: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a/1", Address: a.address}}}),
-		}, resp, io.LimitReader(zeros{}, 100))
-		if err != nil || !resp.Success {
-			t.Fatalf("%+v, %v", resp, err)
-		}
+		}, &raft.InstallSnapshotResponse{}, io.LimitReader(zeros{}, 100))
 	}
 	vote := func() error {
 		return a.raft.RequestVote("b/1", b.address, &raft.RequestVoteRequest{RPCHeader: header(a, "a/1"), Term: 6}, &raft.RequestVoteResponse{})
 	}
-	install(7)
-	if err := vote(); err != nil || b.diverged.Load() {
+	if err := errors.Join(install(7), vote()); err != nil || b.diverged.Load() {
 		t.Fatalf("an ordinary snapshot: %v", err)
 	}
-	install(5)
+	// The first one may be a request that the leader abandoned before it sent entries 6 and 7.
+	if err := install(5); err == nil || b.diverged.Load() {
+		t.Fatalf("a late snapshot has erased the log: %v", err)
+	}
+	if err := install(5); err != nil {
+		t.Fatalf("a repeated snapshot: %v", err)
+	}
 	if err := vote(); err == nil || !b.diverged.Load() {
 		t.Errorf("it votes by what it no longer has: %v", err)
 	}
