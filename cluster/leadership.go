@@ -136,6 +136,7 @@ func (n *Node) establishLeadership(ctx context.Context, rt *runtime) {
 			if err == nil && r.CurrentTerm() == term && r.State() == raft.Leader {
 				n.log.Info("leader", "term", term)
 				n.leadership.set(term)
+				n.timekeeper.awaitReadings(ctx, rt)
 				n.initCluster(ctx, rt)
 				rt.proposer.queueBudget(ctx, n.State().FeatureLevel())
 				n.membership.recordIfIdle(ctx, rt)

@@ -48,9 +48,11 @@ func (k *timekeeper) run(ctx context.Context) error {
 		return nil // the node has stopped already
 	}
 	for {
-		k.check(ctx, rt)
-		if !pause(ctx, minClockCheckGap) {
-			return nil
+		if k.needsCheck(rt) {
+			k.check(ctx, rt)
+			pause(ctx, minClockCheckGap)
+		} else {
+			k.refusing.Store(false)
 		}
 		select {
 		case <-ctx.Done():
@@ -76,15 +78,23 @@ func (k *timekeeper) observe(info *clusterpb.NodeInfo) {
 	}
 }
 
-// check corrects the time if this node leads and that is necessary. It first reads all clocks again,
-// because one may have been corrected since its last reading.
+// awaitReadings lets a new leader wait until it can judge its clock. Normally it can immediately, but
+// not if it was elected right after its start.
+func (k *timekeeper) awaitReadings(ctx context.Context, rt *runtime) {
+	for k.lacksReadings(rt) && k.n.IsLeader() && pause(ctx, time.Millisecond) {
+		k.requestCheck()
+	}
+}
+
+// needsCheck reports whether this node leads, and may not stamp entries.
+func (k *timekeeper) needsCheck(rt *runtime) bool {
+	return k.n.IsLeader() && (k.lacksReadings(rt) || k.judge(k.n.deps.now()).action != timeOK)
+}
+
+// check corrects the time if that is necessary. It first reads all clocks again, because one may have
+// been corrected since its last reading.
 func (k *timekeeper) check(ctx context.Context, rt *runtime) {
 	term := rt.raft.CurrentTerm()
-	settled := !k.lacksReadings(rt) && k.judge(k.n.deps.now()).action == timeOK
-	if settled || !k.n.IsLeader() {
-		k.refusing.Store(false)
-		return
-	}
 	servers := rt.servers()
 	if k.lacksReadings(rt) {
 		for _, s := range servers {
