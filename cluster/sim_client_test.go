@@ -134,6 +134,7 @@ func (c *simClient) write(ctx context.Context, o *history.Operation, command *fs
 			key += "-" + strconv.Itoa(attempt)
 		}
 		command.Idempotency = &fsmpb.IdempotencyKey{Key: key, RequestHash: []byte(key)}
+		command.Origin = &fsmpb.Origin{RequestId: key} // as from the API; it tells events apart after a revert
 		result, how := c.propose(ctx, o, command)
 		switch how {
 		case history.Applied:

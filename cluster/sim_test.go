@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	goruntime "runtime"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -232,9 +233,9 @@ func (s *simulation) end() {
 	s.net.wg.Wait()
 }
 
-// bubble runs do in simulated time. Raft leaves a goroutine behind when it loses the
-// leadership at the wrong moment of a transfer (see establishLeadership): this one is
-// ignored.
+// bubble runs do in simulated time. It ignores the goroutines that Raft leaves behind in a leadership
+// transfer: its own, when it loses the leadership at the wrong moment (see establishLeadership), and the
+// one that waits for the result, which Raft never delivers if it shuts down first.
 func bubble(t *testing.T, do func(t *testing.T)) {
 	t.Helper()
 	defer func() {
@@ -243,7 +244,11 @@ func bubble(t *testing.T, do func(t *testing.T)) {
 			return
 		}
 		stacks := make([]byte, 16<<20)
-		if !bytes.Contains(stacks[:goruntime.Stack(stacks, true)], []byte("raft.(*Raft).leadershipTransfer(")) {
+		stacks = stacks[:goruntime.Stack(stacks, true)]
+		leaked := strings.Contains(fmt.Sprint(r), "blocked goroutines remain")
+		inTransfer := bytes.Contains(stacks, []byte("raft.(*Raft).leadershipTransfer(")) ||
+			bytes.Contains(stacks, []byte("cluster.waitFuture.func1("))
+		if !leaked || !inTransfer {
 			panic(r)
 		}
 	}()
