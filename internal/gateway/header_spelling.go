@@ -27,18 +27,32 @@ const (
 	rareSeparator  = `[!-,.^\x60|-~]`
 )
 
-var separator = regexp.MustCompile(anySeparator)
+// separatorCharacters are the members of anySeparator.
+const separatorCharacters = "!\"#$%&'()*+,-.^_`|}~"
 
-// removeAllSpellings removes a header, whose name is in lower case, with any separators.
+// removeAllSpellings removes a header, whose name is in lower case, with any separators. It estimates the
+// size of its pattern without parsing it, because a policy can name a thousand headers for each route.
 func removeAllSpellings(name string) *mutationv3.HeaderMutation {
-	words := separator.Split(name, -1)
-	if len(words) == 1 {
+	const instructionsPerSeparator = 6 // at most
+	if !strings.ContainsAny(name, separatorCharacters) {
 		return &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: name}}
 	}
-	for i, word := range words {
-		words[i] = regexp.QuoteMeta(word)
+	var pattern strings.Builder
+	pattern.Grow(len(name) + strings.Count(name, "-")*len(anySeparator))
+	instructions := 0
+	for i := range len(name) {
+		if strings.IndexByte(separatorCharacters, name[i]) >= 0 {
+			pattern.WriteString(anySeparator)
+			instructions += instructionsPerSeparator
+		} else {
+			pattern.WriteString(regexp.QuoteMeta(name[i : i+1]))
+			instructions++
+		}
 	}
-	return removeMatching(spellingsMatcher(strings.Join(words, anySeparator)))
+	if instructions > smallRegexSize {
+		return removeMatching(raisedMatcher(pattern.String()))
+	}
+	return removeMatching(&matcherv3.RegexMatcher{Regex: pattern.String()})
 }
 
 func removeMatching(names *matcherv3.RegexMatcher) *mutationv3.HeaderMutation {
