@@ -120,6 +120,7 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`^sudo |\bssh \S+ sudo envoy-control-plane keys `), elsewhere: "it changes the machine, see deploy/packages"},
 	{is: regexp.MustCompile(`ingress check .*--old `), elsewhere: "it needs nginx, see TestIngressComparison in internal/test/gateway"},
 	{is: regexp.MustCompile(`^ecpctl login\b`), elsewhere: "it needs an identity provider, see TestSingleSignOn"},
+	{is: regexp.MustCompile(`recover .*--ignore `), elsewhere: "it needs a fenced node, see TestLostNodesLearnOfATrialRecoveryLate"},
 	{is: regexp.MustCompile(`--server https:`), elsewhere: "dev's nodes have no --http-cert, see TestEncryptedREST"},
 	{is: regexp.MustCompile(`shop-key\.pem|deploy/examples/https|shop\.example\.com:`), elsewhere: "it needs the rest of its walkthrough, see TestSite"},
 	{is: regexp.MustCompile(`(expose|sites create) .*--accept-terms`), elsewhere: "it needs a CA that the nodes trust by default, see TestExpose"},
