@@ -15,7 +15,7 @@ import (
 // when it has exported new names.
 var apiBaselines = []string{
 	"60ef390", "a874b7c2", "d5865d40", "b8d18a54", "cda07e36", "9594144c", "2e3b1bf0", "2b546ee0", "8c858aa0",
-	"8e015195", "bd5a5b39", "90d7a593", "5520b473", "cc3929e8", "b45b9995", "cc3a0976",
+	"8e015195", "bd5a5b39", "90d7a593", "5520b473", "cc3929e8", "b45b9995", "cc3a0976", "345e18a2",
 }
 
 // TestGoAPICompatibility checks that programs written against a release still compile.
