@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -162,21 +161,11 @@ func classify(name string) annotation {
 			}
 		}
 	}
-	if authOrRange.MatchString(name) {
+	if kinds.IsAuthOrRange(name) {
 		return annotation{effect: Blocked, text: "This unknown annotation may control access. Correct its name, or remove it."}
 	}
 	return annotation{effect: Note, text: "Current ingress-nginx has no such annotation, so it has no effect."}
 }
-
-var (
-	accessName = regexp.MustCompile(`^(auth-(url|type|secret|tls-secret)|.*list-source-range|(configuration|server|modsecurity)-snippet|` +
-		`enable-modsecurity|ssl-passthrough)$`)
-	// authOrRange matches the names for logins and address rules, also if they are misspelled.
-	authOrRange     = regexp.MustCompile(`(?i)^auth[-_]|source.?range`)
-	otherController = regexp.MustCompile(`(?i)ingress\.|nginx|haproxy|konghq|traefik|projectcontour|apisix|citrix|pomerium|zalando|higress|cilium`)
-	controlsAccess  = regexp.MustCompile(`(?i)auth|allow-?list|white-?list|deny|black-?list|block|cidr|source-range|middleware|plugin|` +
-		`snippet|jwt|oidc|waf|polic|filter|security-group|client-c`)
-)
 
 // bookkeeping are the annotations that say nothing about traffic, or that the converter reads elsewhere.
 var bookkeeping = []string{
@@ -186,10 +175,10 @@ var bookkeeping = []string{
 
 // classifyForeign returns the entry for a key without the prefix of ingress-nginx, if it needs a finding.
 func classifyForeign(key string) (annotation, bool) {
-	switch domain, name, _ := strings.Cut(key, "/"); {
-	case otherController.MatchString(domain) && controlsAccess.MatchString(name):
+	switch domain, _, _ := strings.Cut(key, "/"); {
+	case kinds.IsForeignAccess(key):
 		return annotation{effect: Blocked, text: "This annotation of another controller may control access, and is not converted."}, true
-	case accessName.MatchString(name):
+	case kinds.IsReprefixedAccess(key):
 		return annotation{effect: Blocked, text: "With --annotations-prefix, ingress-nginx reads this to control access. If so, give it the default prefix."}, true
 	case strings.HasSuffix(domain, "cert-manager.io") || key == "kubernetes.io/tls-acme":
 		return annotation{effect: Note, text: "cert-manager can renew the certificate only if the Kubernetes controller serves its HTTP-01 " +

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 func TestAnnotationReference(t *testing.T) {
@@ -85,11 +86,11 @@ func TestNoAnnotationIsIgnoredSilently(t *testing.T) {
 // If an annotation blocks because it may control access, rollbacks and the controller must treat it as an access rule.
 func TestBlockingNamesAreAccessRules(t *testing.T) {
 	for name := range strings.FieldsSeq("whitelist_source_range Auth-URL auth_type allowlist-sourcerange plugins no-auth-locations block-cidrs") {
-		if AccessRules(map[string]string{prefix + name: "x"}) == "" {
+		if kinds.AccessRules(map[string]string{prefix + name: "x"}) == "" {
 			t.Errorf("%s is not an access rule", name)
 		}
 	}
-	if rules := AccessRules(map[string]string{prefix + "proxy-body-size": "1m"}); rules != "" {
+	if rules := kinds.AccessRules(map[string]string{prefix + "proxy-body-size": "1m"}); rules != "" {
 		t.Errorf("a size limit is an access rule: %s", rules)
 	}
 }

@@ -41,9 +41,9 @@ func ReferencesOf(gateway *gatewayv1.Gateway, in *Ingress) (r References) {
 	if s.authURL != nil && s.authURL.url.Host != ownHost {
 		r.AuthHost = strings.ToLower(strings.TrimSuffix(s.authURL.url.Hostname(), "."))
 	}
-	r.Aliases, r.Regex, r.Protected = s.aliases, s.useRegex || s.rewriteTarget != "", AccessRules(in.Annotations) != ""
+	r.Aliases, r.Regex, r.Protected = s.aliases, s.useRegex || s.rewriteTarget != "", kinds.AccessRules(in.Annotations) != ""
 	for name := range s.values {
-		r.Protected = r.Protected || concernsAccess(name)
+		r.Protected = r.Protected || kinds.ConcernsAccess(name)
 		r.HostWide = r.HostWide || slices.Contains(hostWide, name)
 	}
 	return r

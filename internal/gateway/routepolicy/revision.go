@@ -17,7 +17,6 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -77,7 +76,7 @@ func hasNewAccessRules(r, fallback *fsm.Revision) bool {
 	for _, kind := range []string{kinds.Ingress + "/", "Gateway/"} {
 		for doc, old := range pairs(r, fallback, fsm.TypeDocument, kind) {
 			hasPolicies = hasPolicies || kind != "Gateway/"
-			if differ(doc, old) && ingress.StoredAccessRules(doc.GetBody()) != "" {
+			if differ(doc, old) && StoredAccessRules(doc.GetBody()) != "" {
 				return true
 			}
 		}

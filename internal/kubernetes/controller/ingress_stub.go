@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -107,8 +108,8 @@ func changesAccessRules(old, edited *object) bool {
 	if old == nil {
 		return false
 	}
-	rules := ingress.AccessRules(annotationsOf(edited))
-	return rules != "" && rules != ingress.AccessRules(annotationsOf(old))
+	rules := kinds.AccessRules(annotationsOf(edited))
+	return rules != "" && rules != kinds.AccessRules(annotationsOf(old))
 }
 
 // withHeldDefaults blocks an Ingress while its Gateway is held with new defaults for access control.

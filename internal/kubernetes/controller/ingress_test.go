@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -188,7 +187,7 @@ func TestFailedIngressStubIsReduced(t *testing.T) {
 	f.setBack(f.newTrial(progress{}, nil), nil, nil)
 	stub := f.holdNow(adminIngress)[adminIngress]
 	in := ingressOf(stub)
-	if len(stub.refs) > 0 || in.Spec.Rules[0].HTTP.Paths != nil || ingress.AccessRules(in.Annotations) == "" {
+	if len(stub.refs) > 0 || in.Spec.Rules[0].HTTP.Paths != nil || kinds.AccessRules(in.Annotations) == "" {
 		t.Errorf("got %s, want access rules, and neither backends nor paths", stub.document)
 	}
 	for url, got := range (model{}).responses(t, f.plan.documents, "http://shop.test/admin", "http://other.test/admin") {

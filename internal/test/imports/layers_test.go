@@ -46,18 +46,24 @@ func TestCoreDoesNotTranslate(t *testing.T) {
 	t.Parallel()
 	denied := []string{
 		"internal/gateway/document", "internal/traffic/explain", "internal/site", "internal/kubernetes/controller",
+		"internal/gateway/ingress", "sigs.k8s.io/gateway-api",
 	}
 	for from, dependencies := range dependenciesOf(t, "fsm", "cluster", "xds", "archive") {
+		// Service discovery reads EndpointSlices.
+		discoversServices := matches([]string{"cluster/sources"}, from)
 		for _, to := range dependencies {
 			if to == "internal/gateway" || matches(denied, to) {
 				t.Errorf("%s must not depend on %s", from, to)
+			}
+			if strings.HasPrefix(to, "k8s.io/") && !discoversServices {
+				t.Errorf("%s must not depend on Kubernetes' package %s", from, to)
 			}
 		}
 	}
 }
 
-// dependenciesOf returns the direct and indirect dependencies within the module for each package
-// below the directories. The imports of test files do not count.
+// dependenciesOf returns the direct and indirect dependencies of each package below the directories.
+// This module's paths are relative to its root. The imports of test files do not count.
 func dependenciesOf(t *testing.T, dirs ...string) map[string][]string {
 	t.Helper()
 	args := []string{"list", "-f", `{{.ImportPath}} {{join .Deps " "}}`}
@@ -70,13 +76,8 @@ func dependenciesOf(t *testing.T, dirs ...string) map[string][]string {
 	}
 	dependencies := map[string][]string{}
 	for line := range strings.Lines(string(out)) {
-		var ours []string
-		for path := range strings.FieldsSeq(line) {
-			if path, ok := strings.CutPrefix(path, module); ok {
-				ours = append(ours, path)
-			}
-		}
-		dependencies[ours[0]] = ours[1:]
+		paths := strings.Fields(strings.ReplaceAll(line, module, ""))
+		dependencies[paths[0]] = paths[1:]
 	}
 	return dependencies
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // The checks in this file account for the differences that no rule shows. Each accepts only the cases
@@ -137,7 +137,7 @@ func isSafeDocument(change *fsmpb.Change, applied bool) bool {
 func (c *comparison) changesIngressAccess(id string) bool {
 	rules := func(rev *fsm.Revision) string {
 		res, _ := rev.Resource(fsm.TypeDocument, id)
-		return ingress.StoredAccessRules(res.GetBody())
+		return routepolicy.StoredAccessRules(res.GetBody())
 	}
 	return kinds.IsIngressID(id) && rules(c.before.revision) != rules(c.after.revision)
 }
