@@ -88,8 +88,10 @@ pictures: console build envoy ## Update the console screenshots in docs/start
 
 # Results are never cached, because the cache does not see the binaries that tests start. The
 # linter already runs vet. Most tests wait more than they compute, so several run at once. Tests
-# that call make cannot reach this one's job server, so MAKEFLAGS is cleared.
-TEST := MAKEFLAGS= $(GO) test -count=1 -vet=off
+# that call make cannot reach this one's job server, so MAKEFLAGS is cleared. .ci/run sets
+# TEST_DURATIONS to a file that collects the duration of each test.
+GO_TEST := $(if $(TEST_DURATIONS),$(GO) run $(CURDIR)/internal/test/timed/main.go $(TEST_DURATIONS) $(GO),$(GO) test)
+TEST    := MAKEFLAGS= $(GO_TEST) -count=1 -vet=off
 
 # The packages that share memory between goroutines run again under the race detector, which takes
 # several times as long.
@@ -97,7 +99,7 @@ RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
 RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -race
 
 # These targets build first, so the test packages need not (see local.Binaries).
-test test-race test-long flakes: export ECP_BUILT := 1
+test test-race test-long test-rare flakes: export ECP_BUILT := 1
 
 .PHONY: test test-race
 test: build envoy ## Run the tests against real clusters, Envoy and Postgres
@@ -117,7 +119,9 @@ flakes: build envoy ## Repeat the quick tests beside a CPU load and list the fai
 # The fault suites mostly wait and run beside each other, but not beside the rest: they check
 # availability, which a saturated machine cannot provide. So does the controller's suite, which needs
 # both cores. The costly random tests run again, with more seeds than in make test.
-LONG_FILES    = $(shell git grep -l --untracked '^//go:build full' -- '*_test.go')
+# The tests in SOAK_FILES are left to make soak.
+SOAK_FILES   := cmd/ecpbench/% internal/test/e2e/install_test.go
+LONG_FILES    = $(filter-out $(SOAK_FILES),$(shell git grep -lE --untracked '^//go:build (linux && )?full' -- '*_test.go'))
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
 LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip TestGoAPICompatibility -timeout 60m
@@ -126,7 +130,7 @@ SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/kubernetes/ ./internal/test
 SOLO_SUITES  := ./internal/test/controller/
 
 .PHONY: test-all
-test-all: test test-race coverage test-long ## Run every test, including the long ones
+test-all: test test-race coverage test-long ## Run the quick and the long tests
 
 .PHONY: test-long
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
@@ -162,6 +166,13 @@ simulate: ## Run SCHEDULES=1000 random fault schedules against simulated cluster
 # scaled sets ECP_SCHEDULES in proportion to SCHEDULES. Its argument is the value for the default, 20000.
 scaled = ECP_SCHEDULES=$$((($(1) * $(SCHEDULES) + 19999) / 20000))
 
+# These tests are too costly for every commit, and a typical change does not affect them.
+.PHONY: test-rare
+test-rare: build envoy ## Test go install, ecpbench and the Go API of the oldest releases; part of make soak
+	ECP_ALL_RELEASES=1 $(TEST) $(FULL) -timeout 40m -run TestGoAPICompatibility ./deploy/released
+	$(TEST) $(FULL) -timeout 30m -run '^TestInstall$$' ./internal/test/e2e
+	$(TEST) $(FULL) -timeout 1h -parallel 4 ./cmd/ecpbench
+
 # Each run draws a new seed and prints it; ECP_SEED=n repeats the schedules of an earlier run.
 .PHONY: soak
 soak: export ECP_SEED := $(or $(ECP_SEED),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))))
@@ -169,6 +180,7 @@ soak: export RAPID_SEED = $(ECP_SEED)
 soak: SCHEDULES = 20000
 soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULTS=30m, KILLS=100, SCHEDULES=20000, ECP_SEED)
 	@echo "ECP_SEED=$(ECP_SEED)"
+	@$(MAKE) --no-print-directory test-rare
 	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain' -v ./internal/test/e2e
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'Keycloak|Gitea' ./internal/test/e2e
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller

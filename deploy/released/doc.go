@@ -11,7 +11,9 @@
 //   - `make generate` adds new facts and removes none;
 //   - exceptions.txt lists intentional breaks, each with its reason.
 //
-// TestGoAPICompatibility compares the Go API with earlier commits. The bootstraps directory has
-// every form that `ecpctl bootstrap` has printed. The data directory has data stored by released
-// versions; record.sh creates it.
+// releases.txt lists the released commits, oldest first. TestGoAPICompatibility compares the Go API
+// with them.
+//
+// The bootstraps directory has every form that `ecpctl bootstrap` has printed. The data directory
+// has data stored by released versions; record.sh creates it.
 package released

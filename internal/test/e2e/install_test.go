@@ -88,8 +88,8 @@ func (i *installed) command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestInstall installs the commands with `go install`, and uses them without a checkout. This fails if go.mod has a
-// replace.
+// TestInstall installs the commands with `go install`, and uses them without a checkout. It compiles the whole
+// module again, so only make soak runs it.
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	i := install(t)

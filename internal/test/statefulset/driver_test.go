@@ -122,8 +122,9 @@ func TestHangingProgram(t *testing.T) {
 		return
 	}
 	o := quick(t, 1)
-	grace := int64(2)
-	o.set.Spec.Template.Spec.TerminationGracePeriodSeconds = &grace
+	// Every program gets minimumGrace, so only a longer period shows that the pod's setting applies.
+	const grace = 2 * minimumGrace
+	o.set.Spec.Template.Spec.TerminationGracePeriodSeconds = new(int64(grace / time.Second))
 	s := runSet(t, o, time.Second)
 	s.rolledOut(t)
 	p := s.pod(0)
@@ -141,10 +142,10 @@ func TestHangingProgram(t *testing.T) {
 	removed := time.Now()
 	p.remove(p.grace())
 	<-p.gone
-	if took := time.Since(removed); took < 2*time.Second {
+	if took := time.Since(removed); took < grace {
 		t.Errorf("it was killed %s after its removal, before the end of its grace period", took)
 	}
-	if faults, _ := s.taken(); len(faults) != 1 || !strings.Contains(faults[0], "killed: it had not ended after 2s") {
+	if faults, _ := s.taken(); len(faults) != 1 || !strings.Contains(faults[0], "killed: it had not ended after "+grace.String()) {
 		t.Errorf("faults: %q", faults)
 	}
 }
