@@ -114,6 +114,7 @@ func revisionOf(t testing.TB, steps ...string) *fsm.Revision {
 	}
 	result, err := new(gateway.Translator).Translate(t.Context(), gateway.Input{
 		Environment: environment{}, Documents: slices.Collect(maps.Values(documents)), Features: []string{"requests"},
+		Validator: validator(),
 	})
 	must(t, err)
 	return fsm.NewRevision(&fsmpb.Revision{}, append(resources, result.Resources...))
