@@ -133,7 +133,7 @@ linters:
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "api/envoyfile imports internal/envoy/xdscluster only: clients link it"}
         kinds:
-          files: ["**/internal/gateway/kinds/*.go", "**/internal/gateway/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "!$test"]
+          files: ["**/internal/gateway/kinds/*.go", "**/internal/gateway/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "**/internal/envoy/names/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
         client:
@@ -156,6 +156,7 @@ linters:
             - github.com/org/envoy-control-plane/cmd/internal/manifest
             - github.com/org/envoy-control-plane/cmd/internal/printable
             - github.com/org/envoy-control-plane/cmd/pki
+            - github.com/org/envoy-control-plane/internal/envoy/names
             - github.com/org/envoy-control-plane/internal/gateway/credentials
             - github.com/org/envoy-control-plane/internal/gateway/kinds
             - github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery

@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
@@ -47,7 +48,7 @@ func (s *Server) guardCertificates(c *call, command *fsmpb.Command, ch *changeRe
 	awaited := func(secret, host string) bool {
 		ordered, _ := after.Certificate(c.param("tenant"), secret)
 		return ch != nil && !slices.Contains(written, secret) &&
-			(slices.Contains(ch.request.With.Secrets, secret) || coversHostname(ordered.GetSpec().GetNames(), host))
+			(slices.Contains(ch.request.With.Secrets, secret) || names.CertificateCovers(ordered.GetSpec().GetNames(), host))
 	}
 	for _, fleet := range sortedSet(fleets) {
 		if err := s.compareCertificates(c, before, after, fleet, awaited); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway"
 )
 
@@ -47,28 +48,21 @@ func (s *Server) certificateFindings(st *fsm.State, ch *changeRequest) (warnings
 }
 
 // checkCoverage compares the hostname of a listener with the DNS names of its certificates.
-func checkCoverage(use gateway.CertificateUse, names []string) (warning, notice string) {
-	if coversHostname(names, use.Hostname) {
+func checkCoverage(use gateway.CertificateUse, dnsNames []string) (warning, notice string) {
+	if names.CertificateCovers(dnsNames, use.Hostname) {
 		return "", ""
 	}
 	domain, wildcard := strings.CutPrefix(use.Hostname, "*")
-	partly := wildcard && slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(strings.ToLower(name), domain) })
+	partly := wildcard && slices.ContainsFunc(dnsNames, func(name string) bool { return strings.HasSuffix(strings.ToLower(name), domain) })
 	has := "it has no subject alternative names"
-	if names = sortedSet(names); len(names) > 0 {
-		has = fmt.Sprintf("its names are %.300s", strings.Join(names, ", "))
+	if dnsNames = sortedSet(dnsNames); len(dnsNames) > 0 {
+		has = fmt.Sprintf("its names are %.300s", strings.Join(dnsNames, ", "))
 	}
 	detail := fmt.Sprintf("the certificate in secret %s is not valid for %s", strings.Join(use.Secrets, ", "), use.Hostname)
 	if partly {
 		return "", fmt.Sprintf("%s as a whole: %s", detail, has)
 	}
 	return fmt.Sprintf("%s, so clients will reject it: %s", detail, has), ""
-}
-
-func coversHostname(names []string, hostname string) bool {
-	_, parent, _ := strings.Cut(hostname, ".")
-	return slices.ContainsFunc(names, func(name string) bool {
-		return strings.EqualFold(name, hostname) || strings.EqualFold(name, "*."+parent)
-	})
 }
 
 // lostHostnames returns a notice if a secret's new certificate lacks a name that the stored one has,
@@ -93,7 +87,7 @@ func (c *call) lostHostnames(st *fsm.State, secret string, chain []*fsmpb.Certif
 		}
 	}
 	lost = slices.DeleteFunc(lost, func(name string) bool {
-		return !coversHostname(old[0].GetDnsNames(), name) || coversHostname(chain[0].GetDnsNames(), name)
+		return !names.CertificateCovers(old[0].GetDnsNames(), name) || names.CertificateCovers(chain[0].GetDnsNames(), name)
 	})
 	if len(lost) == 0 {
 		return nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
@@ -25,7 +25,7 @@ func getRouteMap(s *Server, c *call, st *fsm.State) (any, error) {
 	offset, err := strconv.ParseUint(cmp.Or(p.after, "0"), 10, 31)
 	query := explain.MapQuery{
 		Search: c.query.Get("search"), Pin: c.query.Get("pin"), First: c.query["first"], Offset: int(offset), Limit: p.limit,
-		Host: traffic.SiteName(c.query.Get("host")),
+		Host: names.Site(c.query.Get("host")),
 	}
 	switch {
 	case err != nil:
@@ -70,7 +70,7 @@ func (s *Server) addRouteTraffic(c *call, st *fsm.State, out *wire.RouteMap) err
 	}
 	for _, l := range out.Listeners {
 		for _, h := range l.Hosts {
-			site := f.all.Find(traffic.SiteName(cmp.Or(c.query.Get("host"), h.Hostnames[0])))
+			site := f.all.Find(names.Site(cmp.Or(c.query.Get("host"), h.Hostnames[0])))
 			for i, route := range h.Routes {
 				if route.Metrics != nil && site != nil {
 					h.Routes[i].Traffic = new(f.live.Rule(site[0], route.Name, route.Metrics))

@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/explain"
@@ -200,7 +201,7 @@ func (s *Server) findSites(c *call, st *fsm.State, f *fsmpb.Fleet, host, search 
 	}
 	out := &siteFleet{Fleet: f, revision: rev, all: list, sites: list.Sites}
 	if host != "" {
-		out.sites = list.Find(traffic.SiteName(host))
+		out.sites = list.Find(names.Site(host))
 	}
 	if search = strings.ToLower(search); search != "" {
 		out.sites = slices.DeleteFunc(slices.Clone(out.sites), func(x *explain.Site) bool { return !strings.Contains(x.Host, search) })

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
@@ -31,7 +32,7 @@ const (
 const maxSharedWith = 10
 
 func clusterStatName(name string, body []byte) string {
-	return traffic.StatName(cmp.Or(string(lastField(body, clusterAltStatName)), name))
+	return names.Stat(cmp.Or(string(lastField(body, clusterAltStatName)), name))
 }
 
 // nameClusters replaces statistics names with the names of the clusters in service. Clusters that share
@@ -40,14 +41,14 @@ func nameClusters(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	if len(live.Clusters) == 0 {
 		return
 	}
-	names := map[string][]string{}
+	byStat := map[string][]string{}
 	for _, res := range st.InService(f.GetTenant(), f.GetName(), fsm.TypeCluster) {
 		stat := clusterStatName(res.GetName(), res.GetBody())
-		names[stat] = append(names[stat], res.GetName())
+		byStat[stat] = append(byStat[stat], res.GetName())
 	}
 	named := make([]wire.ClusterTraffic, 0, len(live.Clusters))
 	for _, row := range live.Clusters {
-		clusters := sortedSet(names[row.Name])
+		clusters := sortedSet(byStat[row.Name])
 		if len(clusters) == 0 {
 			named = append(named, row)
 		}
@@ -69,13 +70,13 @@ func nameListeners(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	if len(live.Listeners) == 0 {
 		return
 	}
-	names, tcpClusters := map[[2]string][]string{}, map[string][]string{}
+	byStat, tcpClusters := map[[2]string][]string{}, map[string][]string{}
 	for _, res := range st.InService(f.GetTenant(), f.GetName(), fsm.TypeListener) {
 		for chain := range fieldsNumbered(res.GetBody(), listenerFilterChains, listenerDefaultChain) {
 			for filter := range fieldsNumbered(chain, chainFilters) {
 				config := lastField(filter, filterTypedConfig)
 				key := filterStats(config)
-				names[key] = append(names[key], res.GetName())
+				byStat[key] = append(byStat[key], res.GetName())
 				if key[0] == "tcp" {
 					cluster := lastField(lastField(config, anyValue), tcpProxyCluster)
 					tcpClusters[key[1]] = append(tcpClusters[key[1]], string(cluster))
@@ -85,7 +86,7 @@ func nameListeners(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	}
 	for i := range live.Listeners {
 		row := &live.Listeners[i]
-		row.Listeners = append([]string{}, sortedSet(names[[2]string{row.Protocol, row.Name}])...)
+		row.Listeners = append([]string{}, sortedSet(byStat[[2]string{row.Protocol, row.Name}])...)
 	}
 	inheritFailures(live, tcpClusters)
 }
@@ -113,9 +114,9 @@ func filterStats(config []byte) [2]string {
 	url, value := string(lastField(config, anyTypeURL)), lastField(config, anyValue)
 	switch {
 	case strings.HasSuffix(url, ".HttpConnectionManager"):
-		return [2]string{"http", traffic.StatName(string(lastField(value, managerStatPrefix)))}
+		return [2]string{"http", names.Stat(string(lastField(value, managerStatPrefix)))}
 	case strings.HasSuffix(url, ".TcpProxy"):
-		return [2]string{"tcp", traffic.StatName(string(lastField(value, tcpProxyStatPrefix)))}
+		return [2]string{"tcp", names.Stat(string(lastField(value, tcpProxyStatPrefix)))}
 	}
 	return [2]string{}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/traffic"
 )
@@ -323,7 +324,7 @@ func (b *liveBatch) addMetric(name *liveName, encoded []byte) error {
 	}
 	x := traffic.Sample{Kind: name.kind, Metric: name.metric, Name: b.fullName(&labels, name.rest)}
 	if bytes.IndexByte(x.Name, ':') >= 0 { // only some Envoy versions sanitize a stat_prefix
-		x.Name = []byte(traffic.StatName(string(x.Name)))
+		x.Name = []byte(names.Stat(string(x.Name)))
 	}
 	if x.Metric == byClass {
 		if len(labels.class) != 1 || labels.class[0] < '1' || labels.class[0] > '5' {

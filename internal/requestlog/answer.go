@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -56,7 +57,7 @@ func newFilter(f *trafficpb.RequestFilter, node string, now time.Time) *filter {
 	if f.SinceMs > 0 && f.SinceMs < maxAge.Milliseconds() {
 		age = time.Duration(f.SinceMs) * time.Millisecond
 	}
-	out := &filter{RequestFilter: f, host: traffic.SiteName(f.Host), after: max(now.Add(-age).UnixNano(), position(f.After, node))}
+	out := &filter{RequestFilter: f, host: names.Site(f.Host), after: max(now.Add(-age).UnixNano(), position(f.After, node))}
 	out.clients, _ = netip.ParsePrefix(f.Clients) // an invalid range contains nothing
 	return out
 }
@@ -69,7 +70,7 @@ func (f *filter) matches(e *trafficpb.Request) bool {
 	switch {
 	case !f.matchesStatus(e.Status), !strings.HasPrefix(e.Path, f.PathPrefix), f.RequestId != "" && e.RequestId != f.RequestId:
 		return false
-	case f.Host != "" && (f.host == "" || e.Site != f.host && traffic.SiteName(e.Host) != f.host):
+	case f.Host != "" && (f.host == "" || e.Site != f.host && names.Site(e.Host) != f.host):
 		return false
 	case f.Clients == "":
 		return true

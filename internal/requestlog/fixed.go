@@ -6,7 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -41,7 +41,7 @@ func readFixed(hosts []virtualHost) map[string][]map[fixedResponse]bool {
 		}, hostRoutes)
 		if len(found) > 0 {
 			r.each(host.body, func(domain []byte) {
-				site := traffic.SiteName(string(domain))
+				site := names.Site(string(domain))
 				out[site] = append(out[site], found)
 			}, hostDomains)
 		}

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
-	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -54,7 +54,7 @@ func readPolicies(configs [][]byte) map[routeKey]routePolicies {
 	for _, config := range configs {
 		if bytes.Contains(config, []byte(policyapi.MetadataNamespace)) {
 			r.each(config, func(host []byte) {
-				name := traffic.SiteName(string(r.last(host, hostDomains).bytes)) // a generated virtual host has one site
+				name := names.Site(string(r.last(host, hostDomains).bytes)) // a generated virtual host has one site
 				r.each(host, func(b []byte) { addRoute(name, b) }, hostRoutes)
 			}, routesHosts)
 		}

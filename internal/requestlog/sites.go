@@ -1,7 +1,6 @@
 package requestlog
 
 import (
-	"slices"
 	"strings"
 	"sync"
 
@@ -9,16 +8,14 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // sites has the domains of a fleet's virtual hosts. It is immutable.
 type sites struct {
 	revisions []*fsmpb.Revision // that the domains are from
-	// The maps have each site by the part of its name that is not a wildcard. "*" is the suffix "".
-	exact, suffixes, prefixes map[string]string
-	// The distinct lengths of the suffixes and prefixes, in ascending order.
-	suffixLengths, prefixLengths []int
+	// domains has the name of each site.
+	domains names.Domains[string]
 	// policies reads the routes when a request is first refused.
 	policies func() map[routeKey]routePolicies
 	// fixed reads them when a request first gets a direct response.
@@ -48,9 +45,7 @@ const (
 
 // readSites skips the routes, which are most of a fleet's configuration.
 func readSites(st *fsm.State, key fleetKey) *sites {
-	s := &sites{
-		revisions: servedRevisions(st, key), exact: map[string]string{}, suffixes: map[string]string{}, prefixes: map[string]string{},
-	}
+	s := &sites{revisions: servedRevisions(st, key)}
 	var r reader // stored resources are valid
 	var hosts []virtualHost
 	generated := false
@@ -91,38 +86,12 @@ func readSites(st *fsm.State, key fleetKey) *sites {
 }
 
 func (s *sites) add(domain []byte) {
-	name := traffic.SiteName(string(domain))
-	addLength := func(lengths []int) []int {
-		if i, found := slices.BinarySearch(lengths, len(name)-1); !found {
-			return slices.Insert(lengths, i, len(name)-1)
-		}
-		return lengths
-	}
-	switch {
-	case strings.HasPrefix(name, "*"):
-		s.suffixes[name[1:]], s.suffixLengths = name, addLength(s.suffixLengths)
-	case strings.HasSuffix(name, "*"):
-		s.prefixes[name[:len(name)-1]], s.prefixLengths = name, addLength(s.prefixLengths)
-	default:
-		s.exact[name] = name
-	}
+	site := names.Site(string(domain))
+	s.domains.Add(site, site)
 }
 
 // match returns the site that Envoy would choose for a host, or "".
 func (s *sites) match(host string) string {
-	host = traffic.SiteName(host)
-	if site, ok := s.exact[host]; ok || host == "" {
-		return site
-	}
-	for _, n := range slices.Backward(s.suffixLengths) {
-		if n > 0 && n < len(host) && s.suffixes[host[len(host)-n:]] != "" {
-			return s.suffixes[host[len(host)-n:]]
-		}
-	}
-	for _, n := range slices.Backward(s.prefixLengths) {
-		if n < len(host) && s.prefixes[host[:n]] != "" {
-			return s.prefixes[host[:n]]
-		}
-	}
-	return s.suffixes[""]
+	site, _ := s.domains.Find(names.Site(host))
+	return site
 }

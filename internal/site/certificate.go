@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // firstIssuer is the name of the issuer that accept_terms creates. The nodes decide which CA it is.
@@ -61,7 +62,7 @@ func (p *Plan) OrderCertificate(ctx context.Context, t Tenant) error {
 		return err
 	case old == nil:
 		return c.createCertificate(ctx, t, p.tls.Issuer)
-	case !covers(old.Names, name):
+	case !names.CertificateCovers(old.Names, name):
 		return refuse(wire.CodeSecretTaken, "tls", "the certificate %s exists, but does not include that name; add the name first: "+
 			"ecpctl certificates put %s --names %s", name, wire.ShellWord(name), wire.ShellWord(strings.Join(append(old.Names, name), ",")))
 	case p.tls.Issuer != "" && p.tls.Issuer != old.Issuer:
@@ -227,12 +228,4 @@ func (c *Change) notice(field, format string, args ...any) {
 func isPrivateName(host string) bool {
 	i := strings.LastIndexByte(host, '.')
 	return i < 0 || slices.Contains([]string{"localhost", "local", "internal", "lan", "arpa", "test", "example", "invalid"}, host[i+1:])
-}
-
-// covers reports whether a certificate with these DNS names is valid for a host.
-func covers(names []string, host string) bool {
-	_, parent, _ := strings.Cut(host, ".")
-	return slices.ContainsFunc(names, func(name string) bool {
-		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent)
-	})
 }

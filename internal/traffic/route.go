@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
 // routeCounters is the number of leading counters that a route has.
 const routeCounters = ExtraAttempts + 1
 
-// RouteName returns the name of a route's row. The names of a virtual host and a route may both
-// contain ".route.", so a proxy's report does not show where one ends.
-func RouteName(m *wire.RouteMetrics) string { return StatName(m.VirtualHost + ".route." + m.Route) }
+// RouteName returns the name of a route's row.
+func RouteName(m *wire.RouteMetrics) string { return names.RouteStat(m.VirtualHost, m.Route) }
 
 // answerRoutes is like answer, for routes. People compare these counts with the requests that they
 // sent, so nothing is extrapolated: the window ends with the proxies' latest reports. It is extended

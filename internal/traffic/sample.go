@@ -1,9 +1,6 @@
 package traffic
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // Kind says what a name refers to. Nodes exchange these numbers, so only append.
 type Kind uint8
@@ -17,14 +14,6 @@ const (
 	Route
 	kinds
 )
-
-// StatName sanitizes a name as Envoy does for statistics.
-func StatName(name string) string {
-	for _, special := range []string{"://", ":/", ":", "\x00"} {
-		name = strings.ReplaceAll(name, special, "_")
-	}
-	return strings.TrimRight(name, ".")
-}
 
 // Metric identifies one of Envoy's statistics.
 type Metric uint8

@@ -51,7 +51,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"./internal/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./deploy/bootstrap", "./fsm/spiffe",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/pki", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
-			"./internal/gateway/oidcdiscovery", "./internal/ssrf",
+			"./internal/envoy/names", "./internal/gateway/oidcdiscovery", "./internal/ssrf",
 			"./internal/gateway/policyapi",
 			"github.com/golang-jwt/jwt", "github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml",
 			"golang.org/x/net/idna", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text",

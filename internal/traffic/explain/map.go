@@ -12,7 +12,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // maxMappedRoutes is the number of routes that a route map considers. The map of a fleet with more
@@ -172,7 +172,7 @@ func (m *mapper) add(h *mappedHost, routes []wire.MappedRoute) {
 	if m.charge(shared) != nil { // the routes may be incomplete
 		return
 	}
-	if m.query.Host != "" && !slices.ContainsFunc(h.Hostnames, func(name string) bool { return traffic.SiteName(name) == m.query.Host }) {
+	if m.query.Host != "" && !slices.ContainsFunc(h.Hostnames, func(name string) bool { return names.Site(name) == m.query.Host }) {
 		return
 	}
 	misconfigured, sibling, rest := len(m.ranked)-3, len(m.ranked)-2, len(m.ranked)-1

@@ -21,8 +21,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
-	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
 // entrance is a way into a listener: one filter chain, or all the chains that share their routes.
@@ -44,9 +44,9 @@ type entrance struct {
 	// unmatched has the search words that are in none of the server names.
 	unmatched []string
 	// named has the server names of the listener's other chains, for a generated chain that has none.
-	named traffic.ServerNames
+	named names.ServerNames[bool]
 	// gates has the filter chains by server name. Both fields are set only for Sites.
-	gates     map[string]*gate
+	gates     names.ServerNames[*gate]
 	firstGate *gate
 }
 
@@ -117,7 +117,7 @@ func (m *mapper) addListener(l *listenerv3.Listener) {
 	}
 	for _, in := range entrances {
 		if in.serverNames == nil && m.fleet.Revision.IsGenerated(l.GetName()) {
-			in.named = traffic.ServerNames{}
+			in.named = names.ServerNames[bool]{}
 			for _, other := range entrances {
 				for _, name := range other.serverNames {
 					in.named[name] = true
@@ -263,6 +263,11 @@ func (m *mapper) addScopes(in *entrance, scoped *hcmv3.ScopedRoutes) {
 	}
 }
 
+func (in *entrance) hasOwnChain(domain string) bool {
+	_, found := in.named.Find(domain)
+	return found
+}
+
 // part returns a copy of the entrance for some of its requests.
 func (in *entrance) part(key, note string) *entrance {
 	part := *in
@@ -320,7 +325,7 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, v virtualHost)
 	h := m.host(in, v.VirtualHost, v.GetDomains())
 	// Each HTTPS listener of a Gateway has a host that rejects the other listeners' names, or serves
 	// them for clients without SNI. Listing them would show every hostname twice.
-	if (v.GetName() == fsm.GeneratedPrefix+"misdirected" || slices.ContainsFunc(v.GetDomains(), in.named.Cover)) && h.ID != m.pinnedHost {
+	if (v.GetName() == fsm.GeneratedPrefix+"misdirected" || slices.ContainsFunc(v.GetDomains(), in.hasOwnChain)) && h.ID != m.pinnedHost {
 		return
 	}
 	if m.sites != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
@@ -75,23 +76,14 @@ func (x *exchange) hostName() (string, error) {
 	return lower(name), err
 }
 
-// selectHost prefers an exact domain, then the longest "*suffix", the longest "prefix*", and "*".
+// selectHost returns the virtual host that matches a name best, without keeping the others in memory.
 func selectHost(hosts iter.Seq[virtualHost], name string) (best virtualHost) {
-	top := mismatch
+	top := names.NoMatch
 	for host := range hosts {
 		for _, domain := range host.GetDomains() {
-			domain = lower(domain)
-			rank := mismatch
-			switch {
-			case domain == "*":
-				rank = unconstrained
-			case domain == name:
+			rank := names.DomainRank(lower(domain), name)
+			if rank == names.ExactMatch {
 				return host
-			case len(domain) > len(name): // a wildcard stands for at least one character
-			case strings.HasPrefix(domain, "*") && strings.HasSuffix(name, domain[1:]):
-				rank = len(name) + len(domain)
-			case strings.HasSuffix(domain, "*") && strings.HasPrefix(name, domain[:len(domain)-1]):
-				rank = len(domain)
 			}
 			if rank > top {
 				top, best = rank, host

@@ -9,6 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // PlaceholderPrefix starts the common name of the certificate that is served until ACME has issued one.
@@ -43,17 +44,20 @@ func (s *Site) CertificateProblem(st *fsm.State, tenant, fleet string, now time.
 }
 
 // nameMatch returns 2 if a certificate's names include a site's host, 1 if they may cover it, and
-// otherwise 0. The IP addresses of certificates are not recorded.
-func nameMatch(names []string, host string) int {
-	_, parent, _ := strings.Cut(host, ".")
-	suffix, wildcard := strings.CutPrefix(host, "*")
-	_, notIP := netip.ParseAddr(strings.Trim(host, "[]"))
-	switch {
-	case slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) }):
+// otherwise 0.
+func nameMatch(dnsNames []string, host string) int {
+	if slices.ContainsFunc(dnsNames, func(name string) bool { return strings.EqualFold(name, host) }) {
 		return 2
-	case notIP == nil, strings.HasSuffix(host, "*"), slices.ContainsFunc(names, func(name string) bool {
-		return strings.EqualFold(name, "*."+parent) || wildcard && strings.HasSuffix(strings.ToLower(name), suffix)
-	}):
+	}
+	// The IP addresses of certificates are not recorded, and a host such as "www.*" has no known domain.
+	_, notIP := netip.ParseAddr(strings.Trim(host, "[]"))
+	unknown := notIP == nil || strings.HasSuffix(host, "*")
+
+	suffix, wildcard := strings.CutPrefix(host, "*")
+	coversPart := wildcard && slices.ContainsFunc(dnsNames, func(name string) bool {
+		return strings.HasSuffix(strings.ToLower(name), suffix)
+	})
+	if unknown || coversPart || names.CertificateCovers(dnsNames, host) {
 		return 1
 	}
 	return 0

@@ -11,6 +11,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/traffic"
@@ -91,7 +92,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 	protection := map[*gate][]string{}
 	for _, domain := range v.GetDomains() {
-		if g := in.gateOf(traffic.SiteName(domain)); g != nil {
+		if g := in.gateOf(names.Site(domain)); g != nil {
 			protection[g] = slices.Clip(g.protection)
 		}
 	}
@@ -129,7 +130,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 	forwards := (rules != nil || v.GetMatcher() != nil) &&
 		(in.protocol == "https" || v.GetRequireTls() != routev3.VirtualHost_ALL)
 	for _, domain := range v.GetDomains() {
-		host := traffic.SiteName(domain)
+		host := names.Site(domain)
 		if m.charge(cost) != nil {
 			return
 		}

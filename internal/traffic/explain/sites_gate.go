@@ -110,11 +110,7 @@ func (m *mapper) addGate(in *entrance, chain *listenerv3.FilterChain, tls *tlsv3
 
 // gateOf returns the filter chain that a client reaches with a site's name, or nil if there is none.
 func (in *entrance) gateOf(host string) *gate {
-	g := in.gates[host]
-	for rest, more := host, true; g == nil && more; {
-		_, rest, more = strings.Cut(rest, ".")
-		g = in.gates["*."+rest]
-	}
+	g, _ := in.gates.Find(host)
 	if strings.Contains(host, "*") {
 		return cmp.Or(g, in.gates[""], in.firstGate)
 	}

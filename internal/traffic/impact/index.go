@@ -10,7 +10,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // The generated routes and virtual hosts that belong to no rule.
@@ -78,7 +78,7 @@ type listener struct {
 	// settings are all fields but the filter chains.
 	settings string
 	chains   keyed[chain]
-	named    traffic.ServerNames
+	named    names.ServerNames[bool]
 }
 
 type chain struct {
@@ -120,7 +120,7 @@ func (c *comparison) newIndex(revision *fsm.Revision) *index {
 		socket := settings.GetAddress().GetSocketAddress()
 		l := &listener{
 			name: res.GetName(), port: socket.GetPortValue(), generated: revision.IsGenerated(res.GetName()), settings: encode(&settings),
-			named: traffic.ServerNames{},
+			named: names.ServerNames[bool]{},
 		}
 		key := fmt.Sprint(socket.GetProtocol(), l.port, " ")
 		x.listeners.add(key, l)
@@ -175,7 +175,8 @@ func (x *index) addHosts(listenerKey string, t *table) {
 	t.settings = tableSettings(t.body)
 	for _, body := range all(t.body, tableHosts) {
 		// A chain without server names also has the hosts of other chains, for clients without SNI.
-		repeated := t.chains["*"] != nil && t.listener.named.Cover(string(last(body, hostDomains)))
+		_, named := t.listener.named.Find(string(last(body, hostDomains)))
+		repeated := t.chains["*"] != nil && named
 		if t.listener.generated && (repeated || string(last(body, hostName)) == misdirectedHost) {
 			continue
 		}
@@ -191,7 +192,7 @@ func (x *index) addHosts(listenerKey string, t *table) {
 			if !x.charge(itemCost + (len(body)+len(t.settings)+len(t.listener.settings)+len(t.id))/scanRatio) {
 				return
 			}
-			h := &host{table: t, site: traffic.SiteName(string(domain)), encoded: body, clusters: clusters}
+			h := &host{table: t, site: names.Site(string(domain)), encoded: body, clusters: clusters}
 			x.hosts.add(listenerKey+string(domain), h)
 			x.sites[h.site] = x.sites[h.site] || serves
 			if serves && strings.Contains(h.site, "*") {
@@ -204,12 +205,8 @@ func (x *index) addHosts(listenerKey string, t *table) {
 // chain returns the filter chain that clients reach with the site's name.
 func (h *host) chain() *chain { return cmp.Or(chainFor(h.chains, h.site), h.chains[""]) }
 
-func chainFor(chains map[string]*chain, name string) *chain {
-	found := chains[name]
-	for rest, more := name, true; found == nil && more; {
-		_, rest, more = strings.Cut(rest, ".")
-		found = chains["*."+rest]
-	}
+func chainFor(chains names.ServerNames[*chain], name string) *chain {
+	found, _ := chains.Find(name)
 	return cmp.Or(found, chains["*"])
 }
 

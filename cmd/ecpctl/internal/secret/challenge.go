@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // challengePort is the port to which CAs send HTTP-01 challenges.
@@ -448,28 +449,13 @@ func (r *fleetRoutes) addRoute(config *routeConfig, host, route cli.Object, http
 	config.of.changed = true
 }
 
-// hostFor returns which virtual host Envoy chooses for a name, -1 for none: that with the name itself, else with the longest
-// *.example.com, else with the longest www.*, else with *.
+// hostFor returns the index of the virtual host that Envoy chooses for a name, or -1.
 func hostFor(hosts []any, name string) int {
-	found, best := -1, -1
+	found, best := -1, names.NoMatch
 	for i, host := range hosts {
 		domains, _ := cli.Field(host, "domains").([]any)
-		for _, d := range domains {
-			domain, rank := strings.ToLower(cli.AsString(d)), -1
-			end, isEnd := strings.CutPrefix(domain, "*")
-			begin, isBegin := strings.CutSuffix(domain, "*")
-			const kind = 1 << 16
-			switch {
-			case domain == name:
-				rank = 3 * kind
-			case domain == "*":
-				rank = 0
-			case isEnd && len(name) > len(end) && strings.HasSuffix(name, end):
-				rank = 2*kind + len(end)
-			case isBegin && len(name) > len(begin) && strings.HasPrefix(name, begin):
-				rank = kind + len(begin)
-			}
-			if rank > best {
+		for _, domain := range domains {
+			if rank := names.DomainRank(strings.ToLower(cli.AsString(domain)), name); rank > best {
 				found, best = i, rank
 			}
 		}

@@ -1,0 +1,64 @@
+// Package names matches and spells names as Envoy does: the domains of virtual hosts, the server names of
+// filter chains, the names in certificates, and the names of statistics.
+//
+// It imports only the standard library, so that every program may link it. Its functions are pure.
+package names
+
+import (
+	"slices"
+	"strings"
+)
+
+// Site returns the site name for a virtual host's domain or a request's host: in lower case and
+// without a port. The list of sites and the request log are joined by this name.
+func Site(host string) string {
+	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
+		host = host[:i]
+	}
+	return strings.ToLower(host)
+}
+
+// Stat sanitizes a name as Envoy does for statistics.
+func Stat(name string) string {
+	for _, special := range []string{"://", ":/", ":", "\x00"} {
+		name = strings.ReplaceAll(name, special, "_")
+	}
+	return strings.TrimRight(name, ".")
+}
+
+// RouteStat returns the name of a route's statistics. The names of a virtual host and a route may both
+// contain ".route.", so a proxy's report does not show where one ends.
+func RouteStat(virtualHost, statPrefix string) string {
+	return Stat(strings.Trim(virtualHost, ".") + ".route." + strings.Trim(statPrefix, "."))
+}
+
+// CertificateCovers reports whether a certificate with the given DNS names is valid for a host. A
+// wildcard in a certificate stands for exactly one label.
+func CertificateCovers(dnsNames []string, host string) bool {
+	_, parent, _ := strings.Cut(host, ".")
+	return slices.ContainsFunc(dnsNames, func(name string) bool {
+		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent)
+	})
+}
+
+// ServerNames maps the server names of a listener's filter chains, in lower case, to values. A
+// wildcard such as "*.example.com" stands for any number of labels.
+type ServerNames[V any] map[string]V
+
+// Find returns the value for a client's server name: that of the name itself, or else of the longest
+// wildcard.
+func (s ServerNames[V]) Find(name string) (value V, found bool) {
+	if len(s) == 0 {
+		return value, false
+	}
+	value, found = s[name]
+	for !found {
+		_, parent, hasParent := strings.Cut(name, ".")
+		if !hasParent {
+			break
+		}
+		value, found = s["*."+parent]
+		name = parent
+	}
+	return value, found
+}
