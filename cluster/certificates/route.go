@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 const (
@@ -238,11 +238,10 @@ type headcount struct{ connected, synced int }
 // prevent renewals.
 func (n headcount) mostlySynced() bool { return 2*n.synced > n.connected }
 
-// hasPlainListener reports whether a revision's documents serve HTTP without TLS. The route
-// configuration of such a port is "gateway/tcp-80", whereas those for HTTPS end in "/HOSTNAME".
+// hasPlainListener reports whether a revision's documents serve HTTP without TLS.
 func hasPlainListener(rev *fsm.Revision) bool {
 	for res := range rev.Resources(fsm.TypeRoute) {
-		if rev.IsGenerated(res.GetName()) && strings.Count(res.GetName(), "/") == 1 {
+		if rev.IsGenerated(res.GetName()) && routepolicy.IsPlainRoutes(res.GetName()) {
 			return true
 		}
 	}

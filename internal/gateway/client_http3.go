@@ -88,7 +88,7 @@ func (g *generator) addQUICListener(groups quicGroups, p *port, tcp *listenerv3.
 		slices.SortFunc(listeners, func(x, y *listener) int { return cmp.Compare(x.hostname, y.hostname) })
 		routes := groups[key][0]
 		if len(listeners) > 1 {
-			routes = g.addHTTPSRoutes(name+"/"+key, nested, listeners...)
+			routes = g.addHTTPSRoutes(routepolicy.HTTPSRoutesName(name, key), nested, listeners...)
 		}
 		for _, l := range listeners {
 			if g.err != nil {

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 const (
@@ -88,9 +88,9 @@ func (g *generator) cluster(be *backend, l *listener, uses *usage, rp *routePoli
 
 func (be *backend) clusterName(protocol string) string {
 	if be.service.isBackend() {
-		return fsm.GeneratedPrefix + "backend/" + be.service.namespace + "/" + be.service.name + "/" + protocol
+		return routepolicy.BackendCluster(be.service.namespace, be.service.name, protocol)
 	}
-	return fsm.GeneratedPrefix + be.service.namespace + "/" + be.service.name + "/" + strconv.Itoa(int(be.port)) + "/" + protocol
+	return routepolicy.ServiceCluster(be.service.namespace, be.service.name, int(be.port), protocol)
 }
 
 func (g *generator) addCluster(name string, be *backend, policy *tlsPolicy, gw *gateway, rp *routePolicies) {

@@ -3,12 +3,11 @@ package gateway
 import (
 	"cmp"
 	"math"
-	"strconv"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // portKey identifies a port in a fleet.
@@ -27,7 +26,7 @@ func portOf(l *listener) portKey {
 
 // resourceName returns the name of the port's Envoy listener.
 func (k portKey) resourceName() string {
-	return fsm.GeneratedPrefix + k.transport + "-" + strconv.FormatUint(uint64(k.number), 10)
+	return routepolicy.ListenerName(k.transport, k.number)
 }
 
 // port is an Envoy listener. It belongs to one Gateway: merging an internal Gateway with a public

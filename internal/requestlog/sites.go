@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // sites has the domains of a fleet's virtual hosts. It is immutable.
@@ -51,7 +52,7 @@ func readSites(st *fsm.State, key fleetKey) *sites {
 	generated := false
 	host := func(b []byte) {
 		// A Gateway generates both of these only to reject the hosts that it does not serve.
-		misdirected := string(r.last(b, hostName).bytes) == fsm.GeneratedPrefix+"misdirected"
+		misdirected := string(r.last(b, hostName).bytes) == routepolicy.MisdirectedHost
 		placeholder := string(r.last(b, hostDomains).bytes) == "*" && r.last(b, hostRoutes).bytes == nil && r.last(b, hostMatcher).bytes == nil
 		if !misdirected && !placeholder {
 			r.each(b, s.add, hostDomains)

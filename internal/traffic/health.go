@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // Shares of failed requests or connections at which health changes. The margin absorbs float32 error.
@@ -200,13 +200,6 @@ func worstFirst(a, b *wire.TrafficStats) int {
 	)
 }
 
-// isCollector reports whether a cluster is a Gateway's OTLP collector, for which no client waits. The
-// clusters of services in a namespace "otlp" have longer names.
-func isCollector(cluster string) bool {
-	gateway, ok := strings.CutPrefix(cluster, "gateway/otlp/")
-	return ok && strings.Count(gateway, "/") == 1
-}
-
 // Summarize sorts the clusters and listeners, worst first, and judges the fleet by the worst of them.
 // One failing cluster makes the fleet failing, because a busy healthy cluster must not hide it.
 func (f *Fleet) Summarize() wire.TrafficSummary {
@@ -244,7 +237,7 @@ func (f *Fleet) Summarize() wire.TrafficSummary {
 		}
 	}
 	for _, c := range f.Clusters {
-		if isCollector(c.Name) {
+		if routepolicy.IsCollector(c.Name) { // no client waits for it
 			if severity(c.Health) > severity(wire.TrafficHealthy) {
 				remark = "logs or traces may not reach the OTLP collector " + c.Name + ": " + c.Reason
 			}

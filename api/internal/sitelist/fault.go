@@ -3,11 +3,11 @@ package sitelist
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
@@ -73,16 +73,10 @@ func (l *Live) backendFault(clusters []string) fault {
 	return fault{health: wire.TrafficDegraded, reason: reason, backend: true}
 }
 
-// backendName shortens the name of a generated cluster, which continues with NAMESPACE/SERVICE/PORT or
-// backend/NAMESPACE/BACKEND, to that of its Service or Backend.
+// backendName shortens the name of a generated cluster to that of its Service or Backend.
 func backendName(cluster string) string {
-	rest, generated := strings.CutPrefix(cluster, fsm.GeneratedPrefix)
-	switch parts := strings.Split(rest, "/"); {
-	case !generated || len(parts) < 3:
-	case strings.Trim(parts[2], "0123456789") == "":
-		return wire.ScopedName(parts[0], parts[1])
-	case parts[0] == "backend":
-		return wire.ScopedName(parts[1], parts[2])
+	if namespace, name, ok := routepolicy.ParseCluster(cluster); ok {
+		return wire.ScopedName(namespace, name)
 	}
 	return cluster
 }

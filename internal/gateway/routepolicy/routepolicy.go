@@ -1,5 +1,6 @@
-// Package routepolicy reads the policies of stored configuration: the metadata in which a generated
-// Envoy route describes them, and whether a revision has new ones.
+// Package routepolicy has the conventions that the translator shares with the readers of its output: the
+// names of generated resources, routes and filters, and the metadata in which a route describes its
+// policies. The function that builds a name is beside the one that parses it.
 package routepolicy
 
 import (

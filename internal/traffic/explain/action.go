@@ -66,7 +66,7 @@ func (x *exchange) whyDirect(response *routev3.DirectResponseAction) string {
 		return invalid
 	case x.out.Document != "" && isRuleFailure(response):
 		return `the rule has no valid backend, or an invalid filter; "ecpctl get documents" shows its conditions`
-	case x.route.GetName() == fsm.GeneratedPrefix+"ambiguous-path":
+	case x.route.GetName() == routepolicy.AmbiguousPathRoute:
 		return "the host has filters on only some paths, or an authorization server, and a server could take this path for another"
 	case status == http.StatusMisdirectedRequest && x.req.isTLS() && x.out.Document == "":
 		return "the host is not served on a connection for this TLS server name"
@@ -74,10 +74,8 @@ func (x *exchange) whyDirect(response *routev3.DirectResponseAction) string {
 	return "the route has a direct response"
 }
 
-// isRuleFailure tells the response of a rule that cannot work from one that an HTTPRouteFilter asks for,
-// which always has a body if it is a server error.
 func isRuleFailure(response *routev3.DirectResponseAction) bool {
-	return response.GetStatus() >= http.StatusInternalServerError && response.GetBody() == nil
+	return routepolicy.IsRuleFailure(response.GetStatus(), response.GetBody() != nil)
 }
 
 // domainAdvice completes the message for a host that no virtual host matches.

@@ -152,7 +152,7 @@ func (x *exchange) answerChallenge(filter string, overrides []*anypb.Any) bool {
 	var lua luav3.LuaPerRoute
 	_ = cmp.Or(overrides...).UnmarshalTo(&lua) // without a script, it is not ours
 	script := lua.GetSourceCode().GetInlineString()
-	generated := filter == fsm.GeneratedPrefix+"acme-challenge" && x.route.GetName() == "acme-challenge"
+	generated := filter == routepolicy.ChallengeFilter && x.route.GetName() == routepolicy.ChallengeRoute
 	switch {
 	case generated && !challengePath.MatchString(x.headers[":path"]):
 		x.respond(http.StatusNotFound, "the path has no valid ACME challenge token")

@@ -325,7 +325,7 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, v virtualHost)
 	h := m.host(in, v.VirtualHost, v.GetDomains())
 	// Each HTTPS listener of a Gateway has a host that rejects the other listeners' names, or serves
 	// them for clients without SNI. Listing them would show every hostname twice.
-	if (v.GetName() == fsm.GeneratedPrefix+"misdirected" || slices.ContainsFunc(v.GetDomains(), in.hasOwnChain)) && h.ID != m.pinnedHost {
+	if (v.GetName() == routepolicy.MisdirectedHost || slices.ContainsFunc(v.GetDomains(), in.hasOwnChain)) && h.ID != m.pinnedHost {
 		return
 	}
 	if m.sites != nil {

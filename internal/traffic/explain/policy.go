@@ -9,14 +9,13 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // isGuard reports whether a network filter only records which HTTP filters a connection has.
 func isGuard(f *listenerv3.Filter) bool {
-	return f.GetName() == fsm.GeneratedPrefix+"guard" && extensionName(f.GetTypedConfig(), "network") == "set_filter_state"
+	return f.GetName() == routepolicy.GuardFilter && extensionName(f.GetTypedConfig(), "network") == "set_filter_state"
 }
 
 // assumeNewConnection removes the conditions that fail only on a connection that is older than the

@@ -124,7 +124,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 	}
 	// A Gateway has virtual hosts also for listeners without routes, and for certificates' names.
 	generated := m.fleet.Revision.IsGenerated(config.GetName())
-	if generated && (previous == nil || previous.GetName() == "acme-challenge") {
+	if generated && (previous == nil || previous.GetName() == routepolicy.ChallengeRoute) {
 		return
 	}
 	forwards := (rules != nil || v.GetMatcher() != nil) &&

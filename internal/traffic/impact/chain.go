@@ -13,6 +13,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // decodedChain is a filter chain without its virtual hosts.
@@ -38,7 +39,7 @@ func (x *index) decodeChain(ch *chain, generated bool) *decodedChain {
 	}
 	if generated { // these accompany the optional filters
 		manager.LocalReplyConfig = nil
-		config.Filters = slices.DeleteFunc(config.Filters, func(f *listenerv3.Filter) bool { return f.GetName() == fsm.GeneratedPrefix+"guard" })
+		config.Filters = slices.DeleteFunc(config.Filters, func(f *listenerv3.Filter) bool { return f.GetName() == routepolicy.GuardFilter })
 	}
 	for _, f := range config.Filters {
 		d.traits.addFilter(f.GetName(), f.GetTypedConfig().GetTypeUrl(), x.digest(encode(f))+x.extension(f.GetName(), ""))

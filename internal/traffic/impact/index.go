@@ -11,13 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-)
-
-// The generated routes and virtual hosts that belong to no rule.
-const (
-	challengeRoute  = "acme-challenge"
-	ambiguousRoute  = fsm.GeneratedPrefix + "ambiguous-path"
-	misdirectedHost = fsm.GeneratedPrefix + "misdirected"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // keyed is a list whose items can be paired with those of another revision. Items with the same key
@@ -177,7 +171,7 @@ func (x *index) addHosts(listenerKey string, t *table) {
 		// A chain without server names also has the hosts of other chains, for clients without SNI.
 		_, named := t.listener.named.Find(string(last(body, hostDomains)))
 		repeated := t.chains["*"] != nil && named
-		if t.listener.generated && (repeated || string(last(body, hostName)) == misdirectedHost) {
+		if t.listener.generated && (repeated || string(last(body, hostName)) == routepolicy.MisdirectedHost) {
 			continue
 		}
 		clusters := slices.Concat(all(body, hostRoutes, routeAction, actionCluster),
@@ -187,7 +181,7 @@ func (x *index) addHosts(listenerKey string, t *table) {
 		}
 		// A Gateway has virtual hosts also for listeners without routes, and for certificates' names.
 		route := last(body, hostRoutes, routeName)
-		serves := !t.listener.generated || route != nil && string(route) != challengeRoute
+		serves := !t.listener.generated || route != nil && string(route) != routepolicy.ChallengeRoute
 		for _, domain := range all(body, hostDomains) {
 			if !x.charge(itemCost + (len(body)+len(t.settings)+len(t.listener.settings)+len(t.id))/scanRatio) {
 				return

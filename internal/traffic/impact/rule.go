@@ -54,8 +54,8 @@ func (x *index) decodeHost(h *host) (out decodedHost) {
 			n++
 		}
 		switch name := routes[0].GetName(); {
-		case generated && name == challengeRoute:
-		case generated && name == ambiguousRoute:
+		case generated && name == routepolicy.ChallengeRoute:
+		case generated && name == routepolicy.AmbiguousPathRoute:
 			out.pathChecks += encode(&routev3.VirtualHost{Routes: routes[:n]})
 		default:
 			r := x.newRule(h, v.GetName(), routes[:n])
