@@ -12,7 +12,7 @@
 //   - exceptions.txt lists intentional breaks, each with its reason.
 //
 // releases.txt lists the released commits, oldest first. TestGoAPICompatibility compares the Go API
-// with them.
+// with them, and TestUpgrade upgrades a running cluster from the last.
 //
 // The bootstraps directory has every form that `ecpctl bootstrap` has printed. The data directory
 // has data stored by released versions; record.sh creates it.

@@ -145,6 +145,11 @@ const movedRoute = `{"upsert": [
 // startLoad sends requests until the returned function is called. That function returns the
 // number of requests and the errors.
 func startLoad(t *testing.T, port int) func() (int64, []string) {
+	return startVisits(t, func(client *http.Client) error { return loaded(client, port) })
+}
+
+// startVisits is like startLoad, with a function that sends the requests and checks the responses.
+func startVisits(t *testing.T, visit func(*http.Client) error) func() (int64, []string) {
 	var (
 		group    sync.WaitGroup
 		requests atomic.Int64
@@ -165,7 +170,7 @@ func startLoad(t *testing.T, port int) func() (int64, []string) {
 				case <-time.After(2 * time.Millisecond):
 				}
 				requests.Add(1)
-				if err := loaded(client, port); err != nil {
+				if err := visit(client); err != nil {
 					mu.Lock()
 					failed = append(failed, time.Now().Format("15:04:05.000 ")+err.Error())
 					mu.Unlock()

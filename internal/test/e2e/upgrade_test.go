@@ -70,15 +70,16 @@ func (c *cluster) same(when string, before past, until time.Time) {
 
 // TestUpgrade updates a cluster from released versions. Nodes of two versions work together, no write fails,
 // no request through an Envoy fails, and everything is still there: revisions, secrets, the archive, and a backup of the
-// old version.
+// old version. The latest release also creates a site with options, and its ecpctl manages the new nodes.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, from := range []string{"bc64406", "60ef390"} {
-		t.Run(from, func(t *testing.T) { upgrade(t, from) })
+		t.Run(from, func(t *testing.T) { upgrade(t, from, false) })
 	}
+	t.Run("latest", func(t *testing.T) { upgrade(t, latestRelease(t), true) })
 }
 
-func upgrade(t *testing.T, from string) {
+func upgrade(t *testing.T, from string, withSite bool) {
 	dir, err := local.Released(t.Context(), from)
 	if err != nil {
 		t.Fatal(err)
@@ -96,6 +97,16 @@ func upgrade(t *testing.T, from string) {
 	}
 	c.start()
 
+	var site *upgradedSite
+	if withSite {
+		site = c.exposeSite(filepath.Join(dir, "ecpctl"))
+		stopVisits := startVisits(t, site.visit)
+		defer func() {
+			if visits, failed := stopVisits(); len(failed) > 0 || visits == 0 {
+				t.Errorf("%d of %d visits to the site failed: %s", len(failed), visits, failed[:min(len(failed), 5)])
+			}
+		}()
+	}
 	backup, port := filepath.Join(t.TempDir(), "before.snapshot"), freePorts(t, 1)[0]
 	c.fill(filepath.Join(dir, "ecpctl"), fleetYAML(t, port, startUpstream(t, "up")), backup)
 	c.startEnvoy(bootstrap.Options{Proxy: "p", Fleet: "traffic"})
@@ -134,6 +145,9 @@ func upgrade(t *testing.T, from string) {
 		}
 	}
 	t.Logf("%d writes", written)
+	if withSite {
+		site.manage()
+	}
 	testkit.Eventually(t, "the archive has every event once", func() error { return local.ArchivedOnce(t.Context(), c.urls[0], database) })
 
 	c.ecpctl(0, "", "restore", backup, "--force", "--yes") // old versions did not sign
@@ -143,16 +157,24 @@ func upgrade(t *testing.T, from string) {
 	}
 }
 
+// releasedEcpctl runs the CLI at a path, which must succeed, and returns its output.
+func (c *cluster) releasedEcpctl(path, stdin string, args ...string) string {
+	c.t.Helper()
+	cmd := exec.CommandContext(c.t.Context(), path, append([]string{"--server", c.servers()}, args...)...)
+	cmd.Stdin = strings.NewReader(stdin)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		c.t.Fatalf("ecpctl %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
 // fill stores fleets, revisions and secrets with the old ecpctl, and makes a backup. The fleet "traffic" is for a proxy.
 func (c *cluster) fill(ecpctl, fleet, backup string) {
 	c.t.Helper()
 	run := func(stdin string, args ...string) {
 		c.t.Helper()
-		cmd := exec.CommandContext(c.t.Context(), ecpctl, append([]string{"--server", c.servers()}, args...)...)
-		cmd.Stdin = strings.NewReader(stdin)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			c.t.Fatalf("ecpctl %s: %v\n%s", strings.Join(args, " "), err, out)
-		}
+		c.releasedEcpctl(ecpctl, stdin, args...)
 	}
 	cert, private := certificate(c.t, "example.com")
 	run("", "create", "tenant", "acme", "--label", "plan=gold")
