@@ -1,11 +1,13 @@
 package site
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -20,15 +22,16 @@ type document struct {
 		Labels, Annotations map[string]string
 	}
 	Spec struct {
-		ParentRef, TargetRef   *objectRef
-		ParentRefs, TargetRefs []objectRef
-		TargetSelectors        []policyapi.TargetSelector
-		MergeType              string
-		AllowedListeners       struct{ Namespaces struct{ From string } }
-		Listeners              []listener
-		Rules                  []rule
-		Ports                  []struct{ Port int }
+		ParentRef        *objectRef
+		TargetSelectors  []policyapi.TargetSelector
+		MergeType        string
+		AllowedListeners struct{ Namespaces struct{ From string } }
+		Listeners        []listener
+		Rules            []rule
+		Ports            []struct{ Port int }
 	}
+	// raw is the whole document.
+	raw []byte
 }
 
 type listener struct {
@@ -60,7 +63,7 @@ func (l Lookup) find(id string) *document {
 	if raw == nil {
 		return nil
 	}
-	d := &document{}
+	d := &document{raw: raw}
 	_ = json.Unmarshal(raw, d) // a field that has another type in some kind stays empty
 	// Only the documents of a plan lack these defaults.
 	if ref := d.Spec.ParentRef; ref != nil {
@@ -83,18 +86,24 @@ func (d *document) target(ref objectRef) string {
 	return wire.DocumentID(ref.Kind, cmp.Or(ref.Namespace, d.Metadata.Namespace), ref.Name)
 }
 
-// referencesTo returns the document's parent, target and backend references to an object.
-func (d *document) referencesTo(id string) []objectRef {
-	refs := slices.Concat(d.Spec.ParentRefs, d.Spec.TargetRefs)
-	for _, ref := range []*objectRef{d.Spec.ParentRef, d.Spec.TargetRef} {
-		if ref != nil {
-			refs = append(refs, *ref)
+// referencesTo returns all of the document's references to an object.
+func (d *document) referencesTo(id string) (refs []objectRef) {
+	if _, _, name := splitID(id); !bytes.Contains(d.raw, []byte(`"`+name+`"`)) {
+		return nil // this avoids decoding most documents again
+	}
+	var whole struct{ Spec any }
+	_ = json.Unmarshal(d.raw, &whole) // documents are valid JSON
+	for _, found := range kinds.References(d.Kind, whole.Spec) {
+		port, _ := found.Value["port"].(float64)
+		ref := objectRef{
+			Kind: found.Kind(), Namespace: found.Text("namespace"), Name: found.Text("name"),
+			SectionName: found.Text("sectionName"), Port: int(port),
+		}
+		if d.target(ref) == id {
+			refs = append(refs, ref)
 		}
 	}
-	for _, r := range d.Spec.Rules {
-		refs = append(refs, r.BackendRefs...)
-	}
-	return slices.DeleteFunc(refs, func(ref objectRef) bool { return d.target(ref) != id })
+	return refs
 }
 
 // gateway returns the ID of the Gateway that the document's listeners belong to.

@@ -87,8 +87,8 @@ func (p *Plan) writeForwardAuth(to object) error {
 	case p.resets(stored):
 		delete(to, "extAuth")
 		delete(get[object](to, settingsField), "extAuth")
-		if name := p.after.name("-auth"); !p.isNamedByOthers(name) {
-			p.remove(p.after.authBackendID())
+		if id := p.after.authBackendID(); !p.isShared(id) {
+			p.remove(id)
 		}
 	}
 	if err := p.writeSignIn(authURLSettings(to)); err != nil {
@@ -105,16 +105,6 @@ func (p *Plan) writeForwardAuth(to object) error {
 		http["headersToBackend"] = defaultAuthHeaders()
 	}
 	return nil
-}
-
-// isNamedByOthers reports whether a document outside the site has a name as one of its values.
-func (p *Plan) isNamedByOthers(name string) bool {
-	for d := range p.mentioning(`"` + name + `"`) {
-		if !p.before.owns(d) {
-			return true
-		}
-	}
-	return false
 }
 
 // writeAuthServer writes forward_auth or auth_url. Replacing one with the other keeps the headers that

@@ -25,7 +25,7 @@ func gatewayID(flag string) string {
 func (l *loader) storedTargets(objects []*object) (stored []*object, _ error) {
 	needsTargets := func(o *object) bool {
 		_, selects := policyScope{}.selector(o)
-		return selects != nil || l.Gateway != "" && slices.ContainsFunc(o.references, func(r reference) bool { return r.relation == appliesTo })
+		return selects != nil || l.Gateway != "" && slices.ContainsFunc(o.references, func(r reference) bool { return r.relation == kinds.AppliesTo })
 	}
 	if l.FleetDocuments == nil || !slices.ContainsFunc(objects, needsTargets) {
 		return nil, nil
@@ -69,7 +69,7 @@ func (l *loader) selectForGateway(objects, stored []*object) (map[string]bool, [
 			continue
 		}
 		i := slices.IndexFunc(o.references, func(r reference) bool {
-			return r.relation == appliesTo && r.name != "" && r.kind != "Gateway" && !known[r.id()]
+			return r.relation == kinds.AppliesTo && r.name != "" && r.kind != "Gateway" && !known[r.id()]
 		})
 		if i >= 0 && o.isAttachedPolicy() {
 			l.notices = append(l.notices, o.Origin.finding(o.references[i].path,
@@ -113,17 +113,17 @@ func selectGateway(objects, stored []*object, gateway string) (map[string]bool, 
 	}
 	for _, matches := range []func(*object) bool{ // each step depends on the previous ones
 		func(o *object) bool { return o.id() == gateway },
-		func(o *object) bool { return o.is("ListenerSet") && o.refersTo(attachesTo, selected) },
+		func(o *object) bool { return o.is("ListenerSet") && o.refersTo(kinds.AttachesTo, selected) },
 		func(o *object) bool {
-			return o.hasRole(kinds.Route, kinds.Expanded) && o.refersTo(attachesTo, selected)
+			return o.hasRole(kinds.Route, kinds.Expanded) && o.refersTo(kinds.AttachesTo, selected)
 		},
 		func(o *object) bool {
-			return o.isAttachedPolicy() && (o.refersTo(appliesTo, selected) || o.refersTo(appliesTo, storedIDs) || o.selectsOneOf(targets))
+			return o.isAttachedPolicy() && (o.refersTo(kinds.AppliesTo, selected) || o.refersTo(kinds.AppliesTo, storedIDs) || o.selectsOneOf(targets))
 		},
 		func(o *object) bool {
 			return o.is(policyapi.KindBackend, policyapi.KindHTTPRouteFilter) && selected[o.id()]
 		},
-		func(o *object) bool { return o.is("BackendTLSPolicy") && o.refersTo(appliesTo, selected) },
+		func(o *object) bool { return o.is("BackendTLSPolicy") && o.refersTo(kinds.AppliesTo, selected) },
 		func(o *object) bool { return o.is("ReferenceGrant") && granting[o.namespace] },
 		func(o *object) bool { return o.is("Namespace") && namespaces[o.name] },
 	} {
@@ -139,7 +139,7 @@ func selectGateway(objects, stored []*object, gateway string) (map[string]bool, 
 				namespaces[o.namespace] = true
 			}
 			for _, r := range o.references {
-				if r.relation == dependsOn {
+				if r.relation == kinds.DependsOn {
 					selected[r.id()] = true
 					granting[r.namespace] = granting[r.namespace] || r.namespace != o.namespace
 				}

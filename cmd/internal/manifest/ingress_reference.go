@@ -31,7 +31,7 @@ func (o *object) setting(name string, gateway *object) string {
 // findIngressReferences records the Gateways that may serve an Ingress, and the objects that it needs.
 func (o *object) findIngressReferences(gateways []*object, byID map[string]*object) {
 	need := func(r reference) {
-		if r.relation, r.namespace = dependsOn, cmp.Or(r.namespace, o.namespace); r.name != "" {
+		if r.relation, r.namespace = kinds.DependsOn, cmp.Or(r.namespace, o.namespace); r.name != "" {
 			o.references = append(o.references, r)
 		}
 	}
@@ -54,7 +54,7 @@ func (o *object) findIngressReferences(gateways []*object, byID map[string]*obje
 	}
 	const annotation = "metadata.annotations." + kinds.NginxPrefix
 	for _, g := range gateways {
-		o.references = append(o.references, reference{relation: attachesTo, path: "spec", kind: g.kind, namespace: g.namespace, name: g.name})
+		o.references = append(o.references, reference{relation: kinds.AttachesTo, path: "spec", kind: g.kind, namespace: g.namespace, name: g.name})
 		// The nodes block the other forms, and say why.
 		users := strings.TrimPrefix(o.setting("auth-secret", g), o.namespace+"/")
 		if o.setting("auth-type", g) == "basic" && cmp.Or(o.setting("auth-secret-type", g), "auth-file") == "auth-file" && !strings.Contains(users, "/") {

@@ -92,7 +92,7 @@ func newObject(d Document) *object {
 		o.kind += "." + o.group
 	}
 	o.identities = []identity{{namespace: o.namespace, name: o.name}}
-	o.findReferences("spec", o.fields["spec"])
+	o.findReferences()
 	return o
 }
 

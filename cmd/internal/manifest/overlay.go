@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // identity is the namespace and name of an object, and the labels that kustomizations add to it.
@@ -88,7 +89,7 @@ func traceKustomizations(all []kustomization, objects []*object) {
 // attachingBuild returns the directory of a kustomization whose build makes one of the object's
 // references attach to a target, or "" if there is none.
 func (o *object) attachingBuild(r reference, target *object) string {
-	if r.relation == dependsOn || !target.is(r.kind) {
+	if r.relation == kinds.DependsOn || !target.is(r.kind) {
 		return ""
 	}
 	attaches := func(from, to identity) bool {

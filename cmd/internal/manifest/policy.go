@@ -42,7 +42,7 @@ func (o *object) errUnprotected(path, policyKind, target string) error {
 func (s policyScope) checkPolicy(o *object) error {
 	hasTargets := false
 	for _, r := range o.references {
-		if r.relation != appliesTo {
+		if r.relation != kinds.AppliesTo {
 			continue
 		}
 		hasTargets = true

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,21 +9,11 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-)
-
-// relation says why an object refers to another.
-type relation int
-
-const (
-	attachesTo relation = iota // the parent of a route or a ListenerSet
-	dependsOn                  // a backend, a filter, a Secret or a ConfigMap
-	appliesTo                  // the target of a policy
 )
 
 // reference is a field that refers to another object. A selector has no name.
 type reference struct {
-	relation                    relation
+	relation                    kinds.Relation
 	path, kind, namespace, name string
 	// opaque is set for a SecurityPolicy's Secret, of which it needs one key or, if key is empty, all.
 	opaque bool
@@ -39,57 +28,32 @@ type reference struct {
 
 func (r reference) id() string { return wire.DocumentID(r.kind, r.namespace, r.name) }
 
-// referenceField returns the meaning of a field that holds one or more references.
-func referenceField(name string) (_ relation, defaultKind string, ok bool) {
-	switch strings.TrimSuffix(name, "s") {
-	case "parentRef":
-		return attachesTo, "Gateway", true
-	case "backendRef":
-		return dependsOn, "Service", true
-	case "certificateRef", "clientCertificateRef":
-		return dependsOn, "Secret", true
-	case "extensionRef":
-		return dependsOn, "", true
-	case "caCertificateRef", "valueRef":
-		return dependsOn, "ConfigMap", true
-	case "targetRef", "targetSelector":
-		return appliesTo, "", true
-	}
-	return 0, "", false
-}
-
-// findReferences records the references at and below a path. Gateway API uses the same field names
-// in all kinds, and the policies of its implementations follow that convention.
-func (o *object) findReferences(path string, value any) {
-	if items, ok := value.([]any); ok {
-		for i, item := range items {
-			o.findReferences(fmt.Sprintf("%s[%d]", path, i), item)
-		}
-	}
-	f := asFields(value)
-	if f == nil {
+// findReferences records the references in the object's spec. Those of an Ingress count only if a
+// Gateway serves it; see findIngressReferences.
+func (o *object) findReferences() {
+	if o.is(kinds.Ingress) {
 		return
 	}
-	field, _, _ := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
-	r := reference{path: path, namespace: cmp.Or(f.text("namespace"), o.namespace), name: f.text("name"), local: f.text("namespace") == ""}
-	relation, kind, ok := referenceField(field)
-	if key, isSecret := credentials.KeyFor(field); isSecret && o.is(policyapi.KindSecurityPolicy) {
-		relation, kind, ok, r.opaque, r.key = dependsOn, "Secret", true, true, key
-	}
-	if field == "targetSelectors" {
-		r.selector = f
-	}
-	if ok {
-		r.relation, r.kind = relation, strings.Replace(cmp.Or(f.text("kind"), kind), "XListenerSet", "ListenerSet", 1)
+	for _, found := range kinds.References(o.kind, o.fields["spec"]) {
+		r := reference{
+			relation:  found.Relation,
+			path:      found.Path,
+			kind:      strings.Replace(found.Kind(), "XListenerSet", "ListenerSet", 1),
+			namespace: cmp.Or(found.Text("namespace"), o.namespace),
+			name:      found.Text("name"),
+			local:     found.Text("namespace") == "",
+			opaque:    found.Credential,
+			key:       credentials.KeyFor(found.Field),
+		}
+		if found.Field == "targetSelectors" {
+			r.selector = found.Value
+		}
 		o.references = append(o.references, r)
-	}
-	for _, name := range slices.Sorted(maps.Keys(f)) {
-		o.findReferences(path+"."+name, f[name])
 	}
 }
 
 // refersTo reports whether the object has a reference to one of a set of IDs.
-func (o *object) refersTo(how relation, ids map[string]bool) bool {
+func (o *object) refersTo(how kinds.Relation, ids map[string]bool) bool {
 	return slices.ContainsFunc(o.references, func(r reference) bool { return r.relation == how && ids[r.id()] })
 }
 
@@ -112,7 +76,7 @@ func dependencies(documents []*object) (secrets, endpoints []Dependency) {
 	seen := map[string]bool{}
 	for _, o := range documents {
 		for _, r := range o.references {
-			if r.relation != dependsOn || r.name == "" || seen[r.id()] {
+			if r.relation != kinds.DependsOn || r.name == "" || seen[r.id()] {
 				continue
 			}
 			seen[r.id()] = !r.optional // a later reference may require it

@@ -40,18 +40,18 @@ func Secret(name string, values map[string][]byte) json.RawMessage {
 	return raw
 }
 
-// KeyFor reports whether a field of a SecurityPolicy refers to a Secret, and returns the key that
-// it needs. The key is empty if all are needed.
-func KeyFor(field string) (key string, ok bool) {
+// KeyFor returns the key that a field of a SecurityPolicy needs from its Secret. It is empty if the
+// field needs all keys, or refers to no credential.
+func KeyFor(field string) string {
 	switch field {
 	case "users":
-		return PasswordsKey, true
+		return PasswordsKey
 	case "clientSecret":
-		return ClientSecretKey, true
+		return ClientSecretKey
 	case "clientIDRef":
-		return ClientIDKey, true
+		return ClientIDKey
 	}
-	return "", field == "credentialRefs"
+	return ""
 }
 
 // IsKeyName reports whether a name is valid as the key of a Kubernetes Secret.

@@ -211,11 +211,11 @@ func (f *fleet) omitUnstorable(v *view, previous documents) {
 // less specific one could serve its requests.
 func closeRoute(o *object) *object {
 	spec := specOf(o)
-	eachReference(spec, func(field string, ref fields) {
-		if strings.HasPrefix(field, "backendRef") || field == "extensionRef" { // a filter can have a direct response
-			ref["group"] = closedGroup
+	for _, ref := range kinds.References(o.kind, spec) {
+		if strings.HasPrefix(ref.Field, "backendRef") || ref.Field == "extensionRef" { // a filter can have a direct response
+			ref.Value["group"] = closedGroup
 		}
-	})
+	}
 	return o.withSpec(nil, spec)
 }
 

@@ -157,11 +157,11 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	}
 	o.reported = kind == kindListenerSet &&
 		slices.ContainsFunc(u.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool { return e.Manager == component })
-	eachReference(spec, func(_ string, ref fields) {
-		if ref["group"] == kinds.OwnGroup && ref["kind"] == "Cluster" {
-			ref["group"] = kinds.ForbiddenGroup
+	for _, ref := range kinds.References(kind, spec) {
+		if ref.Text("group") == kinds.OwnGroup && ref.Kind() == "Cluster" {
+			ref.Value["group"] = kinds.ForbiddenGroup
 		}
-	})
+	}
 	if kind == kindGateway {
 		o.parameters = takeParameters(spec)
 	}
@@ -228,33 +228,15 @@ func (o *object) readSpec(spec any) {
 			o.parents = append(o.parents, anyNamespace)
 		}
 	}
-	eachReference(spec, func(field string, ref fields) {
-		switch to, isParent := o.resolve(field, ref); {
+	for _, ref := range kinds.References(o.kind, spec) {
+		switch to, isParent := o.resolve(ref); {
 		case to.id == "":
 		case isParent:
 			o.parents = append(o.parents, to.id)
 		default:
 			o.refs = append(o.refs, to)
 		}
-	})
-}
-
-// referenceKinds has the fields that hold references, with the default kind of each.
-var referenceKinds = map[string]string{
-	"parentRef": kindGateway, "parentRefs": kindGateway, "targetRefs": kindService,
-	"backendRef": kindService, "backendRefs": kindService, "caCertificateRefs": kindConfigMap,
-	"certificateRefs": kindSecret, "clientCertificateRef": kindSecret,
-	"extensionRef": policyapi.KindHTTPRouteFilter, "valueRef": kindConfigMap,
-	"users": kindOpaque, "credentialRefs": kindOpaque, "clientSecret": kindOpaque, "clientIDRef": kindOpaque,
-}
-
-// eachReference visits the references in a spec, in no particular order.
-func eachReference(spec any, visit func(field string, ref fields)) {
-	walkFields("", spec, func(field string, value fields) {
-		if referenceKinds[field] != "" {
-			visit(field, value)
-		}
-	})
+	}
 }
 
 // walkFields visits each object in the value of a field, with the name of the field that holds it.
@@ -273,35 +255,41 @@ func walkFields(field string, value any, visit func(field string, value fields))
 }
 
 // resolve applies the defaults of a reference. The result is empty for an unsupported kind.
-func (o *object) resolve(field string, ref fields) (to reference, isParent bool) {
-	text := func(key, fallback string) string {
-		value, _ := ref[key].(string)
-		return cmp.Or(value, fallback)
-	}
-	usual := referenceKinds[field]
-	to = reference{kind: text("kind", usual), namespace: text("namespace", o.Namespace), name: text("name", "")}
-	supported := to.kind == usual && text("group", "") == ""
-	switch extension := text("group", "") == kinds.EnvoyGatewayGroup; usual {
-	case kindService:
-		supported = (supported || extension && to.kind == policyapi.KindBackend) && (field != "targetRefs" || o.kind == kindPolicy)
-	case policyapi.KindHTTPRouteFilter:
-		supported = extension && to.kind == usual
-	case kindSecret: // elsewhere, the field is refused
-		supported = supported && hasListeners(o.kind)
-	case kindOpaque:
-		supported = text("kind", kindSecret) == kindSecret && text("group", "") == "" && o.kind == policyapi.KindSecurityPolicy
-		to.kind = kindOpaque
-		to.key, _ = credentials.KeyFor(field)
-	case kindGateway:
-		group, set := ref["group"]
-		supported = (!set || group == gatewayv1.GroupName) && (to.kind == kindGateway || to.kind == kindListenerSet && isRoute(o.kind))
-	}
-	if !supported || strings.Contains(to.name, "/") {
+func (o *object) resolve(ref kinds.Reference) (to reference, isParent bool) {
+	if !o.supports(ref) || strings.Contains(ref.Text("name"), "/") {
 		return reference{}, false
 	}
-	port, _ := ref["port"].(int64)
-	to.id, to.port = idOf(to.kind, to.namespace, to.name), int32(port)
-	return to, usual == kindGateway || field == "targetRefs"
+	to = reference{kind: ref.Kind(), namespace: cmp.Or(ref.Text("namespace"), o.Namespace), name: ref.Text("name")}
+	if ref.Credential {
+		to.kind = kindOpaque
+		to.key = credentials.KeyFor(ref.Field)
+	}
+	port, _ := ref.Value["port"].(int64)
+	to.port = int32(port)
+	to.id = idOf(to.kind, to.namespace, to.name)
+	return to, ref.Relation != kinds.DependsOn
+}
+
+// supports reports whether the controller follows one of the object's references.
+func (o *object) supports(ref kinds.Reference) bool {
+	isCore := func(kind string) bool { return ref.Text("group") == "" && ref.Kind() == kind }
+	isExtension := func(kind string) bool { return ref.Text("group") == kinds.EnvoyGatewayGroup && ref.Kind() == kind }
+	isBackend := isCore(kindService) || isExtension(policyapi.KindBackend)
+	switch {
+	case ref.Relation == kinds.AttachesTo:
+		group, set := ref.Value["group"]
+		isParent := ref.Kind() == kindGateway || ref.Kind() == kindListenerSet && isRoute(o.kind)
+		return isParent && (!set || group == gatewayv1.GroupName)
+	case ref.Relation == kinds.AppliesTo: // readPolicy reads the targets of the other policies
+		return isBackend && o.kind == kindPolicy
+	case ref.DefaultKind == kindService:
+		return isBackend
+	case ref.DefaultKind == policyapi.KindHTTPRouteFilter:
+		return isExtension(policyapi.KindHTTPRouteFilter)
+	case ref.DefaultKind == kindSecret && !ref.Credential: // elsewhere, the field is refused
+		return isCore(kindSecret) && hasListeners(o.kind)
+	}
+	return isCore(ref.DefaultKind)
 }
 
 // reference returns the subject of an Event about the object.

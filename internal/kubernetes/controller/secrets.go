@@ -207,12 +207,12 @@ func markSecrets(o *object, problems map[string]string) *object {
 	const maxReferenceName = 253
 	var u unstructured.Unstructured
 	_ = u.UnmarshalJSON(o.document) // it was encoded from such an object
-	eachReference(u.Object["spec"], func(field string, ref fields) {
-		if to, _ := o.resolve(field, ref); problems[to.id] != "" {
-			ref["name"] = truncate(kinds.UnusablePrefix+problems[to.id], maxReferenceName)
-			delete(ref, "namespace")
+	for _, ref := range kinds.References(o.kind, u.Object["spec"]) {
+		if to, _ := o.resolve(ref); problems[to.id] != "" {
+			ref.Value["name"] = truncate(kinds.UnusablePrefix+problems[to.id], maxReferenceName)
+			delete(ref.Value, "namespace")
 		}
-	})
+	}
 	marked := *o
 	marked.document = encode(u.Object)
 	return &marked

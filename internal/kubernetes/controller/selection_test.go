@@ -106,7 +106,7 @@ func TestSelectionFollowsPermittedReferences(t *testing.T) {
 		"policy with its CA": {
 			[]string{
 				routeTo("name: web"), "ConfigMap/shop/ca data: {ca.crt: pem}",
-				"BackendTLSPolicy/shop/tls spec: {targetRefs: [{name: web}], validation: {caCertificateRefs: [{name: ca}]}}",
+				"BackendTLSPolicy/shop/tls spec: {targetRefs: [{kind: Service, name: web}], validation: {caCertificateRefs: [{name: ca}]}}",
 			},
 			"BackendTLSPolicy/shop/tls ConfigMap/shop/ca " + base + " Service/shop/web", "shop/web:80",
 		},
@@ -156,7 +156,7 @@ func TestFingerprintCoversDependencies(t *testing.T) {
 	if put(t, all, "Service/shop/other"+httpPorts); newView(all).fingerprint(route) != before {
 		t.Error("an unrelated Service changes the fingerprint")
 	}
-	if put(t, all, "BackendTLSPolicy/shop/tls spec: {targetRefs: [{name: web}]}"); newView(all).fingerprint(route) == before {
+	if put(t, all, "BackendTLSPolicy/shop/tls spec: {targetRefs: [{kind: Service, name: web}]}"); newView(all).fingerprint(route) == before {
 		t.Error("a policy for the route's Service does not change the fingerprint")
 	}
 }
