@@ -1,15 +1,10 @@
 // Requests to the REST API of the node that has served the page.
 import { signal } from "@preact/signals";
-import { bearer, rejected } from "./session";
-import type { FieldError, Whoami } from "./wire";
+import { Problem } from "./rest";
+import { bearer, locked, rejected } from "./session";
+import type { Whoami } from "./wire";
 
-const storedToken = "ecp-token";
-
-/** The token with which the user signed in, "" for none. It lasts as long as the tab. Requests use `bearer`. */
-export const token = signal(sessionStorage.getItem(storedToken) ?? "");
-
-/** Why the API wants a token, or another one; "" while it is content. */
-export const locked = signal("");
+export { path, Problem, query } from "./rest";
 
 /** Whether the node has answered the last request. */
 export const reachable = signal(true);
@@ -37,19 +32,6 @@ export function hasRole(role: "operator" | "admin", tenant: string, fleet?: stri
 /** Reports whether the user may change a fleet, or without one the whole tenant. */
 export function mayChange(tenant: string, fleet = ""): boolean { return hasRole("operator", tenant, fleet); }
 
-export function useToken(text: string) {
-  sessionStorage.setItem(storedToken, text);
-  token.value = text;
-  locked.value = "";
-}
-
-/** A refusal of the API, or status 0 when no answer came. */
-export class Problem extends Error {
-  constructor(readonly status: number, readonly code: string, detail: string, readonly errors: FieldError[] = []) {
-    super(detail);
-  }
-}
-
 // The newest log index that the page has seen. Behind a load balancer another node may answer the next
 // request; it then waits until it has got as far.
 let seen = 0;
@@ -58,18 +40,6 @@ export function saw(index: number) { seen = Math.max(seen, index); }
 
 /** After a restore, indexes begin anew. */
 export function forget() { seen = 0; }
-
-/** Returns a path below /api/v1, its parts encoded. */
-export function path(...parts: (string | number)[]): string {
-  return "/api/v1/" + parts.map((p) => encodeURIComponent(p)).join("/");
-}
-
-/** Appends the parameters that are not empty. */
-export function query(base: string, parameters: Record<string, string | number | boolean | undefined>): string {
-  const q = new URLSearchParams();
-  for (const [name, value] of Object.entries(parameters)) if (value) q.set(name, String(value));
-  return q.size ? `${base}?${q}` : base;
-}
 
 export function get<T>(url: string, signal?: AbortSignal): Promise<T> {
   return request(seen ? url + (url.includes("?") ? "&" : "?") + "min_index=" + seen : url, { signal });

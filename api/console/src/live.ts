@@ -2,8 +2,8 @@
 // what an event concerns.
 import { signal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { forget, get, Problem, saw, token } from "./api";
-import { bearer } from "./session";
+import { forget, get, Problem, saw } from "./api";
+import { bearer, token } from "./session";
 import type { Event } from "./wire";
 
 const keptEvents = 500;

@@ -1,9 +1,9 @@
 // The sign-in page, and what users see when their session has expired, their token does not
 // reach the node, or they have no role.
 import { useEffect, useState } from "preact/hooks";
-import { locked, path, type Problem, token } from "./api";
+import { path, type Problem } from "./api";
 import { Button, Command, useTitle, word } from "./parts";
-import { expired, failure, logoutURL, type Settings, signIn, signInBeside, signOut, switchToken, warning } from "./session";
+import { expired, failure, locked, logoutURL, type Settings, signIn, signInBeside, signOut, switchToken, token, warning } from "./session";
 import type { Whoami } from "./wire";
 
 /** Returns the single sign-on settings, or undefined while they load. */

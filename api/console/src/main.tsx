@@ -2,7 +2,7 @@
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 import { Agents } from "./agents";
-import { checkStale, hasRole, locked, me, path, reachable, stale, token } from "./api";
+import { checkStale, hasRole, me, path, reachable, stale } from "./api";
 import { AuditPage } from "./audit";
 import { ChangePage } from "./change";
 import { ClusterPage } from "./cluster";
@@ -19,7 +19,7 @@ import { go, link, parameters, route } from "./route";
 import { SecretPage, Secrets } from "./secrets";
 import { ServicePage } from "./service";
 import { Services } from "./services";
-import { expired, resume, sessionToken, signOut } from "./session";
+import { expired, locked, resume, sessionToken, signOut, token } from "./session";
 import { SitePage } from "./site";
 import { Sites } from "./sites";
 import { SourcePage, Sources } from "./sources";

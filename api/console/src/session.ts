@@ -2,7 +2,7 @@
 // all requests to the provider, but stores nothing; the session lives in the tab that signed in.
 // That tab alone has the refresh token, and lends its bearer token to other tabs that ask.
 import { signal } from "@preact/signals";
-import { path, Problem, token, useToken } from "./api";
+import { path, Problem } from "./rest";
 
 export interface Settings { issuer?: string; reachable?: boolean }
 interface Tokens { token?: string; expires_in?: number; refresh_token?: string; reason?: string; warning?: string; logout_url?: string }
@@ -22,6 +22,14 @@ const issuerKey = "ecp-issuer";
 /** In localStorage: the time of the last sign-out, for tabs that were away and missed its message. */
 const signOutKey = "ecp-signed-out";
 const tabs = new BroadcastChannel("ecp-tabs");
+
+const storedToken = "ecp-token";
+
+/** The token with which the user signed in, "" for none. It lasts as long as the tab. Requests use `bearer`. */
+export const token = signal(sessionStorage.getItem(storedToken) ?? "");
+
+/** Why the API wants a token, or another one; "" while it is content. */
+export const locked = signal("");
 
 /** Why the session cannot continue, or "". Requests wait until the user has signed in again. */
 export const expired = signal("");
@@ -61,6 +69,12 @@ function save(next?: Session) {
   session = next;
   sessionToken.value = next?.token ?? "";
   sessionStorage.setItem(sessionKey, JSON.stringify(next ?? null));
+}
+
+function useToken(text: string) {
+  sessionStorage.setItem(storedToken, text);
+  token.value = text;
+  locked.value = "";
 }
 
 /** Says why the token may lack the user's groups or verified email address. */
