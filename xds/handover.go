@@ -27,12 +27,6 @@ const (
 	maxAttemptGap = 3 * time.Second
 	// searchEvery is how often a proxy is sent away: the other nodes may have regained their quorum.
 	searchEvery = 2 * time.Minute
-	// A proxy that has just restarted may have had a newer configuration than this node has, so it is
-	// refused too. It serves no traffic while it waits, so it is admitted after refuseStartFor, and is
-	// not disconnected during startGrace. Only the first restart in a search is refused, because the
-	// node cannot tell a second one from a slow retry.
-	refuseStartFor = 2 * time.Second
-	startGrace     = 5 * time.Second
 	// No new search begins while more than maxReturning proxies, and over a third of those sent away,
 	// have kept returning for returningAfter. Otherwise a lost quorum would cause a reconnect storm.
 	maxReturning   = 100
@@ -45,7 +39,6 @@ const (
 type search struct {
 	began, last time.Time
 	refused     time.Duration
-	started     time.Time // the first attempt without a configuration
 }
 
 // handover sends proxies to other nodes while this one is behind.
@@ -55,7 +48,12 @@ type handover struct {
 
 	mu       sync.Mutex
 	searches map[Identity]*search
+	starts   map[Identity]*start
 	futile   bool // see maxReturning
+}
+
+func newHandover(s *Server) *handover {
+	return &handover{server: s, searches: map[Identity]*search{}, starts: map[Identity]*start{}}
 }
 
 func errBehind() error { return status.Error(codes.Unavailable, orphan.NodeBehind) }
@@ -70,6 +68,7 @@ func (h *handover) run(ctx context.Context) {
 		h.active.Store(false)
 		h.mu.Lock()
 		h.searches = map[Identity]*search{}
+		h.starts = map[Identity]*start{}
 		h.mu.Unlock()
 	}
 }
@@ -97,6 +96,7 @@ func (h *handover) step(n int, now time.Time) {
 func (h *handover) due(open []*stream, n int, now time.Time) (due []*stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.forgetStarts(now)
 	returning := 0
 	for id, x := range h.searches {
 		if now.Sub(x.began) >= searchEvery {
@@ -129,8 +129,8 @@ func (h *handover) begin(id Identity, now time.Time) bool {
 	return true
 }
 
-// refuses reports whether a new xDS stream is refused. configured means that it claims resources.
-func (h *handover) refuses(id Identity, configured bool, now time.Time) bool {
+// refuses reports whether a new xDS stream that claims resources is refused.
+func (h *handover) refuses(id Identity, now time.Time) bool {
 	if !h.active.Load() {
 		return false
 	}
@@ -143,10 +143,7 @@ func (h *handover) refuses(id Identity, configured bool, now time.Time) bool {
 	}
 	x.refused += min(now.Sub(x.last), maxAttemptGap)
 	x.last = now
-	if !configured && x.started.IsZero() {
-		x.started = now
-	}
-	return x.refused < refuseFor && (configured || now.Sub(x.started) < refuseStartFor)
+	return x.refused < refuseFor
 }
 
 // refusesTelemetry reports whether a proxy must send its metrics and logs elsewhere. The node that
@@ -155,9 +152,12 @@ func (h *handover) refusesTelemetry(id Identity) bool {
 	return h.active.Load() && h.server.reporter.streamsOf(id) == 0
 }
 
-// refuse returns the error for a refused stream, and closes its connection.
-func (h *handover) refuse(ctx context.Context) error {
-	h.server.conns.closeSoon(map[string]struct{}{peerAddress(ctx): {}})
+// refuse returns the error for a refused stream, and closes its connection unless a starting
+// proxy needs it.
+func (h *handover) refuse(ctx context.Context, id Identity) error {
+	if from := peerAddress(ctx); !h.awaitsRetry(id, from) {
+		h.server.conns.closeSoon(map[string]struct{}{from: {}})
+	}
 	return errBehind()
 }
 

@@ -71,24 +71,12 @@ func TestBehindNodeServesAProxyThatKeepsReturning(t *testing.T) {
 	})
 }
 
-func TestRestartedProxyIsServedAtItsNextSlowRetry(t *testing.T) {
-	t.Parallel()
-	h, id, now := &handover{searches: map[Identity]*search{}}, Identity{Proxy: "p"}, time.Now()
-	h.active.Store(true)
-	if !h.refuses(id, true, now) || !h.refuses(id, false, now.Add(10*time.Second)) {
-		t.Error("the proxy was not sent to the other nodes before and after its restart")
-	}
-	if h.refuses(id, false, now.Add(time.Minute)) {
-		t.Error("the proxy has found no other node, and still gets no configuration")
-	}
-}
-
 // All proxies leave if there is another node. Otherwise most of them are never disturbed.
 func TestHandoverStopsIfProxiesReturn(t *testing.T) {
 	t.Parallel()
 	const proxies = 2000
 	for _, quorum := range []bool{true, false} {
-		h := &handover{searches: map[Identity]*search{}}
+		h := newHandover(nil)
 		h.active.Store(true)
 		var all []*stream
 		for i := range proxies {
@@ -99,7 +87,7 @@ func TestHandoverStopsIfProxiesReturn(t *testing.T) {
 			now = now.Add(handoverStep)
 			for _, st := range h.due(all, proxies/handoverSteps+1, now) {
 				if !quorum {
-					h.refuses(st.id, true, now)
+					h.refuses(st.id, now)
 				}
 			}
 		}

@@ -137,7 +137,7 @@ func (s *Server) identifyMetrics(ctx context.Context, message []byte) (Identity,
 		return Identity{}, nil, err
 	}
 	if s.handover.refusesTelemetry(id) {
-		return Identity{}, nil, s.handover.refuse(ctx)
+		return Identity{}, nil, s.handover.refuse(ctx, id)
 	}
 	st := s.reporter.state.Load()
 	if st == nil {

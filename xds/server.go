@@ -100,7 +100,7 @@ func New(c Config, d Deps) *Server {
 	s.heartbeats = newHeartbeats()
 	s.budget = newBudget(c.DecodeBudget)
 	s.conns = &conns{server: s, after: closeAfter}
-	s.handover = &handover{server: s, searches: map[Identity]*search{}}
+	s.handover = newHandover(s)
 	s.admission = newAdmission(c.Admissions, s.metrics.waiting)
 	s.registerGauges()
 	return s
@@ -271,8 +271,11 @@ func (s *Server) newStream(rpc grpc.ServerStream, p content.Protocol, only strin
 		return nil, err
 	}
 	configured := len(r.Initial) > 0 || r.Version != ""
-	if s.handover.refuses(id, configured, time.Now()) {
-		return nil, s.handover.refuse(rpc.Context())
+	if configured && s.handover.refuses(id, time.Now()) {
+		return nil, s.handover.refuse(rpc.Context(), id)
+	}
+	if !configured && s.handover.refusesStart(id, peerAddress(rpc.Context()), severalNodes(h.nodes), time.Now()) {
+		return nil, s.handover.refuse(rpc.Context(), id)
 	}
 	st := &stream{
 		server: s, rpc: rpc, id: id, proven: connectionOf(rpc.Context()),

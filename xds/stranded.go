@@ -29,6 +29,9 @@ func knownNodes(node *corev3.Node) unique.Handle[string] {
 	return unique.Make(strings.Join(known, "\n"))
 }
 
+// severalNodes reports whether a result of knownNodes has more than one address.
+func severalNodes(known unique.Handle[string]) bool { return strings.Contains(known.Value(), "\n") }
+
 // answerStranded tells which proxies would find no node if only some addresses were left.
 func (s *Server) answerStranded(q *fsmpb.StrandedQuery) *fsmpb.StrandedAnswer {
 	judged, seen, a := map[unique.Handle[string]]bool{}, map[proxyKey]struct{}{}, &fsmpb.StrandedAnswer{}
