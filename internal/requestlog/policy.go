@@ -125,7 +125,7 @@ func explainPasswordScript(e *trafficpb.Request) {
 	case http.StatusUnauthorized:
 		e.Cause, e.Reason = wire.CauseBasicAuth, "the user name or password is missing or wrong"
 	case http.StatusTooManyRequests:
-		e.Cause, e.Reason = wire.CauseBasicAuth, "too many apr1 passwords had to be checked in one second"
+		e.Cause, e.Reason = wire.CauseBasicAuth, "too many wrong apr1 passwords had to be checked"
 	}
 }
 

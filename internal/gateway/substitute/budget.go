@@ -29,27 +29,32 @@ const smallShare = 32
 type insertion struct {
 	resource, policy string
 	size             int
+	// scripted is the name of the secret if the policy needs the script for apr1 hashes.
+	scripted string
 }
 
-// insertedSize includes the script that a file with apr1 hashes needs.
-func (c Credentials) insertedSize(x *fsmpb.Secret) int {
-	if slices.Contains(x.GetInfo().GetKeys(), credentials.PasswordsKey) {
-		if plain, _ := c.Open(x); bytes.Contains(plain, []byte(":"+credentials.APR1Prefix)) {
-			return len(x.GetSealed()) + len(passwordScript)
-		}
+// needsScript reports whether a secret has a file with apr1 hashes.
+func (c Credentials) needsScript(x *fsmpb.Secret) bool {
+	if !slices.Contains(x.GetInfo().GetKeys(), credentials.PasswordsKey) {
+		return false
 	}
-	return len(x.GetSealed())
+	plain, _ := c.Open(x)
+	return bytes.Contains(plain, []byte(":"+credentials.APR1Prefix))
 }
 
 func (c Credentials) findInsertions(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret) (found []insertion) {
-	sizes := map[string]int{}
+	scripted := map[string]bool{}
 	for name, x := range secrets {
-		sizes[name] = c.insertedSize(x)
+		scripted[name] = c.needsScript(x)
 	}
 	editFilters(r.GetBody(), func(policy string, filter *corev3.TypedExtensionConfig) {
 		x := insertion{resource: r.GetName(), policy: policy}
 		for _, name := range secretsOf(filter) {
-			x.size += sizes[name]
+			x.size += len(secrets[name].GetSealed())
+			if scripted[name] {
+				x.size += len(passwordScript)
+				x.scripted = name
+			}
 		}
 		found = append(found, x)
 	})

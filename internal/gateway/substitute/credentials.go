@@ -28,7 +28,9 @@ type Filled struct {
 	// Truncated means that maxInsertedBytes has left out some secrets.
 	Truncated bool
 
+	// insertions are those of the template with the version source.
 	insertions []insertion
+	source     string
 }
 
 // Credentials fills the resources of a revision from the secrets of a state.
@@ -44,6 +46,10 @@ type Credentials struct {
 // versions change with those of the secrets. Secrets that are missing, restricted to other fleets
 // or undecryptable are left out.
 func (c Credentials) Fill(rev *fsm.Revision) (out []Filled) {
+	known := map[string][]insertion{}
+	for _, filled := range c.Known {
+		known[filled.source] = filled.insertions
+	}
 	var all []template
 	for r := range rev.Resources(fsm.TypeExtension) {
 		if !slices.ContainsFunc(r.GetReferences(), (*fsmpb.Reference).GetInserted) {
@@ -55,17 +61,18 @@ func (c Credentials) Fill(rev *fsm.Revision) (out []Filled) {
 				secrets[x.GetName()] = x
 			}
 		}
-		t := template{Resource: r, secrets: secrets, insertions: c.Known[filledVersion(r, secrets, nil)].insertions}
-		if t.insertions == nil {
+		t := template{Resource: r, secrets: secrets}
+		if t.insertions = known[t.version(nil, nil)]; t.insertions == nil {
 			t.insertions = c.findInsertions(r, secrets)
 		}
 		all = append(all, t)
 	}
 	omitted := overBudget(rev, all, maxInsertedBytes)
+	scripts := countScripts(rev, all)
 	for _, t := range all {
-		filled, ok := c.Known[filledVersion(t.Resource, t.secrets, omitted[t.GetName()])]
+		filled, ok := c.Known[t.version(omitted[t.GetName()], scripts)]
 		if !ok {
-			filled = c.fill(t, omitted[t.GetName()])
+			filled = c.fill(t, omitted[t.GetName()], scripts)
 		}
 		out = append(out, filled)
 	}
@@ -90,24 +97,27 @@ func secretsOf(filter *corev3.TypedExtensionConfig) (names []string) {
 	return names
 }
 
-// filledVersion hashes no credential, so that a version cannot confirm a guess. It differs from the
+// version hashes no credential, so that a version cannot confirm a guess. It differs from the
 // stored version even without secrets: a node that may be stale never replaces a variant that a proxy
 // already has, so it cannot bring back the passwords of a deleted secret.
-func filledVersion(r *fsmpb.Resource, secrets map[string]*fsmpb.Secret, omitted map[string]bool) string {
+func (t template) version(omitted map[string]bool, scripts map[string]int) string {
 	h := sha256.New()
-	_, _ = fmt.Fprintf(h, "%q %d", r.GetName(), len(omitted))
+	_, _ = fmt.Fprintf(h, "%q %d", t.GetName(), len(omitted))
 	for _, policy := range slices.Sorted(maps.Keys(omitted)) {
 		_, _ = fmt.Fprintf(h, " %q", policy)
 	}
-	for _, name := range slices.Sorted(maps.Keys(secrets)) {
-		_, _ = fmt.Fprintf(h, " %q %s", name, secrets[name].GetVersion())
+	for _, name := range slices.Sorted(maps.Keys(t.secrets)) {
+		_, _ = fmt.Fprintf(h, " %q %s", name, t.secrets[name].GetVersion())
+		if scripts[name] > 1 {
+			_, _ = fmt.Fprintf(h, " %v", shareOf(scripts[name]))
+		}
 	}
-	return fsm.VariantVersion(r.GetVersion(), h.Sum(nil))
+	return fsm.VariantVersion(t.GetVersion(), h.Sum(nil))
 }
 
 // fill returns the variant of a resource, in which the omitted policies admit nobody. It removes the
-// secrets that it cannot decrypt from the template.
-func (c Credentials) fill(t template, omitted map[string]bool) Filled {
+// secrets that it cannot decrypt from the template. scripts is the result of countScripts.
+func (c Credentials) fill(t template, omitted map[string]bool, scripts map[string]int) Filled {
 	r, secrets, values := t.Resource, t.secrets, map[string]keyed{}
 	for name, x := range secrets {
 		var secret tlsv3.Secret
@@ -127,12 +137,13 @@ func (c Credentials) fill(t template, omitted map[string]bool) Filled {
 		for _, name := range names {
 			used = append(used, values[name])
 		}
-		insertUsers(filter.GetTypedConfig(), used)
+		insertUsers(filter.GetTypedConfig(), used, shareOf(scripts[names[0]])) // it has only one secret
 		edit(filter.GetTypedConfig(), func(f *apikeyv3.ApiKeyAuth) { insertKeys(f, used) })
 	})
-	out.Version = filledVersion(r, secrets, omitted)
+	out.Version = t.version(omitted, scripts)
 	if len(secrets) == len(values) { // otherwise the sizes include secrets that the version does not
 		out.insertions = t.insertions
+		out.source = t.version(nil, nil)
 	}
 	return out
 }

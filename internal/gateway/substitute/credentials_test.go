@@ -20,7 +20,7 @@ func TestSecretsBeyondTheLimitAreLeftOut(t *testing.T) {
 	stored, secrets := substitutetest.APIKeyFilter(), map[string]*fsmpb.Secret{"keys": {Sealed: make([]byte, 100)}}
 	x := template{stored, secrets, c.findInsertions(stored, secrets)}
 	within := func(budget int) Filled {
-		return c.fill(x, overBudget(fsm.NewRevision(&fsmpb.Revision{}, nil), []template{x}, budget)[stored.Name])
+		return c.fill(x, overBudget(fsm.NewRevision(&fsmpb.Revision{}, nil), []template{x}, budget)[stored.Name], nil)
 	}
 	fits, beyond := within(100), within(99)
 	if fits.Truncated || !bytes.Contains(fits.Body, []byte("key-1")) {
@@ -60,7 +60,7 @@ func TestNewcomerLosesItsCredentials(t *testing.T) {
 				t.Fatal(err)
 			}
 			docs = append(docs, &fsmpb.Resource{TypeUrl: fsm.TypeDocument, Name: id, Body: body})
-			x.insertions = append(x.insertions, insertion{"auth", id, c.kib[i] << 10})
+			x.insertions = append(x.insertions, insertion{resource: "auth", policy: id, size: c.kib[i] << 10})
 		}
 		got := overBudget(fsm.NewRevision(&fsmpb.Revision{}, docs), []template{x}, maxInsertedBytes)["auth"]
 		if len(got) != 1 || !got["SecurityPolicy/"+c.loser+"/p"] {

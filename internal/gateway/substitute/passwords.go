@@ -21,16 +21,11 @@ import (
 //go:embed passwords.lua
 var passwordScript string
 
-const (
-	// maxPasswordBytes is the length of a password if the htpasswd file has apr1 hashes. A longer one gets 401.
-	maxPasswordBytes = 256
-	// maxPasswordChecks is the number of uncached apr1 checks per second for each policy, listener and
-	// worker thread. Further ones get 429.
-	maxPasswordChecks = 40
-)
+// maxPasswordBytes is the length of a password if the htpasswd file has apr1 hashes. A longer one gets 401.
+const maxPasswordBytes = 256
 
 // insertUsers does nothing to filters other than BasicAuth. Like insertKeys, it skips invalid entries.
-func insertUsers(packed *anypb.Any, secrets []keyed) {
+func insertUsers(packed *anypb.Any, secrets []keyed, share allowance) {
 	var stored basicauthv3.BasicAuth
 	if packed.UnmarshalTo(&stored) != nil {
 		return
@@ -43,8 +38,9 @@ func insertUsers(packed *anypb.Any, secrets []keyed) {
 	file = credentials.FormatUsers(users)
 	var filter proto.Message = &stored
 	if slices.ContainsFunc(users, credentials.User.HasAPR1) {
-		script := fmt.Sprintf("local FILE, USER_HEADER, MAX_PASSWORD, MAX_CHECKS = %s, %s, %d, %d\n%s",
-			luaString(file), luaString([]byte(stored.GetForwardUsernameHeader())), maxPasswordBytes, maxPasswordChecks, passwordScript)
+		script := fmt.Sprintf("local FILE, USER_HEADER, MAX_PASSWORD, MAX_CHECKS, PERIOD = %s, %s, %d, %d, %d\n%s",
+			luaString(file), luaString([]byte(stored.GetForwardUsernameHeader())), maxPasswordBytes,
+			share.checks, share.seconds, passwordScript)
 		filter = &luav3.Lua{
 			DefaultSourceCode: &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: script}},
 			// The user's name must not select another route, whose policies would be skipped.

@@ -1,5 +1,5 @@
 -- Basic authentication for an htpasswd file with apr1 hashes. Each worker thread has its own copy of
--- the state. passwords.go defines FILE, USER_HEADER, MAX_PASSWORD and MAX_CHECKS before this line.
+-- the state. passwords.go defines FILE, USER_HEADER, MAX_PASSWORD, MAX_CHECKS and PERIOD above.
 
 local band, bor, bxor, bnot, rol, tobit = bit.band, bit.bor, bit.bxor, bit.bnot, bit.rol, bit.tobit
 local lshift, rshift, bswap = bit.lshift, bit.rshift, bit.bswap
@@ -99,17 +99,18 @@ end
 local hashes, verified = {}, {}
 for user, hash in FILE:gmatch("([^:]+):([^\n]+)\n") do hashes[user] = hash end
 
--- spent counts the checks of the current second, and wasted the failed ones by client address.
-local second, spent, wasted
+-- spent counts the failed checks of the current period, and wasted does so by client address. A check
+-- that succeeds is free, because the cache keeps it from being repeated.
+local period, spent, wasted
 
 -- check_apr1 and authenticate return an HTTP status.
 local function check_apr1(password, hash, client)
-  local now = os.time()
-  if now ~= second then second, spent, wasted = now, 0, {} end
+  local now = math.floor(os.time() / PERIOD)
+  if now ~= period then period, spent, wasted = now, 0, {} end
   if spent >= MAX_CHECKS or (wasted[client] or 0) >= MAX_CHECKS / 2 then return "429" end
-  local cost = 1 + math.floor(#password / 32)
-  spent = spent + cost
   if apr1(password, hash:sub(7, -24)) == hash then return "200" end
+  local cost = math.max(1, math.ceil(#password / 32))
+  spent = spent + cost
   wasted[client] = (wasted[client] or 0) + cost
   return "401"
 end
@@ -141,7 +142,8 @@ function envoy_on_request(handle)
     pcall(handle.logErr, handle, status)
     handle:respond({[":status"] = "500"}, "The password could not be checked.")
   elseif status == "429" then
-    handle:respond({[":status"] = "429", ["retry-after"] = "1"}, "Too many password checks.")
+    local wait = tostring(PERIOD - os.time() % PERIOD)
+    handle:respond({[":status"] = "429", ["retry-after"] = wait}, "Too many password checks.")
   elseif status ~= "200" then
     -- The listener replaces the realm with that of the route.
     handle:respond({[":status"] = "401", ["www-authenticate"] = 'Basic realm="Restricted"'}, "User authentication failed.")
