@@ -101,9 +101,12 @@ RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -ra
 # These targets build first, so the test packages need not (see local.Binaries).
 test test-race test-long test-rare flakes: export ECP_BUILT := 1
 
+# The Kubernetes emulator has no tests, and compiling it would compile Kubernetes' whole client.
+QUICK_PACKAGES = $(filter-out $(MODULE)/internal/test/internal/emulator%,$(shell $(GO) list -e ./...))
+
 .PHONY: test test-race
 test: build envoy ## Run the tests against real clusters, Envoy and Postgres
-	@$(TEST) -p 3 -parallel 8 ./...
+	@$(TEST) -p 3 -parallel 8 $(QUICK_PACKAGES)
 
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
 	@$(RACE_TEST) -parallel 8 $(RACE_PACKAGES)

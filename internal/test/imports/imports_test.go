@@ -80,6 +80,23 @@ func TestShippedBinaries(t *testing.T) {
 	}
 }
 
+// Kubernetes' generated clients take minutes to compile, which a first make test must not have to do.
+func TestQuickTestsOmitGeneratedClients(t *testing.T) {
+	t.Parallel()
+	out, err := exec.CommandContext(t.Context(),
+		"go", "list", "-tags=", "-test", "-f", `{{.ImportPath}} {{join .Deps " "}}`, "../../../...").Output()
+	if err != nil || len(out) == 0 {
+		t.Fatalf("list the dependencies: %v", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		paths := strings.Fields(line)
+		skippedByMake := matches([]string{module + "internal/test/internal/emulator"}, paths[0])
+		if !skippedByMake && slices.Contains(paths, "k8s.io/client-go/kubernetes") {
+			t.Errorf("%s depends on k8s.io/client-go/kubernetes: use it only in files with the build tag full", paths[0])
+		}
+	}
+}
+
 // ecpctlImports lists what each package under cmd/ecpctl/internal may import from there, apart from
 // the shared environment in cli. In particular, cli imports no command group.
 var ecpctlImports = map[string][]string{
