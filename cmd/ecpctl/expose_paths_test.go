@@ -13,7 +13,7 @@ func TestExposePaths(t *testing.T) {
 	x.converges(shop + "10.0.0.5:8080 --accept-terms --basic-auth-user ann --hide-credentials --health-check /healthz --rate-limit 5/s")
 	x.converges(shop + "--path /api=10.0.0.6:8080").prints("https://shop.example.com/api -> 10.0.0.6:8080")
 	x.leavesAlone(shop + "--public /webhooks --dry-run").exits(cli.ExitDone)
-	x.converges(shop + "--public /webhooks").complains("%2F")
+	x.converges(shop + "--public /webhooks")
 	x.converges(shop+"--path /docs=https://docs.test --public /api/status").prints("/api -> ", "/docs -> ", "/webhooks is public")
 	x.run("sites shop.example.com").prints("/api/status /webhooks", "10.0.0.6:8080", `segment prefix "/api"`).omits("Basic ")
 	x.run("explain https://shop.example.com/api/status").prints("10.0.0.6:8080", "forward").omits("health_check").omits("basic_auth")

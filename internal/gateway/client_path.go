@@ -5,6 +5,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
 func setClientPaths(m *hcmv3.HttpConnectionManager, p *policyapi.PathSettings) {
@@ -24,13 +25,17 @@ func setClientPaths(m *hcmv3.HttpConnectionManager, p *policyapi.PathSettings) {
 	}
 }
 
-// allowsSlashes reports whether the policy or else the Gateway's annotation explicitly lets repeated
-// and escaped slashes reach backends.
-func (l *listener) allowsSlashes() (repeated, escaped bool) {
-	repeated, escaped = l.port.gateway.AllowRepeatedSlashes, l.port.gateway.AllowEscapedSlashes
+// allowedSpellings returns the slashes that the policy or else the Gateway's annotation explicitly lets
+// reach backends. The others reach the routes of a pass-through Gateway, and its open connections continue
+// to pass them on after it has lost the label.
+func (l *listener) allowedSpellings() spelling.Allowed {
+	allowed := spelling.Allowed{RepeatedSlashes: l.port.gateway.AllowRepeatedSlashes, EscapedSlashes: l.port.gateway.AllowEscapedSlashes}
 	if l.clients == nil || l.clients.Path == nil {
-		return repeated, escaped
+		return allowed
 	}
-	action := l.clients.Path.EscapedSlashesAction
-	return ptr.Deref(l.clients.Path.DisableMergeSlashes, repeated), action == "KeepUnchanged" || action == "" && escaped
+	allowed.RepeatedSlashes = ptr.Deref(l.clients.Path.DisableMergeSlashes, allowed.RepeatedSlashes)
+	if action := l.clients.Path.EscapedSlashesAction; action != "" {
+		allowed.EscapedSlashes = action == "KeepUnchanged"
+	}
+	return allowed
 }

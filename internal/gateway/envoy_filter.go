@@ -15,6 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
 // applyFilters configures the filters that do not depend on a route's action. The work is done once for
@@ -85,7 +87,7 @@ func headerChanges(filters []*gatewayv1.HTTPHeaderFilter) (add []*corev3.HeaderV
 // with a regular expression where a string would yield two slashes.
 func replacePrefix(m *routev3.RouteMatch, replacement string) (string, *matcherv3.RegexMatchAndSubstitute) {
 	prefix, replacement := m.GetPathSeparatedPrefix(), strings.TrimRight(replacement, "/")
-	switch spellings := strings.TrimSuffix(m.GetSafeRegex().GetRegex(), anySubpath); {
+	switch spellings := strings.TrimSuffix(m.GetSafeRegex().GetRegex(), spelling.AnySubpath); {
 	case spellings != "": // see otherSpellings
 		if replacement == "" {
 			spellings, replacement = spellings+"/*", "/"

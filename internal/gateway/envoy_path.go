@@ -2,103 +2,60 @@ package gateway
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/json"
-	"fmt"
 	"net/http"
-	"net/url"
-	"regexp"
+	"regexp/syntax"
 	"slices"
-	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
-// A backend may read a path differently than Envoy: servlet containers drop parameters such as ";x"
-// from each segment, and most servers decode escapes. A client could use the difference to reach a
-// resource through a rule without its filters. So where the filters of a hostname depend on the path,
-// rules with filters also match the other spellings of their paths, and paths that could mean
-// anything get 400.
+// A backend may read a path differently than Envoy; package spelling lists the ways. A client could use
+// the difference to reach a resource through a rule without its filters. So where the filters of a
+// hostname depend on the path:
+//
+//   - A hidden ".." gets 400, because it could lead anywhere.
+//   - Rules with filters also match their paths with parameters and other escapes.
+//   - The remaining spellings of a protected path get 400; see [pathChecks].
 //
 // Envoy's ignore_path_parameters_in_path_matching is no alternative: before 1.36.10, 1.37.6, 1.38.4
 // and 1.39.1, it ignores everything after the first semicolon.
 
-// protection summarizes the filters of a rule and its backends.
-type protection struct {
-	// key is equal for rules with the same filters, and empty for a rule that only forwards.
-	key string
-	// raw means that a raw filter, such as a login, may deny a request.
-	raw bool
-	// blocks means that some requests are redirected or fail, instead of reaching a backend.
-	blocks bool
-	// policies is equal for rules with the same policies, and empty if those enable no filter.
-	policies string
-	// guarded means that a policy may deny a request.
-	guarded bool
-	// access describes the policies that may deny a request, without their names.
-	access string
-	// limited means that a policy has a rate limit.
-	limited bool
-	// sendsPath means that an authorization server reads the path.
-	sendsPath bool
-	// public means that the rule is exempt from a login. Other spellings of its path get 400: a backend
-	// could take them for a path that needs the login, or for this one, whose other checks must hold.
-	public bool
-}
-
-// with returns the protection of a rule that has policies, which may be nil.
-func (p *protection) with(rp *routePolicies) *protection {
-	if rp == nil || len(rp.filters) == 0 && rp.invalid == "" && rp.set[skipLoginSlot] == nil {
-		return p
+// guardPaths returns the matches for a hostname of a listener, which may be nil, with their safeguards.
+// The encoded routes in first must precede them. The matches are valid until the next call.
+func (g *generator) guardPaths(t *routeTable, l *listener, hostname string) (first []byte, matches []compiledMatch) {
+	matches = g.matchesFor(t, l, variant{hostname: hostname})
+	if len(matches) == 0 {
+		return nil, nil
 	}
-	both := *p
-	both.public = rp.set[skipLoginSlot] != nil
-	both.policies, both.guarded = rp.digest, rp.guarded || rp.invalid != ""
-	both.sendsPath = slices.ContainsFunc(rp.settings, func(s *setting) bool { return s.sendsPath })
-	both.access = rp.invalid
-	for _, s := range rp.settings {
-		if s.restricts() {
-			both.access += fmt.Sprintln(s.name, s.summary, s.secrets)
-		}
+	converted, uniform := l.ingressAccess(hostname, matches)
+	dependsOnPath := filtersDependOnPath(matches)
+	switch {
+	case slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.protection.sendsPath || m.protection.public }):
+		// The path could leave the prefix of the server, or a path that the server or a policy leaves open.
+		first = g.refuse(pathRegex(&matcherv3.RegexMatcher{Regex: spelling.DisguisedParent}))
+	case converted:
+		first = g.refuse(pathRegex(&matcherv3.RegexMatcher{Regex: spelling.Allowed{}.HiddenParent()}))
+	case dependsOnPath:
+		first = g.refuse(pathRegex(&matcherv3.RegexMatcher{Regex: l.allowedSpellings().HiddenParent()}))
 	}
-	both.limited = rp.filters[routepolicy.RateLimitFilter] != nil || rp.filters[routepolicy.ClientLimitFilter] != nil
-	return &both
-}
-
-func (x *rule) protection() *protection {
-	if x.summary != nil {
-		return x.summary
+	if slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.protection.asksServer }) {
+		// A server that parses "//admin/health" as a URL applies its rule for /health.
+		first = append(first, g.refuse(prefixMatch("//"))...)
 	}
-	p := &protection{}
-	all := []*filters{&x.filters}
-	for _, w := range x.backends {
-		if w.filters != nil {
-			all = append(all, w.filters)
-		}
+	if !dependsOnPath {
+		return first, matches
 	}
-	p.blocks = x.invalid != nil || len(x.backends) == 0
-	filtered := false
-	for _, f := range all {
-		p.raw, p.blocks = p.raw || f.unresolved || f.raw != nil, p.blocks || f.redirect != nil || f.extension.status != 0
-		filtered = filtered || len(f.specs) > 0
+	plain := slices.Clone(matches)
+	matches = g.matchesFor(t, l, variant{hostname: hostname, respell: true})
+	if !uniform && len(matches) == len(plain) { // otherwise a limit is exceeded
+		g.newPathChecks(l, plain, converted).addTo(matches)
 	}
-	if filtered || p.blocks {
-		specs := []any{p.blocks}
-		for _, f := range all {
-			specs = append(specs, f.specs)
-		}
-		encoded, _ := json.Marshal(specs) // they were decoded from JSON
-		sum := sha256.Sum256(encoded)
-		p.key = string(sum[:])
-	}
-	x.summary = p
-	return p
+	return first, matches
 }
 
 // filtersDependOnPath reports whether a request could evade a filter by matching another path. Filters
@@ -112,34 +69,6 @@ func filtersDependOnPath(matches []compiledMatch) bool {
 	}
 	return somePath && (differ && evadable || policiesDiffer)
 }
-
-// ambiguousPathRoute returns the encoded route that precedes matches whose filters depend on the path.
-// denies means that some of them refuse requests without a filter, as those of a blocked Ingress do.
-func (g *generator) ambiguousPathRoute(l *listener, matches []compiledMatch, denies bool) []byte {
-	raw, regex := denies, false
-	for _, m := range matches {
-		raw = raw || m.protection.raw || m.protection.guarded || m.protection.limited && m.ignoresParameters
-		regex = regex || m.ignoresParameters
-	}
-	// Without their parameters, these are dot segments and empty segments.
-	ambiguous := `/\.\.?;|/;[^/]*/`
-	if raw && regex { // "/admin;.css" would match `.*\.css`, and "/admin;x/y" would not match "/admin/.*"
-		ambiguous = ";"
-	}
-	// Only a pass-through Gateway lets these reach the routes, but its open connections continue to do
-	// so after it has lost the label.
-	repeated, escaped := l.allowsSlashes()
-	if !repeated {
-		ambiguous += "|//"
-	}
-	if !escaped {
-		ambiguous += "|%2[Ff]|%5[Cc]"
-	}
-	return g.refusePaths(".*(?:" + ambiguous + ").*")
-}
-
-// escapedParent matches the paths with a dot segment that a backend may find after Envoy has chosen a rule.
-const escapedParent = `(?i).*(?:/\.\.?;|\.\.%(?:2f|5c)|%(?:2f|5c)\.\.).*`
 
 // ingressAccess reports whether a hostname has several paths and routes for Ingresses, and if so, whether its
 // access control is the same for all paths. Other spellings of a path can then evade only a rewrite or a
@@ -170,15 +99,8 @@ func (l *listener) ingressAccess(hostname string, matches []compiledMatch) (conv
 	return converted, converted && uniform
 }
 
-// hiddenParentSegment matches the paths with a segment that Envoy keeps, but that is ".." to a server
-// which decodes escapes, even repeatedly, or drops parameters. It could lead out of the prefix of an
-// authorization server, or out of a path that the server or a policy leaves open.
-const hiddenParentSegment = `(?i).*(?:/|%(?:25)*(?:2f|5c))(?:\.|%(?:25)*2e){2}(?:(?:[/;]|%(?:25)*(?:2f|5c|3b|3f|23|00)).*)?`
-
-// refusePaths returns an encoded route that answers 400.
-func (g *generator) refusePaths(regex string) []byte {
-	pattern := &matcherv3.RegexMatcher{Regex: regex}
-	match := &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_SafeRegex{SafeRegex: pattern}}
+// refuse returns an encoded route that responds with 400.
+func (g *generator) refuse(match *routev3.RouteMatch) []byte {
 	return g.marshal(&routev3.VirtualHost{Routes: []*routev3.Route{refuseAmbiguous(match)}})
 }
 
@@ -186,42 +108,42 @@ func refuseAmbiguous(match *routev3.RouteMatch) *routev3.Route {
 	return &routev3.Route{Name: fsm.GeneratedPrefix + "ambiguous-path", Match: match, Action: respond(http.StatusBadRequest)}
 }
 
-// Parts of the patterns for other spellings. A normalized path has only printable ASCII characters,
-// and classes of those compile to much smaller programs than "." does.
-const (
-	anyParameters = `(?:;[!-.0-~]*)?`
-	anySubpath    = `(?:/[!-~]*)?`
-)
+func pathRegex(pattern *matcherv3.RegexMatcher) *routev3.RouteMatch {
+	return &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_SafeRegex{SafeRegex: pattern}}
+}
 
-// reserved are the characters that Envoy passes on as it gets them, either escaped or not.
-const reserved = "!$&'()*+,:;=@[]"
-
-// respellable finds the parts of a path that have other spellings, and the dots, which need quoting.
-var respellable = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[./` + regexp.QuoteMeta(reserved) + `]`)
-
-// otherSpellings returns a match for the paths that a backend may take for the exact path or the
-// prefix of m.
-func otherSpellings(m *routev3.RouteMatch) *routev3.RouteMatch {
-	path, rest := m.GetPath(), ""
-	if path == "" {
-		path, rest = m.GetPathSeparatedPrefix(), anySubpath
-	}
-	pattern := "/" + respellable.ReplaceAllStringFunc(path[1:], func(part string) string {
-		char, _ := url.PathUnescape(part) // the pattern matches only valid escapes
-		escaped := fmt.Sprintf("(?i:%%%02X)", char)
-		switch {
-		case part == "/":
-			return anyParameters + "/"
-		case part == ".":
-			return `\.`
-		case strings.Contains(reserved, char):
-			return "(?:" + regexp.QuoteMeta(char) + "|" + escaped + ")"
-		}
-		return escaped
-	}) + anyParameters + rest
-	out := proto.CloneOf(m)
-	out.PathSpecifier = &routev3.RouteMatch_SafeRegex{SafeRegex: spellingsMatcher(pattern)}
+// withPath returns a match with the headers and query parameters of m, for other paths.
+func withPath(m *routev3.RouteMatch, pattern *matcherv3.RegexMatcher) *routev3.RouteMatch {
+	out := pathRegex(pattern)
+	out.Headers, out.QueryParameters = slices.Clip(m.Headers), m.QueryParameters
 	return out
+}
+
+// otherSpellings returns a match for the exact path or the prefix of m with parameters and other escapes.
+func (g *generator) otherSpellings(m *routev3.RouteMatch) *routev3.RouteMatch {
+	return withPath(m, spellingsMatcher(g.scopeOf(m).WithParameters()))
+}
+
+// scopeOf returns the paths of a match.
+func (g *generator) scopeOf(m *routev3.RouteMatch) spelling.Scope {
+	switch path := m.PathSpecifier.(type) {
+	case *routev3.RouteMatch_Path:
+		return spelling.Scope{Start: path.Path, Rest: spelling.Nothing}
+	case *routev3.RouteMatch_PathSeparatedPrefix:
+		return spelling.Scope{Start: path.PathSeparatedPrefix, Rest: spelling.Subpaths}
+	case *routev3.RouteMatch_Prefix:
+		return spelling.Scope{Start: path.Prefix, Rest: spelling.Anything}
+	}
+	scope, _ := g.regexes.scopes.get(m.GetSafeRegex().GetRegex(), parseScope) // the zero value covers every path
+	return scope
+}
+
+func parseScope(pattern string) (spelling.Scope, error) {
+	re, err := syntax.Parse(cheapToParse(pattern), syntax.Perl)
+	if err != nil {
+		return spelling.Scope{}, err
+	}
+	return spelling.ScopeOf(re), nil
 }
 
 // spellingsMatcher raises Envoy's limit as far as the pattern needs, since the longest valid paths

@@ -96,6 +96,8 @@ type routePolicies struct {
 	// The remaining fields are not set for TCP, TLS and UDP.
 	metadata *structpb.Struct
 	filters  map[string]*anypb.Any
+	// strip names the request headers that the logins set, even if they are skipped.
+	strip []string
 	// digest is a hash of metadata and filters. With objects, it determines the effect on a route.
 	digest  string
 	objects *policyObjects
@@ -162,6 +164,7 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	}
 	g.handleBrokenSessions(t, rp)
 	// Clients must not be able to send the headers that a login sets.
+	rp.strip = strip
 	if config := stripHeaders(strip); config != nil {
 		rp.filters[routepolicy.StripHeadersFilter] = g.pack(config)
 	}

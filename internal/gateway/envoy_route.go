@@ -34,7 +34,8 @@ const (
 
 // compiledMatch has the Envoy routes for one match of a rule. They all have the name ID/RULE/MATCH.
 type compiledMatch struct {
-	rank rank
+	rank  rank
+	match *routev3.RouteMatch
 	// routes is an encoded VirtualHost that has only the routes.
 	routes []byte
 	// protection is that of the rule with its policies.
@@ -69,7 +70,7 @@ const million = 1_000_000
 type variant struct {
 	// hostname is the host of all requests, if there is only one and a redirect needs it.
 	hostname string
-	// respell adds [otherSpellings] to the paths of rules with filters.
+	// respell adds [generator.otherSpellings] to the paths of rules with filters.
 	respell bool
 }
 
@@ -101,7 +102,7 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 				continue
 			}
 			c := compiledMatch{
-				rank: m.rank, protection: x.protection().with(r.branches[i][0].policies), anyPath: m.envoy.GetPrefix() == "/",
+				rank: m.rank, match: m.envoy, protection: x.protection().with(r.branches[i][0].policies), anyPath: m.envoy.GetPrefix() == "/",
 				ignoresParameters: m.rank[0] == rankRegex && !strings.Contains(m.envoy.GetSafeRegex().GetRegex(), ";"),
 			}
 			matches := []*routev3.RouteMatch{m.envoy}
@@ -110,20 +111,16 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 				matches = append(matches, grpcWebPreflight(m.envoy))
 			case r.variant.respell && (c.protection.key != "" || c.protection.policies != "") && m.rank[0] != rankRegex && !c.anyPath:
 				if m.respelled == nil {
-					m.respelled = otherSpellings(m.envoy)
+					m.respelled = g.otherSpellings(m.envoy)
 				}
 				matches = append(matches, m.respelled)
-				if c.protection.limited && !c.protection.public { // each Envoy route has its own counts, so one must get all spellings
+				if c.protection.limited { // each Envoy route has its own counts, so one must get all spellings
 					slices.Reverse(matches)
 				}
 			}
-			host := &routev3.VirtualHost{}
+			host := &routev3.VirtualHost{Routes: refuseDotSegments(m.envoy, r.branches[i])}
 			name, statistics := r.envoyNames(i, j)
 			for _, match := range matches {
-				if c.protection.public && match == m.respelled {
-					host.Routes = append(host.Routes, refuseAmbiguous(match))
-					continue
-				}
 				for _, br := range r.branches[i] {
 					e := &routev3.Route{Name: name, Match: match}
 					if l.port.gateway.routeMetrics && br.forwards() {

@@ -148,20 +148,8 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, 
 	host := appendField(appendField(g.scratch[:0], fieldHostName, name), fieldHostDomains, hostname)
 	host = append(host, first...)
 	var defaultRetry, buffers bool
-	matches := g.matchesFor(t, l, variant{hostname: hostname})
-	if slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.protection.sendsPath || m.protection.public }) {
-		host = append(host, g.refusePaths(hiddenParentSegment)...)
-	}
-	converted, uniform := l.ingressAccess(hostname, matches)
-	if converted {
-		host = append(host, g.refusePaths(escapedParent)...)
-	}
-	if filtersDependOnPath(matches) {
-		if !uniform {
-			host = append(host, g.ambiguousPathRoute(l, matches, converted)...)
-		}
-		matches = g.matchesFor(t, l, variant{hostname: hostname, respell: true})
-	}
+	checks, matches := g.guardPaths(t, l, hostname)
+	host = append(host, checks...)
 	for _, m := range matches {
 		if g.exceeds(len(host)) {
 			break

@@ -35,6 +35,8 @@ type generator struct {
 
 	// shadowed has the routes that have been warned about because another one takes their traffic.
 	shadowed map[*route]bool
+	// notedRegexes has the documents with the notice of [pathChecks.noteUnknownRest].
+	notedRegexes map[string]bool
 	// addedLate caches the results of lateHeaders.
 	addedLate map[*clientSpec][]*corev3.HeaderValueOption
 	// defaultRetry and retryBuffer are encoded fields of VirtualHost.
@@ -73,6 +75,7 @@ func (u *usage) refer(kind fsmpb.Reference_Kind, name string) {
 func newGenerator(b *builder, cache *Translator) *generator {
 	g := &generator{builder: b, sources: map[resourceKey][]string{}, shadowed: map[*route]bool{}, cache: cache, factor: 1}
 	g.addedLate = map[*clientSpec][]*corev3.HeaderValueOption{}
+	g.notedRegexes = map[string]bool{}
 	retry := g.retryPolicy(connectionFailures, defaultRetries)
 	// Envoy keeps reading an upload while it waits to retry, and answers 507 if the buffer fills up.
 	retry.RetryBackOff = &routev3.RetryPolicy_RetryBackOff{BaseInterval: durationpb.New(time.Millisecond)}

@@ -30,7 +30,10 @@ type routeFilter struct {
 	// pattern is nil unless the path is rewritten. The regex cache keeps its address stable.
 	pattern      *matcherv3.RegexMatcher
 	substitution string
-	backendHost  bool
+	// dotSegments matches the paths in which the rewrite may create a dot segment. It is nil if there are
+	// none, and its address is stable too.
+	dotSegments *matcherv3.RegexMatcher
+	backendHost bool
 	// status is 0 unless Envoy responds itself.
 	status            uint32
 	contentType, body string
@@ -84,6 +87,9 @@ func (b *builder) setReplacement(to *routeFilter, r policyapi.RegexReplacement) 
 		}
 	}
 	to.pattern, to.substitution = checked.matcher, r.Substitution
+	to.dotSegments, _ = b.regexes.dotSegments.get(r.Substitution+" "+r.Pattern, func(string) (*matcherv3.RegexMatcher, error) {
+		return checkRewrite(r), nil
+	})
 	return nil
 }
 
@@ -130,6 +136,7 @@ func (b *builder) useRouteFilter(x *rule, f *filters, at Location, name string) 
 	}
 	if to.backendHost = to.backendHost || filter.backendHost; filter.pattern != nil {
 		to.pattern, to.substitution = filter.pattern, filter.substitution
+		to.dotSegments = filter.dotSegments
 	}
 	if filter.status != 0 {
 		to.status, to.contentType, to.body = filter.status, filter.contentType, filter.body

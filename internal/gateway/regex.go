@@ -20,10 +20,11 @@ import (
 // a larger one gets invalid_document.
 const maxRegexSize = 1000
 
-// Envoy rejects a whole route configuration if one RE2 program has more than 100 instructions. Only a
-// deprecated field raises that limit, and Envoy logs each use of it, so it is set only above
+// Envoy rejects a whole route configuration if one RE2 program has more than envoyRegexSize instructions.
+// Only a deprecated field raises that limit, and Envoy logs each use of it, so it is set only above
 // smallRegexSize. Both numbers leave room for errors in the estimate.
 const (
+	envoyRegexSize  = 100
 	smallRegexSize  = 70
 	raisedRegexSize = 2 * maxRegexSize
 )

@@ -4,6 +4,8 @@ import (
 	"cmp"
 
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+
+	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
 // regexCache carries the work on users' patterns from one translation to the next, so that a change
@@ -11,6 +13,9 @@ import (
 type regexCache struct {
 	checked    memo[checkedRegex]
 	unanchored memo[string]
+	scopes     memo[spelling.Scope]
+	// dotSegments has the results of [checkRewrite].
+	dotSegments memo[*matcherv3.RegexMatcher]
 }
 
 // checkedRegex is a valid pattern.
@@ -22,8 +27,10 @@ type checkedRegex struct {
 
 // begin starts a translation, and forgets the patterns that the previous one has not used.
 func (c *regexCache) begin() {
-	c.checked.previous, c.checked.current = c.checked.current, nil
-	c.unanchored.previous, c.unanchored.current = c.unanchored.current, nil
+	c.checked.begin()
+	c.unanchored.begin()
+	c.scopes.begin()
+	c.dotSegments.begin()
 }
 
 // memo holds the results of a pure function for the current and the previous translation.
@@ -34,6 +41,10 @@ type memo[T any] struct {
 type outcome[T any] struct {
 	value T
 	err   error
+}
+
+func (m *memo[T]) begin() {
+	m.previous, m.current = m.current, nil
 }
 
 func (m *memo[T]) get(pattern string, compute func(string) (T, error)) (T, error) {

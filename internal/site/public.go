@@ -106,11 +106,8 @@ func (p *Plan) writePublicPolicy() error {
 	return nil
 }
 
-// checkPublic reports the effects of public paths on the site's login, whichever of them is new.
+// checkPublic refuses a public path that the site's login needs, whichever of them is new.
 func (p *Plan) checkPublic() error {
-	hasLogin := func(spec object) bool {
-		return spec["basicAuth"] != nil || spec["oidc"] != nil || spec["extAuth"] != nil
-	}
 	adds := slices.ContainsFunc(p.patch.Public, func(item string) bool { return !strings.HasPrefix(item, RemoveItem) })
 	if p.after.own(p.after.publicID()) == nil {
 		return nil
@@ -123,10 +120,6 @@ func (p *Plan) checkPublic() error {
 				return invalid("public", "%s cannot be public, because the OIDC login handles that path", path)
 			}
 		}
-	}
-	if adds || hasLogin(spec) && !hasLogin(p.before.optionSpec(security)) {
-		p.warnings = append(p.warnings, wire.FieldError{Path: "public", Detail: "while the site has a login and a public path, paths with " +
-			"%2F, %5C or // get 400 on the whole site, because a backend could read them as a protected path"})
 	}
 	return nil
 }

@@ -111,7 +111,8 @@ func Differences() []string {
 		"Backends get the client's address in X-Real-IP and X-Forwarded-For, but do not get X-Original-Forwarded-For.",
 		"Request bodies have no limit unless proxy-body-size is set, and neither requests nor responses are buffered.",
 		"Repeated slashes are not merged, and %2F is not a separator. On a host whose paths differ in access control or rate limits, " +
-			"paths with //, %2F or %5C get 400, and so may paths with a semicolon. Two dots next to %2F or %5C get 400 unless the host has only the path /.",
+			"a spelling that a backend could read as a protected path, such as //admin or /admin;x, gets 400. " +
+			"So does a segment .. next to %2F or %5C, unless the host has only the path /, and a path in which a rewrite could create such a segment.",
 		"An ImplementationSpecific path is a prefix of characters: /api also matches /apix. ingress-nginx treats it as a Prefix, " +
 			"which matches only whole segments; use that type to keep this behavior.",
 		"Envoy resolves backslashes and dot segments, also ..; in recent versions, and then matches and forwards the resolved path. " +

@@ -81,7 +81,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	for _, name := range []string{"hide_credentials", "sticky", "sticky_target"} {
 		b.tick(name)
 	}
-	b.sees("%2F")
+	b.sees("added document SecurityPolicy/default/wiki.example.com-public")
 	b.picture("console-site-options")
 	b.press("Apply")
 	b.shows(".settings", `/api=\S+,\S+ /docs=.* from the backend on Public paths /hooks, /status .* / Sticky sessions by address on`)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -55,7 +54,6 @@ func TestPrintedCommandsOfGatewayGuide(t *testing.T) {
 			testkit.Eventually(t, step.command, func() error { return step.check(s.shell(step.command)) })
 		default:
 			out, err := s.shell(exports + step.command)
-			out = regexp.MustCompile(`warning: public: .*%2F.*`).ReplaceAllString(out, "") // the guide mentions it
 			if err := step.check(out, err); err != nil {
 				t.Fatal(err)
 			}

@@ -58,7 +58,7 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 					exports += "PASSWORD=" + m[1] + "\n"
 				}
 				// The page mentions all warnings but the last, which is about the test's keys.
-				return step.check(regexp.MustCompile(`warning: .*(unreachable|%2F|remoteJWKS).*`).ReplaceAllString(out, ""), err)
+				return step.check(regexp.MustCompile(`warning: .*(unreachable|remoteJWKS).*`).ReplaceAllString(out, ""), err)
 			}
 			switch {
 			case strings.HasPrefix(step.command, "export "):

@@ -185,7 +185,14 @@ func TestIngress(t *testing.T) {
 			{url: "http://same.test//api", from: inside, want: "403"},
 			{url: "http://mixed.test//api", want: "400"},
 			{url: "http://mixed.test/%2Fapi", want: "400"},
+			{url: "http://mixed.test/api;a", want: "400"},
+			{url: "http://mixed.test/job/a%2Fb//c;d", want: "a", saw: seen{URI: "/job/a%2Fb//c;d"}},
 		},
+	}, {
+		name: "a rewrite creates no dot segment", convert: true,
+		objects: []object{ingress("pub", "rewrite-target: /public/$1", "x.test ImplementationSpecific /pub(.*) a")},
+		calls: append(gets("x.test", "400", "/pub../admin", "/PUB..", "/pub..%2fadmin"),
+			rewrite("/pub/v1..v2/.a", "/public//v1..v2/.a"), rewrite("/pub..a", "/public/..a")),
 	}, {
 		name:    "a path without a host",
 		objects: []object{ingress("app", "app-root: /api", "_ Prefix /api a")},

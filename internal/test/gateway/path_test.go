@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/api/client"
 )
 
 func TestPathSpellings(t *testing.T) { run(t, pathScenarios()) }
@@ -18,6 +20,10 @@ const (
 	deny = "{type: ExtensionRef, extensionRef: {group: ecp.internal, kind: Filter, name: deny}}"
 	mark = `{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: x-mark, value: "1"}]}}`
 )
+
+const passThroughGateway = httpGateway + `
+metadata: {labels: {ecp.internal/pass-through: "true"}}
+`
 
 // gets returns GET requests for a host that must all have the same result.
 func gets(host, want string, paths ...string) (calls []call) {
@@ -137,6 +143,12 @@ rules: [{to: a, filters: [` + deny + `]}, {matches: [{path: {value: /public}}], 
 --- HTTPRoute marked
 hostnames: [marked.test]
 rules: [{to: a}, {matches: [{path: {value: /admin}}], to: a, filters: [` + mark + `]}]
+--- HTTPRoute rewritten
+hostnames: [rewritten.test]
+rules:
+- to: a
+- {matches: [{path: {value: /old}}], to: b, filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /new}}}]}
+- {matches: [{path: {value: /moved}}], filters: [{type: RequestRedirect, requestRedirect: {hostname: y.test}}]}
 --- HTTPRoute uniform
 hostnames: [uniform.test]
 rules: [{to: a, filters: [` + mark + `]}, {matches: [{path: {value: /admin}}], to: b, filters: [` + mark + `]}]
@@ -144,13 +156,56 @@ rules: [{to: a, filters: [` + mark + `]}, {matches: [{path: {value: /admin}}], t
 hostnames: [split.test]
 rules: [{to: a, filters: [` + mark + `]}, {matches: [{path: {value: /api}}], to: b}]`,
 		calls: slices.Concat(
-			gets("login.test", "400", "//admin", "/%2Fadmin", "/admin%2fx", "/x/..%5Cadmin", "/a//b"),
+			gets("login.test", "400", "//admin", "/%2Fadmin", "/admin%2fx", "/x/..%5Cadmin", "/x%2F..%2Fadmin", "/.%2Fadmin", "//host/admin"),
+			unchanged("login.test", "/job/feature%2Fx", "/static//a.js", "/cart;jsessionid=1", "//admins", "/x%2Fadmin", "/v1..%2Fv2"),
+			gets("login.test", "403", "/admin;a", "/admin/a%2Fb"), unchanged("exception.test", "/public/a%2Fb//c;d"),
+			unchanged("marked.test", "/admin/a%2Fb", "/a%2Fb"), unchanged("rewritten.test", "//old", "/a%2Fb"),
+			gets("rewritten.test", "400", "//moved"),
 			gets("login.test", "403", "/x/../admin"), unchanged("login.test", "/a?next=https://x.test/%2F"),
 			gets("x.wild.test", "400", "//admin"), gets("exception.test", "400", "/public/..%2Fadmin"), gets("marked.test", "400", "//admin"),
 			unchanged("uniform.test", "//a/%2F"), unchanged("split.test", "//a/%2F"),
 			unchanged("login.test:81", "/a%2Fb"), gets("login.test:81", "400", "//admin"),
 			[]call{{url: "http://login.test:81/", header: headers{"X_Forwarded_Proto: a"}, want: "a", sawHeader: headers{"X_Forwarded_Proto: a"}}},
 		),
+	}, {
+		name: "regular expressions on a pass-through Gateway",
+		documents: passThroughGateway + denyFilter + `
+--- HTTPRoute prefix
+hostnames: [prefix.test]
+rules: [{to: a}, {matches: [{path: {type: RegularExpression, value: "/admin(/.*)?"}}], to: a, filters: [` + deny + `]}]
+--- HTTPRoute class
+hostnames: [class.test]
+rules: [{to: a}, {matches: [{path: {type: RegularExpression, value: "/users/[^/]+/keys"}}], to: a, filters: [` + deny + `]}]
+--- HTTPRoute open
+hostnames: [open.test]
+rules:
+- {to: a, filters: [` + deny + `]}
+- {matches: [{path: {type: RegularExpression, value: "/avatars/[^/]+"}}], to: a}
+- {matches: [{path: {value: /pub}}], to: a, filters: [` + mark + `]}`,
+		calls: slices.Concat(
+			gets("prefix.test", "400", "//admin", "/admin;a", "/admin%2Fa"), unchanged("prefix.test", "/job/a%2Fb", "/cart;a", "/admins//a", "/ADMIN"),
+			gets("class.test", "400", "/users/1%2Fkeys", "/users/1/keys;a", "//users/1/keys"), unchanged("class.test", "/job/a%2Fb;c", "/users/1?a=//"),
+			gets("open.test", "400", "/avatars/1%2Fkeys", "/pub;a"), gets("open.test", "403", "/job/a%2Fb"), unchanged("open.test", "/avatars/1", "/pub/a;b"),
+		),
+		then: func(t *testing.T, f *fleet) {
+			for pattern, notices := range map[string]int{"/admin/.*": 0, "/admin/[0-9]+": 1} {
+				changed := must(api.Change(t.Context(), f.name, f.update(`--- HTTPRoute new
+hostnames: [new.test]
+rules: [{to: a}, {matches: [{path: {type: RegularExpression, value: "`+pattern+`"}}], to: a, filters: [`+deny+`]}]`), client.ChangeOptions{DryRun: true}))
+				if got := strings.Count(fmt.Sprint(changed.Notices), "paths that start with /admin/ may get 400"); got != notices {
+					t.Errorf("%s has the notices %v", pattern, changed.Notices)
+				}
+			}
+		},
+	}, {
+		name: "a rewrite creates no dot segment",
+		documents: passThroughGateway + `
+--- HTTPRouteFilter public
+urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: "^/pub", substitution: /public/}}}
+--- HTTPRoute app
+rules: [{to: a, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: public}}]}]`,
+		calls: append(gets("x.test", "400", "/pub../admin", "/pub..", "/pub..?a", "/pub%2e%2E/admin", "/pub..%2Fadmin", "/pub..;/admin", "/pub./a"),
+			rewrite("/pub..a/v1..v2", "/public/..a/v1..v2"), rewrite("/pub.well-known?a=/pub../", "/public/.well-known?a=/pub../")),
 	}}
 }
 
@@ -197,5 +252,6 @@ parentRefs: [{kind: ListenerSet, name: x.test}]
 rules: [{matches: [{path: {value: /admin}}], to: a, filters: [`+deny+`]}]`))
 	f.eventually(t, gets("x.test", "403", "/admin")...)
 	f.check(t, gets("x.test", "400", "//admin", "/%2Fadmin", "/x/..%2fadmin")...)
+	f.check(t, unchanged("x.test", "/job/feature%2Fx", "/static//a.js", "/cart;jsessionid=1")...)
 	f.check(t, unchanged("y.test", "//admin", "/%2Fadmin")...)
 }

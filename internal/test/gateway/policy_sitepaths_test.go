@@ -58,7 +58,7 @@ oidc: {` + statedProvider + "}, " + oidcClient + `}
 --- SecurityPolicy open
 ` + skipLogin + "target: app#open",
 		await: []call{{url: "https://x.test/", want: "302"}},
-		calls: []call{{url: "https://x.test/open", want: "a"}, {url: "https://x.test/open;x", want: "400"}},
+		calls: []call{{url: "https://x.test/open", want: "a"}, {url: "https://x.test/open;x", want: "302"}},
 	}, {
 		name: "another spelling of a public path does not reach a route without its allow list",
 		documents: httpGateway + `
@@ -72,7 +72,7 @@ jwt: {providers: [{name: id, remoteJWKS: {uri: "https://127.0.0.1:1/keys"}}]}
 authorization: {rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.8/32]}}]}
 --- SecurityPolicy open
 ` + skipLogin + "target: app#open",
-		calls: slices.Concat(gets("x.test", "403", "/open/run"), gets("x.test", "400", "/open;x/run"), gets("x.test", "a", "/openly")),
+		calls: slices.Concat(gets("x.test", "403", "/open/run", "/open;x/run"), gets("x.test", "a", "/openly")),
 	}, {
 		name: "paths and public paths", documents: gateway, then: testSitePaths, thenOnOldest: true,
 	}, {
@@ -104,16 +104,20 @@ metadata: {labels: {ecp.internal/pass-through: "true"}}`))
 	f.eventually(t,
 		call{url: "http://x.test/api/a%2Fb", header: ann, want: "b", saw: seen{URI: "/api/a%2Fb"}, sawHeader: headers{"X-Real-IP"}},
 		call{url: "http://x.test/apis", header: ann, want: "a"},
+		// The server would take "admin" for a host, and apply its rule for /health.
+		call{url: "http://x.test//admin/health", header: ann, want: "400"},
 	)
 
 	expose("--public /webhooks --public /api/status")
 	f.eventually(t, slices.Concat(
-		unchanged("x.test", "/webhooks", "/webhooks/", "/webhooks/a;b?c=/../"), gets("x.test", "b", "/api/status"), gets("x.test", "c", "/webhooks/git/a"),
+		unchanged("x.test", "/webhooks", "/webhooks/", "/webhooks/a;b?c=/../", "/webhooks/a%2Fb//c"),
+		gets("x.test", "302", "/webhooks;x", "/webhooks%2Fa"), gets("x.test", "b", "/api/status"), gets("x.test", "c", "/webhooks/git/a"),
 	)...)
 	f.check(t, call{
 		url: "http://x.test/webhooks", header: headers{"Remote-User: ann", "Remote_User: ann", "X-Real-IP: forged", "Authorization: Bearer own"},
 		want: "a", sawHeader: headers{"Remote-User", "Remote_User", "X-Real-IP", "Authorization: Bearer own"},
 	})
+	f.check(t, call{url: "http://x.test/job/a%2Fb//c;d", header: ann, want: "a", saw: seen{URI: "/job/a%2Fb//c;d"}})
 	f.check(t, forging("http://x.test/webhooks", "Remote.User", "X.Real.IP", "X-Forwarded.Host"))
 	for name, config := range f.generated(t, "cluster") {
 		if strings.Contains(config, "/healthz") != strings.Contains(name, "gateway/default/x.test/") {

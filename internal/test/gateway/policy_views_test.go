@@ -119,7 +119,7 @@ extAuth: {http: {backendRefs: [{` + toBackend + `ecp.internal/settings}, {name: 
 			}
 			routes := must(api.RouteMap(t.Context(), f.name, client.RouteMapQuery{Search: host})).Listeners[0].Hosts[0].Routes
 			if site.cause == wire.CauseExtAuth {
-				routes = routes[1:] // the first refuses ambiguous paths
+				routes = routes[len(routes)-1:] // the others refuse ambiguous paths
 			}
 			if len(routes) != 1 || !slices.Equal(routes[0].Policies, want) || routes[0].Conditions != nil {
 				t.Errorf("the map of %s: %+v", host, routes)

@@ -1,0 +1,52 @@
+package gateway
+
+import (
+	"regexp/syntax"
+	"slices"
+	"strings"
+
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/spelling"
+)
+
+// maxAnalyzedReferences is the number of escapes in a substitution up to which [checkRewrite] is precise.
+// Each reference to a group may repeat the pattern twice.
+const maxAnalyzedReferences = 16
+
+// checkRewrite returns the matcher for the paths in which a valid rewrite may create a dot segment, or nil
+// if there are none. If the rewrite is too complex, those are all paths with two dots in a row.
+func checkRewrite(r policyapi.RegexReplacement) *matcherv3.RegexMatcher {
+	twoDots := &matcherv3.RegexMatcher{Regex: `.*\.\..*`}
+	if cheapToParse(r.Pattern) != r.Pattern || strings.Count(r.Substitution, `\`) > maxAnalyzedReferences {
+		return twoDots
+	}
+	re, err := syntax.Parse(r.Pattern, syntax.Perl)
+	if err != nil {
+		return twoDots
+	}
+	pattern := spelling.CreatesDotSegment(re, r.Substitution)
+	if pattern == "" {
+		return nil
+	}
+	checked, err := checkPattern(pattern)
+	if err != nil {
+		return twoDots
+	}
+	return checked.matcher
+}
+
+// refuseDotSegments returns the routes that precede those of a match, so that no rewrite of its branches
+// creates a dot segment. A backend would resolve it, and serve a path outside the rewrite's target.
+func refuseDotSegments(m *routev3.RouteMatch, branches []branch) (routes []*routev3.Route) {
+	for _, br := range branches {
+		paths := br.filters.extension.dotSegments
+		isSame := func(e *routev3.Route) bool { return e.Match.GetSafeRegex() == paths }
+		if paths != nil && !slices.ContainsFunc(routes, isSame) {
+			routes = append(routes, refuseAmbiguous(withPath(m, paths)))
+		}
+	}
+	return routes
+}

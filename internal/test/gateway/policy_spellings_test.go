@@ -1,0 +1,187 @@
+//go:build full
+
+package gateway
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+// area is a rule of a host, and the part of the application behind it.
+type area struct {
+	prefix    string
+	protected bool
+}
+
+// randomAreas returns the areas of a host, with the longest prefix first and "" last.
+func randomAreas(r *rand.Rand) (areas []area) {
+	for _, prefix := range []string{"/tasks/keys/x", "/admin/keys", "/tasks/keys", "/admin/x", "/admin", "/tasks", "/@me"} {
+		if r.IntN(3) == 0 {
+			areas = append(areas, area{prefix, r.IntN(3) > 0})
+		}
+	}
+	return append(areas, area{"", r.IntN(4) == 0})
+}
+
+func areaOf(areas []area, path string) area {
+	return areas[slices.IndexFunc(areas, func(a area) bool { return strings.HasPrefix(path+"/", a.prefix+"/") })]
+}
+
+var pathParameters = regexp.MustCompile(`;[^/]*`)
+
+// backendReadings returns the paths that nginx, Tomcat and two kinds of PHP application serve for a path.
+func backendReadings(sent string) []string {
+	decode := func(p string) string { return must(url.PathUnescape(p)) }
+	parsed := sent // parse_url takes a leading "//" for the start of a host
+	if rest, hasHost := strings.CutPrefix(sent, "//"); hasHost && !strings.HasPrefix(rest, "/") {
+		_, rest, _ = strings.Cut(rest, "/")
+		parsed = "/" + rest
+	}
+	return []string{
+		path.Clean(decode(sent)), path.Clean(decode(pathParameters.ReplaceAllString(sent, ""))), decode(sent), decode(parsed),
+	}
+}
+
+func randomSpelling(r *rand.Rand) string {
+	sent := ""
+	for i := range 1 + r.IntN(4) {
+		separator := pick(r, "/", "/", "/", "/", "//", "%2F", "%2f", ";a/", "/;a/", "/.%2F", "/x%2F..%2F", "/x/..;/", "/%2F")
+		if i == 0 && separator[0] != '/' {
+			separator = "/"
+		}
+		sent += separator + pick(r, "admin", "admin", "tasks", "tasks", "keys", "keys", "x", "job", "@me", "%40me", "%61dmin", "admins")
+	}
+	return sent + pick(r, "", "", "", "/", ";jsessionid=1", "%2F", "//")
+}
+
+// areaDocuments returns a route for the areas with a policy that refuses everybody, or the same as Ingresses.
+func areaDocuments(r *rand.Rand, name string, areas []area) (route string, ingresses []object) {
+	route = fmt.Sprintf("\n--- HTTPRoute %s\nhostnames: [%[1]s.test]\nrules:", name)
+	var targets []string
+	for i, a := range areas {
+		prefix, annotations := "/"+strings.TrimPrefix(a.prefix, "/"), ""
+		// A filter makes a rule match other spellings too.
+		filters := pick(r, "", `{type: ResponseHeaderModifier, responseHeaderModifier: {remove: [x-other]}}`)
+		route += fmt.Sprintf("\n- {name: r%d, matches: [{path: {value: %q}}], filters: [%s], to: a}", i, prefix, filters)
+		if a.protected {
+			targets = append(targets, fmt.Sprintf("{group: gateway.networking.k8s.io, kind: HTTPRoute, name: %s, sectionName: r%d}", name, i))
+			annotations = "allowlist-source-range: " + insider
+		}
+		ingresses = append(ingresses, ingress(fmt.Sprint(name, "-", i), annotations, name+".test Prefix "+prefix+" a"))
+	}
+	if targets != nil {
+		route += fmt.Sprintf("\n--- SecurityPolicy %s\ntargetRefs: [%s]\nauthorization: {defaultAction: Deny}", name, strings.Join(targets, ", "))
+	}
+	return route, ingresses
+}
+
+// TestAccessControlFailsClosedForPaths sends random spellings to hosts with random protected paths. No
+// backend may read a forwarded path as a protected one, and the other paths must be forwarded.
+func TestAccessControlFailsClosedForPaths(t *testing.T) {
+	r := rand.New(rand.NewPCG(testkit.Seed(t), 0))
+	hosts := make([][]area, 30)
+	routes, ingresses := passThroughGateway+"--- HTTPRoute ready\nhostnames: [ready.test]\nrules: [{to: a}]", []object{
+		ingress("ready", "", "ready.test Prefix / a"),
+	}
+	for i := range hosts {
+		hosts[i] = randomAreas(r)
+		route, own := areaDocuments(r, fmt.Sprint("h", i), hosts[i])
+		routes += route
+		ingresses = append(ingresses, own...)
+	}
+	for _, version := range [][2]string{{"pinned", ""}, {"oldest", oldestEnvoy(t)}} {
+		proxy := startEdgeProxy(t, "spellings-"+version[0], version[1])
+		t.Run(version[0]+"/routes", func(t *testing.T) {
+			f := newFleet(t, proxy.name, proxy.envoy)
+			f.change(t, f.replacement(scenario{documents: routes}))
+			f.checkSpellings(t, r, hosts)
+		})
+		t.Run(version[0]+"/ingresses", func(t *testing.T) {
+			f := newFleet(t, proxy.name, proxy.envoy)
+			f.migrate(t, version[0] == "oldest", "", ingresses...)
+			f.checkSpellings(t, r, hosts)
+		})
+	}
+}
+
+func (f *fleet) checkSpellings(t *testing.T, r *rand.Rand, hosts [][]area) {
+	t.Helper()
+	f.eventually(t, call{url: "http://ready.test/", want: "a"})
+	statuses := map[int]int{}
+	for i, areas := range hosts {
+		isProtected := func(path string) bool { return areaOf(areas, path).protected }
+		// The spellings of a protected prefix may be refused even if they continue into an open area.
+		entersProtected := func(read string) bool {
+			return slices.ContainsFunc(areas, func(a area) bool {
+				return a.protected && a.prefix != "" && strings.HasPrefix(path.Clean(read)+"/", a.prefix+"/")
+			})
+		}
+		for range 60 {
+			sent := randomSpelling(r)
+			got := sendVerbatim(t, f.address(80), fmt.Sprintf("h%d.test", i), sent, false)
+			statuses[got.status]++
+			if got.backend != "" && slices.ContainsFunc(backendReadings(got.uri), isProtected) {
+				t.Fatalf("%s is forwarded as %s, which is read as %q; the areas are %v", sent, got.uri, backendReadings(got.uri), areas)
+			}
+			normal := strings.ReplaceAll(sent, "%61", "a")
+			readings := append(backendReadings(normal), normal)
+			for _, read := range readings { // a server may pass its reading on to another
+				readings = append(readings, backendReadings(read)...)
+			}
+			harmless := !slices.ContainsFunc(readings, isProtected) && !slices.ContainsFunc(readings, entersProtected)
+			if harmless && !strings.Contains(sent, "..") && got.backend == "" {
+				t.Fatalf("%s gets %d, although it is read as %q; the areas are %v", sent, got.status, readings, areas)
+			}
+		}
+	}
+	if min(statuses[http.StatusOK], statuses[http.StatusBadRequest], statuses[http.StatusForbidden]) < len(hosts) {
+		t.Errorf("the requests are too uniform: %v", statuses)
+	}
+}
+
+// cgiVariable returns the name under which PHP and other CGI applications find a header.
+func cgiVariable(header string) string {
+	return regexp.MustCompile(`[^A-Z0-9]`).ReplaceAllString(strings.ToUpper(header), "_")
+}
+
+// TestAccessControlFailsClosedForHeaders sends random header names to a site with a login. A name must
+// reach the backend unless a CGI application takes it for a header of the login.
+func TestAccessControlFailsClosedForHeaders(t *testing.T) {
+	r := rand.New(rand.NewPCG(testkit.Seed(t), 0))
+	f := newFleet(t, "edge", edge)
+	f.change(t, f.replacement(scenario{documents: passThroughGateway + `
+--- HTTPRoute app
+rules: [{to: a}, {name: open, matches: [{path: {value: /open}}], to: a}]
+--- SecurityPolicy login
+extAuth: {http: {path: /check, backendRefs: [{name: b, port: 80}], headersToBackend: [Remote-User, X-Auth-User]}}
+--- SecurityPolicy open
+` + skipLogin + "target: app#open"}))
+	f.eventually(t, gets("x.test", "a", "/")...)
+	forged := 0
+	for range 300 {
+		name := pick(r, "Remote", "REMOTE", "remote", "Auth", "App")
+		if r.IntN(3) == 0 {
+			name = "X" + pick(r, "-", "_", ".", "~") + name
+		}
+		name += pick(r, "-", "_", ".", "+", "|", "--", "") + pick(r, "User", "uSER", "Users")
+		c := call{url: pick(r, "http://x.test/", "http://x.test/open"), header: headers{name + ": sent"}, want: "a"}
+		c.sawHeader = c.header
+		if variable := cgiVariable(name); variable == "REMOTE_USER" || variable == "X_AUTH_USER" {
+			c.sawHeader = headers{name}
+			forged++
+		}
+		f.check(t, c)
+	}
+	if forged < 20 {
+		t.Errorf("only %d names were those of the login", forged)
+	}
+}
