@@ -18,7 +18,28 @@ func TestLoadEnvoyGatewayKinds(t *testing.T) {
 	shop := route("shop", "name: edge", "name: web")
 	login := shop + extension("SecurityPolicy", "login", forShop+"basicAuth: {users: {name: users}}")
 	users := func(rest string) string { return kube("v1", "Secret", "users", rest) }
+	const ignore, script = "annotations: {ecp.internal/ignore: lua}", "lua: [{inline: x}]"
+	ignoring := func(name, metadata string) string {
+		return "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nspec: {}\nmetadata: {name: " + name + ", " + metadata + "}\n---\n"
+	}
+	selecting := extension("EnvoyExtensionPolicy", "lua", "targetSelectors: [{kind: HTTPRoute, matchLabels: {a: b}}], "+script)
 	checkLoad(t, map[string]loadCase{
+		"extension that may fail open": {
+			files: files{"a.yaml": shop + extension("EnvoyExtensionPolicy", "waf", forShop+"wasm: [{failOpen: true}]")},
+			sent:  "HTTPRoute/shop", messages: []string{"notice: ...may fail open", "notice: ...EnvoyExtensionPolicy (1)"},
+		},
+		"ignored extension": {
+			files: files{"a.yaml": shop + ignoring("wiki", "labels: {a: b}, "+ignore) + selecting},
+			sent:  "HTTPRoute/shop HTTPRoute/wiki", messages: []string{"notice: ...names it", "notice: ...EnvoyExtensionPolicy (1)"},
+		},
+		"extension that one target needs": {
+			files:    files{"a.yaml": ignoring("blog", "labels: {a: b}") + ignoring("wiki", "labels: {a: b}, "+ignore) + selecting},
+			messages: []string{"error: ...may control access"},
+		},
+		"extension for a stored Gateway": {
+			files:    files{"a.yaml": ignoring("wiki", ignore) + extension("EnvoyExtensionPolicy", "lua", "targetRef: {kind: Gateway, name: edge}, "+script)},
+			messages: []string{"error: ...may control access"},
+		},
 		"referenced Secret": {
 			files: files{"a.yaml": login + users("stringData: {.htpasswd: hunter2}") + kube("v1", "Secret", "db", "stringData: {a: hunter2}")},
 			sent:  "HTTPRoute/shop SecurityPolicy/login secret:users", messages: []string{"notice: ...Secret (1)"},
@@ -34,7 +55,7 @@ func TestLoadEnvoyGatewayKinds(t *testing.T) {
 			sent: "HTTPRoute/shop", messages: []string{"notice: a.yaml:6...may control access"},
 		},
 		"other kind": {
-			files:    files{"a.yaml": shop + extension("EnvoyExtensionPolicy", "lua", forShop)},
+			files:    files{"a.yaml": shop + extension("EnvoyExtensionPolicy", "lua", forShop+script)},
 			messages: []string{"error: ...may control access; to apply the rest anyway, add --skip-kind EnvoyExtensionPolicy"},
 		},
 		"--gateway": {

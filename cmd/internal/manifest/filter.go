@@ -66,13 +66,14 @@ func (l *loader) filter() (documents, secrets []*object) {
 	}
 	scope := newPolicyScope(includes, slices.Concat(documents, stored), l.objects)
 	for _, o := range unsupported {
-		if l.ok(scope.checkPolicy(o)) {
+		if l.ok(l.checkUnsupported(scope, o)) {
 			l.skipped[o.kind]++
 		}
 	}
 	for _, o := range documents {
 		if o.is(policyTargetKinds()...) {
 			l.ok(l.checkAnnotations(o))
+			o.dropIgnoredPolicies()
 		}
 	}
 	secrets = l.selectSecrets(secrets, documents)
@@ -97,7 +98,7 @@ func (l *loader) skips(o *object) bool {
 // mayControlAccess reports whether an object is of one of Envoy Gateway's kinds that can refuse requests.
 func (o *object) mayControlAccess() bool {
 	spec := o.child("spec")
-	return o.group == kinds.EnvoyGatewayGroup && (o.is(policyapi.KindSecurityPolicy, "EnvoyExtensionPolicy", "EnvoyPatchPolicy") ||
+	return o.group == kinds.EnvoyGatewayGroup && (o.is(policyapi.KindSecurityPolicy, policyapi.KindExtensionPolicy, "EnvoyPatchPolicy") ||
 		spec["clientIPDetection"] != nil || spec.child("tls")["clientValidation"] != nil)
 }
 

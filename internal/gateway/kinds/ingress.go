@@ -21,7 +21,8 @@ const (
 
 // The annotations of an Ingress.
 const (
-	// AnnotationIgnore lists the annotations that the user has chosen to drop.
+	// AnnotationIgnore lists the annotations that the user has chosen to drop. It can also name
+	// EnvoyExtensionPolicies, and then be on other kinds, from which clients remove it.
 	AnnotationIgnore = OwnPrefix + "ignore"
 	// AnnotationIngressClass is the predecessor of spec.ingressClassName.
 	AnnotationIngressClass = "kubernetes.io/ingress.class"
