@@ -91,6 +91,26 @@ tests:
       - expr: count by (alertname) (ALERTS{alertname="IngressBlocked", alertstate="firing"})
         eval_time: 6m
         exp_samples: []
+  - name: "GatewayExtensionSkipped fires"
+    interval: 1m
+    input_series:
+      - series: 'ecp_controller_skipped_extensions{job="ecp-gateway-controller", instance="a", fleet="infra.public"}'
+        values: '2x30'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="GatewayExtensionSkipped", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="GatewayExtensionSkipped"}'
+            value: 1
+  - name: "GatewayExtensionSkipped stays silent: the policy was replaced"
+    interval: 1m
+    input_series:
+      - series: 'ecp_controller_skipped_extensions{job="ecp-gateway-controller", instance="a", fleet="infra.public"}'
+        values: '2x2 0x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="GatewayExtensionSkipped", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
   - name: "GatewayControllerTokenExpires fires"
     interval: 1m
     input_series:

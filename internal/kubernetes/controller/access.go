@@ -161,6 +161,7 @@ func (f *fleet) policyView(gateway *object, previous documents) *view {
 	v.findPolicies(gateway, previous)
 	f.omitUnstorable(v, previous)
 	f.findIngresses(v, gateway, previous)
+	f.closeExtended(v, previous)
 	return v
 }
 
@@ -219,7 +220,7 @@ func closeRoute(o *object) *object {
 	return o.withSpec(nil, spec)
 }
 
-// isClosed reports whether an object, which may be nil, is a result of [closeRoute].
+// isClosed reports whether an object, which may be nil, is a result of [closeRoute] or [closeRules].
 func isClosed(o *object) bool {
 	return o != nil && bytes.Contains(o.document, []byte(`"group":"`+closedGroup+`"`))
 }

@@ -22,10 +22,10 @@ import (
 // relistEvery is how often a kind of Envoy Gateway is listed while it is undefined or forbidden.
 const relistEvery = 10 * time.Second
 
-// affectsRoutes reports whether a kind is one of Envoy Gateway's that fleets store.
+// affectsRoutes reports whether a kind is one of Envoy Gateway's that fleets store, or that closes routes.
 func affectsRoutes(kind string) bool {
 	stored, _ := kinds.Lookup(kind)
-	return stored.Group == kinds.EnvoyGatewayGroup
+	return stored.Group == kinds.EnvoyGatewayGroup || kind == kindExtensionPolicy
 }
 
 // extensionKinds returns the kinds of Envoy Gateway that the API server serves. Discovery needs no

@@ -15,6 +15,7 @@
 //
 // Envoy Gateway's policies (policy.go) are selected like other objects, but those that control access
 // fail closed (access.go, definitions.go), as do their held targets (placeholder.go).
+// An EnvoyExtensionPolicy, which is not supported, closes its routes (extension.go).
 //
 // The Gateways in [Config.IngressGateways] also get Ingresses (ingress_selection.go). One with access
 // annotations fails closed too (ingress_stub.go).

@@ -57,6 +57,9 @@ type fleet struct {
 	setbacks map[string]setback
 	// ingressGateway is that of the latest plan, or nil.
 	ingressGateway *ingressGateway
+	// exempted is the result of [readExemptions], and reportedExemptions is the subject of the last Event.
+	exempted           map[string]bool
+	reportedExemptions string
 }
 
 // needs holds the names of the tenant's resources that a fleet uses, or is about to use.
@@ -109,10 +112,12 @@ func (l *leader) syncFleet(ctx context.Context, name string) error {
 		f.base, f.plan, f.handled, f.rolledBack = f.stored, nil, 0, false
 	}
 	if f.dirty.Swap(false) || f.plan == nil {
+		f.exempted = readExemptions(remote.Labels)
 		if err := f.makePlan(ctx); err != nil {
 			f.plan = nil
 			return err
 		}
+		f.reportExemptions()
 	}
 	f.holdCulprits(p)
 	if f.harm != nil {
@@ -139,7 +144,8 @@ func (f *fleet) fetch(ctx context.Context) (*wire.Fleet, error) {
 			return nil, nil
 		}
 		f.bisection = bisection{}
-		if _, err = f.API.PutFleet(ctx, f.name, wire.FleetPut{Labels: map[string]string{labelManagedBy: f.Name}}); err != nil {
+		labels := map[string]string{labelManagedBy: f.Name, labelExempt + "0": noExemptions}
+		if _, err = f.API.PutFleet(ctx, f.name, wire.FleetPut{Labels: labels}); err != nil {
 			return nil, fmt.Errorf("create the fleet: %w", err)
 		}
 		f.Log.Info("created a fleet", "fleet", f.name, "gateway", gateway.id)
@@ -175,6 +181,7 @@ func (f *fleet) forget() {
 	f.mu.Unlock()
 	f.metrics.held.DeleteLabelValues(f.name)
 	f.metrics.blockedIngresses.DeleteLabelValues(f.name)
+	f.metrics.skippedExtensions.DeleteLabelValues(f.name)
 	f.collectGarbage()
 	for id := range f.reporter.latest().statuses {
 		f.statusQueue.Add(id)

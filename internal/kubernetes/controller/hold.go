@@ -150,6 +150,7 @@ func (f *fleet) hold(o *object, fingerprint string, h hold, r release) {
 // labels in step.
 func (f *fleet) updateHolds(ctx context.Context, remote *wire.Fleet, p progress) error {
 	all, labels := map[string]heldChange{}, maps.Clone(remote.Labels)
+	f.recordExemptions(labels)
 	for fingerprint, h := range f.holds.byFingerprint {
 		if !h.saved && (h.reason != reasonRefused || time.Since(h.since) < retryRefusedAfter) {
 			all[fingerprint] = h

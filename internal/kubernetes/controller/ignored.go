@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	kindExtensionPolicy = "EnvoyExtensionPolicy"
+	kindExtensionPolicy = policyapi.KindExtensionPolicy
 	kindPatchPolicy     = "EnvoyPatchPolicy"
 	// policiesApplied is a condition of the targets of ignoredKinds. It is false or absent.
 	policiesApplied         = kinds.OwnPrefix + "PoliciesApplied"
@@ -22,6 +22,7 @@ const (
 )
 
 // ignoredKinds are Envoy Gateway's unsupported policies. They may control access, so their targets report them.
+// An EnvoyExtensionPolicy also closes routes (extension.go).
 var ignoredKinds = []string{kindExtensionPolicy, kindPatchPolicy}
 
 // mayTarget reports whether a policy names or selects an object of its namespace. An invalid selector
@@ -59,7 +60,7 @@ func (l *leader) withIgnoredPolicies(o *object, conditions []metav1.Condition) [
 	if ids == nil {
 		return conditions
 	}
-	message := "requests are served without " + summarize(ids) + ", because " + strings.Join(ignoredKinds, " and ") +
+	message := summarize(ids) + " cannot be applied, because " + strings.Join(ignoredKinds, " and ") +
 		" are not supported; for access control, use a SecurityPolicy"
 	if !bytes.Contains(o.status, []byte(message)) {
 		l.recorder.Event(o.reference(), corev1.EventTypeWarning, reasonUnsupportedPolicy, message)
@@ -67,11 +68,9 @@ func (l *leader) withIgnoredPolicies(o *object, conditions []metav1.Condition) [
 	return append(conditions, falseCondition(policiesApplied, reasonUnsupportedPolicy, message))
 }
 
-// warnIfUnwatched only logs a missing permission, because the ClusterRoles of earlier releases lack it.
+// warnIfUnwatched only logs a missing permission, because no route depends on that kind.
 func (l *leader) warnIfUnwatched() {
-	for _, kind := range ignoredKinds {
-		if l.objects[kind].forbidden.Load() {
-			l.Log.Warn("cannot report unsupported policies on their targets; let the controller list and watch them", "kind", kind)
-		}
+	if l.objects[kindPatchPolicy].forbidden.Load() {
+		l.Log.Warn("cannot report unsupported policies on their targets; let the controller list and watch them", "kind", kindPatchPolicy)
 	}
 }

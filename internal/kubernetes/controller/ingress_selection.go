@@ -75,9 +75,10 @@ func (f *fleet) markIngresses(v *view, previous documents) {
 		}
 	}
 	for id, o := range v.ingresses {
-		v.ingresses[id] = f.markIngress(v, v.withServicePorts(o), unprotected)
+		problem := cmp.Or(unprotected, v.extensions.closedIngresses[id])
+		v.ingresses[id] = f.markIngress(v, v.withServicePorts(o), problem)
 		if old := previous[id]; old != nil {
-			previous[id] = f.markIngress(v, old, unprotected)
+			previous[id] = f.markIngress(v, old, problem)
 		}
 	}
 }

@@ -70,6 +70,7 @@ func (l *leader) run(ctx context.Context) error {
 		l.metrics.leader.Set(0)
 		l.metrics.held.Reset()
 		l.metrics.blockedIngresses.Reset()
+		l.metrics.skippedExtensions.Reset()
 		l.metrics.proxiesFailing.Reset()
 		l.metrics.certificateExpiry.Reset()
 		l.Log.Info("no longer leading")
@@ -139,7 +140,8 @@ func (l *leader) subscribe(ctx context.Context, running *sync.WaitGroup, changed
 // changed queues the work that a change in the cluster causes. One of old and now may be nil.
 func (l *leader) changed(old, now *object) {
 	versions := slices.DeleteFunc([]*object{old, now}, func(o *object) bool { return o == nil })
-	o, edited := versions[0], !same(old, now) || !maps.Equal(versions[0].Labels, versions[len(versions)-1].Labels)
+	o, latest := versions[0], versions[len(versions)-1]
+	edited := !same(old, now) || !maps.Equal(o.Labels, latest.Labels) || !maps.Equal(o.Annotations, latest.Annotations)
 	switch o.kind {
 	case kindIdentity, kindAccount, kindDeployment, kindBudget: // see [leader.queueProxies]
 		return
@@ -173,7 +175,9 @@ func (l *leader) changed(old, now *object) {
 		for _, version := range versions {
 			l.queueTargets(version)
 		}
-		return
+		if o.kind == kindPatchPolicy {
+			return
+		}
 	case kindEnvoyProxy:
 		l.settingsChanged()
 		return
@@ -184,7 +188,6 @@ func (l *leader) changed(old, now *object) {
 		}
 	case kindGateway:
 		l.queueIngresses(old, now)
-		edited = edited || !maps.Equal(o.Annotations, versions[len(versions)-1].Annotations)
 		if edited && (l.fleet(fleetName(o)) != nil || l.serves(now)) {
 			l.track(fleetName(o)).wake()
 		}

@@ -11,6 +11,7 @@ type metrics struct {
 	leader, tokenExpiry prometheus.Gauge
 	held                *prometheus.GaugeVec
 	blockedIngresses    *prometheus.GaugeVec
+	skippedExtensions   *prometheus.GaugeVec
 	reconciles, errors  *prometheus.CounterVec
 
 	proxiesFailing, certificateExpiry *prometheus.GaugeVec
@@ -30,6 +31,9 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 		}, []string{"fleet"}),
 		blockedIngresses: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "ecp_controller_blocked_ingresses", Help: "Ingresses whose paths respond with 500, because their access control or routing cannot be reproduced.",
+		}, []string{"fleet"}),
+		skippedExtensions: with.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "ecp_controller_skipped_extensions", Help: "Pairs of a route and an EnvoyExtensionPolicy that it is still served without, as before an upgrade.",
 		}, []string{"fleet"}),
 		proxiesFailing: with.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "ecp_controller_proxies_failing", Help: "1 if a Gateway's ProxiesReady condition is false, unless it is scaled to zero; otherwise 0.",

@@ -173,7 +173,7 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 		return !strings.HasPrefix(key, kinds.OwnPrefix) && (!hasDefaults || !ingress.IsSetting(key))
 	})
 	// These are only for the controller, and older nodes refuse them.
-	for _, key := range []string{kinds.AnnotationProxies, kinds.AnnotationSiteCheck, kinds.AnnotationIngressStatus} {
+	for _, key := range []string{kinds.AnnotationProxies, kinds.AnnotationSiteCheck, kinds.AnnotationIngressStatus, kinds.AnnotationIgnore} {
 		if value, set := settings[key]; set {
 			metav1.SetMetaDataAnnotation(&o.ObjectMeta, key, strings.TrimSpace(value))
 			delete(settings, key)

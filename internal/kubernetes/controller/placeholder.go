@@ -51,6 +51,9 @@ func (v *view) isProtected(o *object) bool {
 		return slices.ContainsFunc(v.byTarget[o.id], func(id string) bool { return policyOf(v.policies[id]).access }) ||
 			slices.ContainsFunc(attachedKinds, func(kind string) bool { return slices.ContainsFunc(v.attached(kind, o.id), v.isProtected) })
 	}
+	if isClosed(o) {
+		return true
+	}
 	text := string(o.document)
 	return strings.Contains(text, `"externalAuth":`) || strings.Contains(text, `"extensionRef":{"group":"`+kinds.OwnGroup+`"`)
 }

@@ -38,6 +38,8 @@ type policy struct {
 	// selectorErr is set if one of the selectors has a field that the controller would ignore.
 	selectors   []targetSelector
 	selectorErr error
+	// failsOpen and merges are set only for an EnvoyExtensionPolicy.
+	failsOpen, merges bool
 }
 
 func readPolicy(o *object, spec fields) *policy {
@@ -53,6 +55,10 @@ func readPolicy(o *object, spec fields) *policy {
 	tls, _ := spec["tls"].(fields)
 	p.access = o.kind == policyapi.KindSecurityPolicy || p.invalid != "" || p.settings != nil ||
 		spec["clientIPDetection"] != nil || tls["clientValidation"] != nil
+	if o.kind == kindExtensionPolicy {
+		p.failsOpen = policyapi.MayFailOpen(spec)
+		p.merges = spec["mergeType"] != nil
+	}
 	p.selectors = decode[struct{ Spec selectors }](o.document).Spec.TargetSelectors
 	p.selectorErr = runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(
 		fields{"targetSelectors": spec["targetSelectors"]}, &selectors{}, true)
@@ -123,6 +129,7 @@ func (v *view) findPolicies(gateway *object, previous documents) {
 			}
 		}
 	}
+	v.findExtensions(index, namespaces)
 }
 
 // addPolicy records a policy if it has targets in the fleet.

@@ -35,6 +35,7 @@ type view struct {
 	// targets and policies are the result of [view.findPolicies]. byTarget has the IDs of the latter.
 	targets, policies documents
 	byTarget          map[string][]string
+	extensions        extensions
 	// ingresses are those of ingressGateway, which is nil unless the Gateway serves any.
 	ingresses      documents
 	ingressGateway *object

@@ -218,6 +218,7 @@ func TestPolicies(t *testing.T) {
 	testkit.Until(t, "the secrets are deleted", func() bool { return s.secrets() == "" })
 
 	t.Run("upgrade", testUpgradeToPolicies)
+	t.Run("extensions", testExtensionPolicies)
 
 	// The fleet still has a policy when its Gateway and the CRD are deleted.
 	s.stop()

@@ -29,7 +29,7 @@ rules:
   - apiGroups: [gateway.envoyproxy.io]
     resources: [securitypolicies, backendtrafficpolicies, clienttrafficpolicies, httproutefilters, backends, envoyproxies]
     verbs: [list, watch]
-  # These are not supported, which the controller reports on their targets.
+  # These are not supported, which the controller reports on their targets. It closes the routes that need an extension.
   - {apiGroups: [gateway.envoyproxy.io], resources: [envoyextensionpolicies, envoypatchpolicies], verbs: [list, watch]}
   - apiGroups: [gateway.envoyproxy.io]
     resources: [securitypolicies/status, backendtrafficpolicies/status, clienttrafficpolicies/status]

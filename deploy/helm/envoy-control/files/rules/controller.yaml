@@ -40,6 +40,14 @@ groups:
           summary: "Fleet {{ $labels.fleet }} responds with 500 for {{ $value }} Ingresses"
           description: Their access control or routing cannot be reproduced, so their paths are closed. Their Events have the cause.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/IngressBlocked.md
+      - alert: GatewayExtensionSkipped
+        expr: max by (job, fleet) (ecp_controller_skipped_extensions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Fleet {{ $labels.fleet }} serves routes without their EnvoyExtensionPolicies"
+          description: These policies are not supported, and may control access. The routes stay open because they were served before an upgrade.
+          runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/GatewayExtensionSkipped.md
       - alert: GatewayProxiesFailing
         expr: max by (job, fleet) (ecp_controller_proxies_failing) > 0
         for: 15m

@@ -1,0 +1,239 @@
+package controller
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+)
+
+// An EnvoyExtensionPolicy may control access, and the nodes cannot store one. So the controller closes
+// the rules and Ingresses to which Envoy Gateway would apply it. A stub would not do: a SecurityPolicy
+// for the same or a more specific target would replace it.
+
+// scope is a target of a policy: an object, or one of its rules or listeners.
+type scope struct{ id, section string }
+
+// extensions is the part of a [view] for EnvoyExtensionPolicies.
+type extensions struct {
+	byScope map[scope][]*object
+	// listeners caches those of the current and the previous version of a Gateway or ListenerSet.
+	listeners map[string][]gatewayv1.Listener
+	// closedIngresses has the reasons by ID.
+	closedIngresses map[string]string
+	exemptions
+}
+
+// extendedRoute has the fields of an HTTPRoute or GRPCRoute that decide which policies apply to it.
+type extendedRoute struct {
+	ParentRefs []gatewayv1.ParentReference
+	Hostnames  []string
+	Rules      []struct{ Name string }
+}
+
+// findExtensions records the policies in some namespaces that have targets in the fleet.
+func (v *view) findExtensions(index labelIndex, namespaces map[string]bool) {
+	policies := documents{}
+	for namespace := range namespaces {
+		for _, p := range v.attached(kindExtensionPolicy, namespace) {
+			policies[p.id] = p
+		}
+	}
+	x := &v.extensions
+	x.byScope = map[scope][]*object{}
+	x.listeners = map[string][]gatewayv1.Listener{}
+	x.closedIngresses = map[string]string{}
+	for _, p := range policies {
+		for _, ref := range v.targetsOf(p) {
+			s := scope{targetID(p, ref), ref.SectionName}
+			x.byScope[s] = append(x.byScope[s], p)
+		}
+		for id := range v.selectTargets(p, index) {
+			x.byScope[scope{id: id}] = append(x.byScope[scope{id: id}], p)
+		}
+	}
+}
+
+// closeExtended closes the routes and Ingresses that need a policy, also in their previous versions.
+func (f *fleet) closeExtended(v *view, previous documents) {
+	if v.extensions.recorded = f.exempted; len(v.extensions.byScope) == 0 {
+		return
+	}
+	for id, route := range v.targets {
+		if route.kind != "HTTPRoute" && route.kind != "GRPCRoute" {
+			continue
+		}
+		if rules, needed := v.extendedRules(route, route, previous); rules != nil {
+			v.marked[id] = closeRules(cmp.Or(v.marked[id], route), rules)
+			v.omitted[id] = heldObject{route, hold{reasonUnsupportedPolicy, describeExtensions(needed)}}
+		}
+		if old := previous[id]; old != nil {
+			if rules, _ := v.extendedRules(route, old, previous); rules != nil {
+				previous[id] = closeRules(old, rules)
+			}
+		}
+	}
+	for id, o := range v.ingresses {
+		needed := documents{}
+		for _, l := range f.ingressGateway.listeners {
+			maps.Copy(needed, v.neededExtensions(o, previous[id], v.listenerScopes(scope{v.ingressGateway.id, string(l.Name)})))
+		}
+		if len(needed) > 0 {
+			v.extensions.closedIngresses[id] = describeExtensions(needed)
+		}
+	}
+}
+
+func describeExtensions(needed documents) string {
+	return fmt.Sprintf("requests that need %s are refused, because that kind is not supported; to serve them without it, "+
+		"list its name in the annotation %s", summarize(slices.Collect(maps.Keys(needed))), kinds.AnnotationIgnore)
+}
+
+// extendedRules returns the indexes of the rules that need policies in a version of a route, and those
+// policies. A rule is closed on all of its listeners if one of them needs a policy.
+func (v *view) extendedRules(route, version *object, previous documents) (rules []int, needed documents) {
+	spec := extendedRouteOf(version)
+	// The edit that names a rule may be held, so a new name can stand for any rule of the previous version.
+	var added []string
+	if version != route {
+		for _, rule := range extendedRouteOf(route).Rules {
+			if !slices.Contains(spec.Rules, rule) {
+				added = append(added, rule.Name)
+			}
+		}
+	}
+	listeners := v.listenersFor(route, spec, previous)
+	needed = documents{}
+	for i, rule := range spec.Rules {
+		closed := false
+		for _, name := range append([]string{rule.Name}, added...) {
+			for _, listener := range listeners {
+				scopes := append([]scope{{route.id, name}, {id: route.id}}, v.listenerScopes(listener)...)
+				found := v.neededExtensions(route, previous[route.id], scopes)
+				maps.Copy(needed, found)
+				closed = closed || len(found) > 0
+			}
+		}
+		if closed {
+			rules = append(rules, i)
+		}
+	}
+	return rules, needed
+}
+
+func extendedRouteOf(o *object) extendedRoute {
+	return decode[struct{ Spec extendedRoute }](o.document).Spec
+}
+
+// listenersFor returns the listeners to which a route may attach, or else one empty scope.
+func (v *view) listenersFor(route *object, spec extendedRoute, previous documents) (found []scope) {
+	for _, ref := range spec.ParentRefs {
+		id := parentID(route.Namespace, ref)
+		for _, l := range v.listenersOf(id, previous) {
+			selected := ptr.Deref(ref.SectionName, l.Name) == l.Name && ptr.Deref(ref.Port, l.Port) == l.Port
+			isHTTP := l.Protocol == gatewayv1.HTTPProtocolType || l.Protocol == gatewayv1.HTTPSProtocolType
+			if selected && isHTTP && sharesHostname(l, spec.Hostnames) {
+				found = append(found, scope{id, string(l.Name)})
+			}
+		}
+	}
+	if found == nil {
+		return []scope{{}}
+	}
+	return found
+}
+
+func (v *view) listenersOf(id string, previous documents) []gatewayv1.Listener {
+	type parent struct {
+		Spec struct{ Listeners []gatewayv1.Listener }
+	}
+	listeners, known := v.extensions.listeners[id]
+	if known || v.targets[id] == nil {
+		return listeners
+	}
+	listeners = decode[parent](v.targets[id].document).Spec.Listeners
+	if old := previous[id]; old != nil && !same(old, v.targets[id]) {
+		listeners = append(listeners, decode[parent](old.document).Spec.Listeners...)
+	}
+	v.extensions.listeners[id] = listeners
+	return listeners
+}
+
+// sharesHostname reports whether some name matches both a listener and the hostnames of a route.
+func sharesHostname(l gatewayv1.Listener, hostnames []string) bool {
+	covers := func(pattern, name string) bool {
+		suffix, wildcard := strings.CutPrefix(pattern, "*")
+		return pattern == name || wildcard && strings.HasSuffix(name, suffix)
+	}
+	own := string(ptr.Deref(l.Hostname, "*"))
+	return len(hostnames) == 0 || slices.ContainsFunc(hostnames, func(name string) bool { return covers(own, name) || covers(name, own) })
+}
+
+// listenerScopes returns where the policies of a listener can be, with the most specific first.
+func (v *view) listenerScopes(listener scope) []scope {
+	scopes := []scope{listener, {id: listener.id}}
+	if owner := v.targets[listener.id]; owner != nil {
+		for _, gateway := range owner.parents {
+			scopes = append(scopes, scope{id: gateway})
+		}
+	}
+	return scopes
+}
+
+// neededExtensions returns the policies without which a route or Ingress must not be served. served is its
+// previous version, or nil. As in Envoy Gateway, the most specific policy replaces the others unless it merges.
+func (v *view) neededExtensions(o, served *object, scopes []scope) documents {
+	needed := documents{}
+	// An invalid selector matches everything, which must not let its policy replace others.
+	inherits := func(p *object) bool { return policyOf(p).merges || v.problems[p.id] != "" }
+	for _, s := range scopes {
+		policies := v.extensions.byScope[s]
+		for _, p := range policies {
+			isOptional := policyOf(p).failsOpen || v.isIgnored(p, o, scopes)
+			if !isOptional && !v.extensions.exempts(p, o, served) {
+				needed[p.id] = p
+			}
+		}
+		if len(policies) > 0 && !slices.ContainsFunc(policies, inherits) {
+			break
+		}
+	}
+	return needed
+}
+
+// isIgnored reports whether a policy is named in its own annotation, in that of a route or Ingress, or in that
+// of a parent among the scopes. A parent has routes from many namespaces, whose policies may have equal names.
+func (v *view) isIgnored(p, o *object, scopes []scope) bool {
+	lists := func(annotations map[string]string, byName bool) bool {
+		return policyapi.ListsExtensionPolicy(annotations[kinds.AnnotationIgnore], p.Namespace, p.Name, byName)
+	}
+	if lists(p.Annotations, true) || lists(o.Annotations, true) || lists(ingressOf(o).Annotations, true) {
+		return true
+	}
+	return slices.ContainsFunc(scopes, func(s scope) bool {
+		parent := v.targets[s.id]
+		return parent != nil && lists(parent.Annotations, parent.Namespace == p.Namespace)
+	})
+}
+
+// closeRules returns a route in which some rules have only an unresolved filter. That makes their requests
+// fail, including redirects, and the nodes treat such rules as protected.
+func closeRules(o *object, indexes []int) *object {
+	spec := specOf(o)
+	rules, _ := spec["rules"].([]any)
+	for _, i := range indexes {
+		if rule, ok := rules[i].(fields); ok {
+			rule["filters"] = []any{fields{
+				"type": "ExtensionRef", "extensionRef": fields{"group": closedGroup, "kind": kindExtensionPolicy, "name": "unsupported"},
+			}}
+		}
+	}
+	return o.withSpec(nil, spec)
+}
