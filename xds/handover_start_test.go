@@ -74,7 +74,8 @@ func TestRestartedEnvoyNeverStartsFromACutOffNode(t *testing.T) {
 				if first != "a:2s" || stale.proxy("p1") != nil {
 					t.Fatalf("after %d earlier visits, the cut-off node served Envoy, which has %s", visits, first)
 				}
-				if e.Kill(); !tried.Load() {
+				e.Kill()
+				if !tried.Load() {
 					continue
 				}
 				if visits++; visits == 1 {

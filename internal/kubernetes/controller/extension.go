@@ -63,7 +63,8 @@ func (v *view) findExtensions(index labelIndex, namespaces map[string]bool) {
 
 // closeExtended closes the routes and Ingresses that need a policy, also in their previous versions.
 func (f *fleet) closeExtended(v *view, previous documents) {
-	if v.extensions.recorded = f.exempted; len(v.extensions.byScope) == 0 {
+	v.extensions.recorded = f.exempted
+	if len(v.extensions.byScope) == 0 {
 		return
 	}
 	for id, route := range v.targets {

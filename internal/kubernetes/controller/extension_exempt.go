@@ -64,7 +64,8 @@ func (e *exemptions) exempts(policy, o, served *object) bool {
 	pair := exemptPair{policy.id, o.id}
 	isServed := served != nil && !isClosed(served) && ingressOf(served).Annotations[policyapi.AnnotationInvalid] == ""
 	coversAll := e.recorded == nil || e.recorded[exemptPair{policy: policy.id}.key()]
-	if exempt := e.recorded[pair.key()] || coversAll && isServed; !exempt {
+	exempt := e.recorded[pair.key()] || coversAll && isServed
+	if !exempt {
 		return false
 	}
 	if e.used == nil {
