@@ -91,6 +91,7 @@ type TranslationInputs struct {
 	OidcProviders []*TranslationInputs_OIDCProvider `protobuf:"bytes,10,rep,name=oidc_providers,json=oidcProviders,proto3" json:"oidc_providers,omitempty"`
 	KeyedSecrets  []*TranslationInputs_KeyedSecret  `protobuf:"bytes,11,rep,name=keyed_secrets,json=keyedSecrets,proto3" json:"keyed_secrets,omitempty"`
 	Certificates  []*TranslationInputs_Certificate  `protobuf:"bytes,12,rep,name=certificates,proto3" json:"certificates,omitempty"`
+	Arrivals      []*TranslationInputs_Arrival      `protobuf:"bytes,13,rep,name=arrivals,proto3" json:"arrivals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +192,13 @@ func (x *TranslationInputs) GetKeyedSecrets() []*TranslationInputs_KeyedSecret {
 func (x *TranslationInputs) GetCertificates() []*TranslationInputs_Certificate {
 	if x != nil {
 		return x.Certificates
+	}
+	return nil
+}
+
+func (x *TranslationInputs) GetArrivals() []*TranslationInputs_Arrival {
+	if x != nil {
+		return x.Arrivals
 	}
 	return nil
 }
@@ -494,6 +502,84 @@ func (x *TranslationInputs_KeyedSecret) GetClientId() string {
 	return ""
 }
 
+// Arrival says that an Ingress has begun to use a host after others. Those without an entry have the round 0.
+type TranslationInputs_Arrival struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the Gateway that serves the Ingress.
+	Gateway       string `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Host          string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Namespace     string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Round         uint32 `protobuf:"varint,5,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TranslationInputs_Arrival) Reset() {
+	*x = TranslationInputs_Arrival{}
+	mi := &file_fsm_fsmpb_document_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TranslationInputs_Arrival) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TranslationInputs_Arrival) ProtoMessage() {}
+
+func (x *TranslationInputs_Arrival) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_document_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TranslationInputs_Arrival.ProtoReflect.Descriptor instead.
+func (*TranslationInputs_Arrival) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_document_proto_rawDescGZIP(), []int{1, 5}
+}
+
+func (x *TranslationInputs_Arrival) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *TranslationInputs_Arrival) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *TranslationInputs_Arrival) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *TranslationInputs_Arrival) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TranslationInputs_Arrival) GetRound() uint32 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
 var File_fsm_fsmpb_document_proto protoreflect.FileDescriptor
 
 const file_fsm_fsmpb_document_proto_rawDesc = "" +
@@ -501,7 +587,7 @@ const file_fsm_fsmpb_document_proto_rawDesc = "" +
 	"\x18fsm/fsmpb/document.proto\x12\n" +
 	"ecp.fsm.v1\"\x1e\n" +
 	"\bDocument\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xaa\b\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xee\t\n" +
 	"\x11TranslationInputs\x121\n" +
 	"\x14kubernetes_semantics\x18\x01 \x01(\bR\x13kubernetesSemantics\x12\x1e\n" +
 	"\n" +
@@ -517,7 +603,8 @@ const file_fsm_fsmpb_document_proto_rawDesc = "" +
 	"\x0eoidc_providers\x18\n" +
 	" \x03(\v2*.ecp.fsm.v1.TranslationInputs.OIDCProviderR\roidcProviders\x12N\n" +
 	"\rkeyed_secrets\x18\v \x03(\v2).ecp.fsm.v1.TranslationInputs.KeyedSecretR\fkeyedSecrets\x12M\n" +
-	"\fcertificates\x18\f \x03(\v2).ecp.fsm.v1.TranslationInputs.CertificateR\fcertificates\x1a9\n" +
+	"\fcertificates\x18\f \x03(\v2).ecp.fsm.v1.TranslationInputs.CertificateR\fcertificates\x12A\n" +
+	"\barrivals\x18\r \x03(\v2%.ecp.fsm.v1.TranslationInputs.ArrivalR\barrivals\x1a9\n" +
 	"\tChallenge\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x1a;\n" +
@@ -536,7 +623,13 @@ const file_fsm_fsmpb_document_proto_rawDesc = "" +
 	"\vKeyedSecret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x1b\n" +
-	"\tclient_id\x18\x03 \x01(\tR\bclientIdB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x1a\x7f\n" +
+	"\aArrival\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x1c\n" +
+	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
+	"\x05round\x18\x05 \x01(\rR\x05roundB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
 
 var (
 	file_fsm_fsmpb_document_proto_rawDescOnce sync.Once
@@ -550,7 +643,7 @@ func file_fsm_fsmpb_document_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_document_proto_rawDescData
 }
 
-var file_fsm_fsmpb_document_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_fsm_fsmpb_document_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_fsm_fsmpb_document_proto_goTypes = []any{
 	(*Document)(nil),                       // 0: ecp.fsm.v1.Document
 	(*TranslationInputs)(nil),              // 1: ecp.fsm.v1.TranslationInputs
@@ -559,6 +652,7 @@ var file_fsm_fsmpb_document_proto_goTypes = []any{
 	(*TranslationInputs_Filter)(nil),       // 4: ecp.fsm.v1.TranslationInputs.Filter
 	(*TranslationInputs_OIDCProvider)(nil), // 5: ecp.fsm.v1.TranslationInputs.OIDCProvider
 	(*TranslationInputs_KeyedSecret)(nil),  // 6: ecp.fsm.v1.TranslationInputs.KeyedSecret
+	(*TranslationInputs_Arrival)(nil),      // 7: ecp.fsm.v1.TranslationInputs.Arrival
 }
 var file_fsm_fsmpb_document_proto_depIdxs = []int32{
 	2, // 0: ecp.fsm.v1.TranslationInputs.challenges:type_name -> ecp.fsm.v1.TranslationInputs.Challenge
@@ -566,11 +660,12 @@ var file_fsm_fsmpb_document_proto_depIdxs = []int32{
 	5, // 2: ecp.fsm.v1.TranslationInputs.oidc_providers:type_name -> ecp.fsm.v1.TranslationInputs.OIDCProvider
 	6, // 3: ecp.fsm.v1.TranslationInputs.keyed_secrets:type_name -> ecp.fsm.v1.TranslationInputs.KeyedSecret
 	3, // 4: ecp.fsm.v1.TranslationInputs.certificates:type_name -> ecp.fsm.v1.TranslationInputs.Certificate
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	7, // 5: ecp.fsm.v1.TranslationInputs.arrivals:type_name -> ecp.fsm.v1.TranslationInputs.Arrival
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_document_proto_init() }
@@ -584,7 +679,7 @@ func file_fsm_fsmpb_document_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_document_proto_rawDesc), len(file_fsm_fsmpb_document_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

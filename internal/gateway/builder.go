@@ -79,6 +79,7 @@ func newBuilder(ctx context.Context, in Input) *builder {
 		endpoints:           map[string]Location{}, status: make(map[string]func() any, len(in.Documents)),
 	}
 	b.validator = in.Validator
+	b.earlier = in.IngressHistory
 	for _, doc := range in.Documents {
 		kind := kindOf(doc.ID)
 		if b.byKind[kind] = append(b.byKind[kind], doc); kind == "Namespace" || kind == "ConfigMap" {

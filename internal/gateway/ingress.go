@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,6 +28,8 @@ type ingressState struct {
 	expandedBytes, expandedRules int
 	// ingresses has the status of each Ingress by its ID. Its findings may belong to the cache.
 	ingresses map[string]*ingress.Status
+	// earlier is [Input.IngressHistory], and history has the claims of this translation.
+	earlier, history IngressHistory
 }
 
 // ingressGateway is the part of a Gateway that serves Ingresses.
@@ -115,6 +118,7 @@ func (b *builder) expandIngresses() error {
 	b.expanded = make(map[string]*expandedDocument, len(b.ingresses))
 	added := map[string][]*document.Document{}
 	for _, x := range all {
+		maps.Copy(b.history.claimsOf(x.gatewayID), x.claims) // no two groups have the same name
 		for id, findings := range x.findings {
 			b.ingresses[id].Findings = findings
 		}

@@ -29,12 +29,14 @@ type ingressCache struct {
 
 // expansion is the immutable result for one group of [ingress.Partition].
 type expansion struct {
-	// The first four fields are everything that the others depend on.
+	// The first five fields are everything that the others depend on.
 	gateway  *gatewayv1.Gateway
 	members  []*ingress.Ingress
 	services map[target]*corev1.ServiceSpec
 	secrets  map[secretUse]*ingress.Secret
+	claims   ingress.Claims
 
+	gatewayID string
 	documents []*expandedDocument
 	rules     int
 	// findings has those of each member that has any, by its ID.
@@ -96,7 +98,7 @@ func (c *ingressCache) expand(b *builder) (all []*expansion, err error) {
 
 // isCurrent repeats the lookups of an expansion, and records them if it is still valid.
 func (x *expansion) isCurrent(b *builder, g *gateway, members []*ingress.Ingress) bool {
-	if x.gateway != g.ingresses.object || !slices.Equal(x.members, members) {
+	if x.gateway != g.ingresses.object || !slices.Equal(x.members, members) || !x.hasSameRounds(b, g) {
 		return false
 	}
 	for to, was := range x.services {
@@ -180,10 +182,10 @@ func (b *builder) describeCA(q secretUse) *ingress.Secret {
 func (b *builder) expandGroup(g *gateway, members []*ingress.Ingress, known map[sourceHash]*expandedDocument) (*expansion, error) {
 	const conversions = 3
 	x := &expansion{
-		gateway: g.ingresses.object, members: members,
+		gateway: g.ingresses.object, gatewayID: g.id, members: members,
 		services: map[target]*corev1.ServiceSpec{}, secrets: map[secretUse]*ingress.Secret{},
 	}
-	in := ingress.Input{Gateway: x.gateway, Ingresses: members, Stored: true, Rejected: map[*ingress.Ingress][]string{}}
+	in := ingress.Input{Gateway: x.gateway, Ingresses: members, History: b.earlier.of(g), Stored: true, Rejected: map[*ingress.Ingress][]string{}}
 	in.Service = func(namespace, name string) *corev1.ServiceSpec {
 		to := target{kind: "Service", namespace: namespace, name: name}
 		x.services[to] = b.serviceSpec(to)
@@ -199,6 +201,7 @@ func (b *builder) expandGroup(g *gateway, members []*ingress.Ingress, known map[
 		if err != nil {
 			return nil, err
 		}
+		x.claims = result.Claims
 		rejected, err := b.admitExpansion(x, result, known)
 		if err != nil {
 			return nil, err

@@ -428,6 +428,7 @@ func TestIngressCache(t *testing.T) {
 	services := admit(t, "{kind: Service, metadata: {name: i0}, spec: {ports: [{port: 80}]}}\n---\n{kind: Service, metadata: {name: i0}, spec: {ports: [{port: 81}]}}")
 	var cached Translator
 	docs := []*document.Document{gateways[0], services[0]}
+	var got *Result
 	for step := range 40 {
 		n := random.IntN(6)
 		changed := admit(t, ingressYAML(fmt.Sprintf("%s/i%d", []string{"default", "team"}[n%2], n), n,
@@ -443,8 +444,11 @@ func TestIngressCache(t *testing.T) {
 			docs = append(docs, changed)
 		}
 		in := Input{Documents: docs, Environment: withoutSecret{name: pick("one", "", "", "")}, Validator: validator()}
-		got, err := cached.Translate(t.Context(), in)
-		if err != nil {
+		if random.IntN(5) > 0 {
+			in.IngressHistory = got.IngressHistory()
+		}
+		var err error
+		if got, err = cached.Translate(t.Context(), in); err != nil {
 			t.Fatal(err)
 		}
 		for _, x := range cached.ingresses.groups {
@@ -456,7 +460,9 @@ func TestIngressCache(t *testing.T) {
 		}
 		replay := Replay(docs, got.Inputs)
 		replay.Validator = validator()
-		for _, want := range []*Result{translate(t, in), translate(t, replay)} {
+		unchanged := in
+		unchanged.IngressHistory = got.IngressHistory()
+		for _, want := range []*Result{translate(t, in), translate(t, replay), translate(t, unchanged)} {
 			if !slices.EqualFunc(got.Resources, want.Resources, func(a, b *fsmpb.Resource) bool { return proto.Equal(a, b) }) ||
 				!proto.Equal(got.Inputs, want.Inputs) || !reflect.DeepEqual(got.Problems, want.Problems) {
 				t.Fatalf("step %d: got\n%s\nwant\n%s", step, describe(t, docs, got), describe(t, docs, want))

@@ -36,6 +36,8 @@ type Input struct {
 	// RetiredSessionKeys are sorted names from [SessionKey]. Each may have signed the sessions of another
 	// provider, so its policy uses the provider's own key. They are recorded as missing secrets.
 	RetiredSessionKeys []string
+	// IngressHistory is that of the previous revision's result.
+	IngressHistory IngressHistory
 	// Unfinalized means that the cluster is below [FeaturesLevel]. It does not affect the resources.
 	Unfinalized bool
 	// Written has the IDs of the documents in a request. Checks that only warn are limited to them.
@@ -120,6 +122,7 @@ type Result struct {
 	sources  map[resourceKey][]string
 	coverage map[string]coverage
 	exposure []exposure
+	history  IngressHistory
 
 	lackedSecrets map[string]bool
 }
@@ -184,8 +187,10 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	b.warnPinnedCertificates()
 	b.reportIngresses()
 	slices.SortStableFunc(b.problems, func(x, y Problem) int { return cmp.Compare(x.Document, y.Document) })
+	inputs := b.env.inputs(in)
+	inputs.Arrivals = b.history.arrivals()
 	return &Result{
-		Resources: g.resources, Inputs: b.env.inputs(in), Problems: b.problems, Newer: b.newer,
+		Resources: g.resources, Inputs: inputs, history: b.history, Problems: b.problems, Newer: b.newer,
 		Endpoints: b.endpoints, Certificates: b.certificateUses(), status: b.status, sources: g.sources,
 		coverage: b.measureCoverage(), exposure: b.measureExposure(), lackedSecrets: b.env.lackedSecrets, ExpandedBytes: b.expandedBytes,
 		Usage:     float64(max(g.size, g.policyBytes)) / maxGeneratedBytes,

@@ -212,6 +212,7 @@ func (p *planner) input(entries []entry, edits map[resourceID]*fsmpb.Resource) g
 		Environment: withSecrets{env, p.req.pendingSecrets(p.st)}, Written: written, Grace: p.before.oversized(),
 		Features: p.features(entries), Unfinalized: p.st.FeatureLevel() < gateway.FeaturesLevel,
 		OIDCProviders: gateway.OIDCProviders(p.recorded, p.req.OIDCProviders), RetiredSessionKeys: p.retireSessionKeys(entries),
+		IngressHistory: p.before.ingressHistory(),
 	}
 }
 

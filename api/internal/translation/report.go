@@ -152,7 +152,7 @@ func (p *planner) introduced(ctx context.Context, failures []gateway.Problem) ([
 	unchanged, err := p.fleet.translate(ctx, &p.fleet.translator, gateway.Input{
 		Documents: documentsOf(p.before.entries), KubernetesSemantics: p.recorded.GetKubernetesSemantics(),
 		Environment: &environment{st: p.st, tenant: p.req.Tenant, fleet: p.req.Fleet, base: p.base}, Grace: true,
-		OIDCProviders: gateway.OIDCProviders(p.recorded, nil),
+		OIDCProviders: gateway.OIDCProviders(p.recorded, nil), IngressHistory: p.before.ingressHistory(),
 	})
 	if err != nil && !errors.Is(err, gateway.ErrTooLarge) {
 		return nil, err

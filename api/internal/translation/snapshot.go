@@ -109,6 +109,14 @@ func (s *snapshot) bytes() int {
 // oversized reports whether the snapshot, which may be nil, exceeds a limit on generated resources.
 func (s *snapshot) oversized() bool { return s != nil && (s.result == nil || s.result.Oversized) }
 
+// ingressHistory returns that of the snapshot, which may be nil.
+func (s *snapshot) ingressHistory() gateway.IngressHistory {
+	if s == nil {
+		return gateway.IngressHistory{}
+	}
+	return s.result.IngressHistory()
+}
+
 func (s *snapshot) resources() []*fsmpb.Resource {
 	if s == nil || s.result == nil {
 		return nil

@@ -76,14 +76,14 @@ func (c *converter) emitCA(s *source, bundle string) {
 	}
 }
 
-// findValidator takes the validation of clients from the oldest Ingress that has one. The host then needs a
+// findValidator takes the validation of clients from the first Ingress that has one. The host then needs a
 // listener of its own, and so a certificate.
 func (c *converter) findValidator(h *host) {
 	const name = "auth-tls-secret"
 	for _, s := range h.sources {
 		switch winner := h.validator; {
 		case s.clientCertificates == nil, winner != nil && *winner.clientCertificates == *s.clientCertificates:
-		case !h.mayChange(s, s.values[name].field):
+		case !h.mayProtect(s, s.values[name].field):
 		case winner == nil:
 			h.validator = s
 		case compareAges(s, winner) == 0:

@@ -30,6 +30,8 @@ type Input struct {
 	ConfigMap *corev1.ConfigMap
 	// Ingresses have distinct names. Their order does not matter.
 	Ingresses []*Ingress
+	// History decides between the Ingresses of different namespaces.
+	History History
 	// Service and Secret return nil for an unknown object, which is then assumed to exist. They may be nil.
 	Service func(namespace, name string) *corev1.ServiceSpec
 	Secret  func(namespace, name string, use Use) *Secret
@@ -142,6 +144,8 @@ type Result struct {
 	Documents []Document
 	// Reports are ordered by namespace and name.
 	Reports []*Report
+	// Claims are the [History] for the next conversion.
+	Claims Claims
 	// Settings are the findings about the ConfigMap, whose fields start with "data", and the Gateway.
 	Settings Findings
 	// ExternalHosts are the sorted hosts that the documents reach by name or address.
@@ -195,12 +199,9 @@ func Convert(in Input) (*Result, error) {
 		c.emitGateway()
 	}
 
-	var sources []*source
-	for _, ingress := range slices.SortedFunc(slices.Values(in.Ingresses), compareNames) {
-		s := c.newSource(ingress)
-		sources, result.Reports = append(sources, s), append(result.Reports, s.Report)
-	}
-	slices.SortStableFunc(sources, compareAges)
+	sources, reports := c.readSources()
+	result.Reports = reports
+	result.Claims = c.rankSources(sources)
 	hosts := c.mergeHosts(sources)
 	// Any host can block an Ingress, which closes its paths on all hosts.
 	for _, h := range hosts {
@@ -213,6 +214,17 @@ func Convert(in Input) (*Result, error) {
 	result.Documents = c.documents
 	result.ExternalHosts, result.Probes = slices.Sorted(maps.Keys(c.externalHosts)), slices.Sorted(maps.Keys(c.probes))
 	return result, nil
+}
+
+// readSources returns the Ingresses ordered by age, and their reports ordered by name.
+func (c *converter) readSources() (sources []*source, reports []*Report) {
+	for _, ingress := range slices.SortedFunc(slices.Values(c.Ingresses), compareNames) {
+		s := c.newSource(ingress)
+		sources = append(sources, s)
+		reports = append(reports, s.Report)
+	}
+	slices.SortStableFunc(sources, compareAges)
+	return sources, reports
 }
 
 func compareNames(a, b *Ingress) int {

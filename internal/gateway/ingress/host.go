@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ type host struct {
 	// name is empty for the requests that match no other host.
 	name    string
 	aliases []string
-	// sources are the Ingresses without canaries, oldest first.
+	// sources are the Ingresses without canaries, in order of arrival. The first one's namespace owns the host.
 	sources []*source
 	// paths are those that the Ingresses declare, and claims has the winner of each.
 	paths  []*location
@@ -38,6 +39,8 @@ type host struct {
 	validator   *source
 	passthrough *passthrough
 	authServers map[*source]*location
+	// unprotected has, by namespace, an Ingress whose protection of the other paths cannot apply.
+	unprotected map[string]*source
 }
 
 // certificate is a Secret in the namespace of an Ingress.
@@ -52,8 +55,15 @@ func (h *host) String() string { return cmp.Or(h.name, "the default host") }
 
 // mergeHosts returns the hosts of some Ingresses, which are ordered by age.
 func (c *converter) mergeHosts(sources []*source) []*host {
-	var canaries []func()
-	reserved := otherNames{}
+	// steps has the work for each name of each Ingress, by the round of its arrival.
+	steps, reserved := map[uint32][]func(){}, otherNames{}
+	schedule := func(s *source, name string, step func()) {
+		round := s.rounds[name]
+		if s.canary != nil { // it needs the paths of its main Ingress
+			round = math.MaxUint32
+		}
+		steps[round] = append(steps[round], step)
+	}
 	for _, s := range sources {
 		spec := s.Ingress.Spec
 		if len(spec.Rules) == 0 && spec.DefaultBackend == nil {
@@ -61,40 +71,48 @@ func (c *converter) mergeHosts(sources []*source) []*host {
 		} else if len(spec.Rules) == 0 && s.canary != nil {
 			s.add(Blocked, "spec.defaultBackend", "A canary for a default backend is not supported. Use a rule with the path /.")
 		} else if len(spec.Rules) == 0 {
-			c.join("", s)
+			schedule(s, "", func() { c.join("", s) })
 		}
 		for i, r := range spec.Rules {
-			field := itemAt("spec.rules", i)
-			if r.Host != "" && validation.IsDNS1123Subdomain(strings.TrimPrefix(r.Host, "*.")) != nil {
-				s.add(Blocked, field+".host", "The host must be a DNS name in lower case, without a port, and may start with *.")
-				continue
-			}
-			if c.hosts[r.Host] == nil && !reserved.allow(s, r.Host, field+".host") { // an alias never replaces a host
-				continue
-			}
-			if s.canary == nil {
-				c.join(r.Host, s)
-			}
-			for j, p := range r.HTTP.Paths {
-				if l := c.newLocation(s, itemAt(field+".http.paths", j), p); s.canary == nil {
-					c.hosts[r.Host].addPath(l)
-				} else {
-					canaries = append(canaries, func() { c.hosts[r.Host].attachCanary(l) })
-				}
-			}
+			schedule(s, r.Host, func() { c.addRule(s, itemAt("spec.rules", i), r, reserved) })
 		}
-		reserved.reserve(s, c.hosts)
+		for _, name := range s.otherNames() {
+			schedule(s, name, func() { reserved.reserve(s, name, c.hosts) })
+		}
 	}
-	for _, attach := range canaries {
-		attach()
+	for _, round := range slices.Sorted(maps.Keys(steps)) {
+		for _, step := range steps[round] {
+			step()
+		}
 	}
 	return c.addOtherNames(reserved, slices.SortedFunc(maps.Values(c.hosts), func(a, b *host) int { return cmp.Compare(a.name, b.name) }))
+}
+
+// addRule adds the paths of a rule to its host.
+func (c *converter) addRule(s *source, field string, r Rule, reserved otherNames) {
+	if r.Host != "" && validation.IsDNS1123Subdomain(strings.TrimPrefix(r.Host, "*.")) != nil {
+		s.add(Blocked, field+".host", "The host must be a DNS name in lower case, without a port, and may start with *.")
+		return
+	}
+	if c.hosts[r.Host] == nil && !reserved.allow(s, r.Host, field+".host") { // an alias never replaces a host
+		return
+	}
+	if s.canary == nil {
+		c.join(r.Host, s)
+	}
+	for i, p := range r.HTTP.Paths {
+		if l := c.newLocation(s, itemAt(field+".http.paths", i), p); s.canary == nil {
+			c.hosts[r.Host].addPath(l)
+		} else {
+			c.hosts[r.Host].attachCanary(l)
+		}
+	}
 }
 
 func (c *converter) join(name string, s *source) *host {
 	h := c.hosts[name]
 	if h == nil {
-		h = &host{name: name, claims: map[claim]*location{}, authServers: map[*source]*location{}}
+		h = &host{name: name, claims: map[claim]*location{}, authServers: map[*source]*location{}, unprotected: map[string]*source{}}
 		c.hosts[name] = h
 	}
 	if len(h.sources) == 0 || h.sources[len(h.sources)-1] != s {
@@ -137,7 +155,7 @@ func (c *converter) addOtherNames(reserved otherNames, hosts []*host) []*host {
 	return hosts
 }
 
-// addPath adds a path unless an older Ingress has it.
+// addPath adds a path unless an earlier Ingress has it.
 func (h *host) addPath(l *location) {
 	switch winner := h.claims[l.claim()]; {
 	case winner == nil:
@@ -172,11 +190,12 @@ func (c *converter) resolveHost(h *host) {
 	c.findPassthrough(h)
 	h.setMatches(c.Stored)
 	for _, s := range h.sources {
-		if s.closesHost != "" && h.mayChange(s, s.closesHost) {
+		if s.closesHost != "" && h.mayProtect(s, s.closesHost) {
 			h.close(s)
 			return
 		}
 	}
+	h.closeUnprotected()
 }
 
 // close replaces all paths with an error, because of an Ingress that may protect any of them.
@@ -189,7 +208,7 @@ func (h *host) close(cause *source) {
 	}
 }
 
-// addFallback adds the location for unmatched paths, which has the annotations of the oldest Ingress.
+// addFallback adds the location for unmatched paths, which has the annotations of the first Ingress.
 // Without it, Envoy would try the rules of wildcard hosts. On the default host, only an Ingress without
 // rules counts; if there is none, addFallback returns a location without annotations instead.
 func (c *converter) addFallback(h *host) []*location {
@@ -225,13 +244,13 @@ func (h *host) serverLocations() (locations []*location) {
 		switch {
 		case s.appRoot == nil:
 		case root != nil:
-			s.report(Note, "app-root", "The annotation of the older Ingress %s applies to %s.", root.source.id(), h)
+			s.report(Note, "app-root", "The annotation of the earlier Ingress %s applies to %s.", root.source.id(), h)
 		case h.mayChange(s, s.values["app-root"].field):
 			root = &location{source: s, declared: "/", pathType: exact, pattern: literalPattern("/", ""), redirect: s.appRoot}
 			locations = slices.Insert(locations, 0, root)
 		}
 		for _, l := range s.denials {
-			if h.mayChange(s, l.field) {
+			if h.mayProtect(s, l.field) {
 				locations = append(locations, &l)
 			}
 		}
@@ -239,7 +258,7 @@ func (h *host) serverLocations() (locations []*location) {
 	return locations
 }
 
-// findCertificate takes the certificate from the oldest Ingress that has one for the host.
+// findCertificate takes the certificate from the first Ingress that has one for the host.
 func (c *converter) findCertificate(h *host) {
 	for _, s := range h.sources {
 		field, name := c.secretFor(s, h.name)
@@ -251,7 +270,7 @@ func (c *converter) findCertificate(h *host) {
 		case len(s.Ingress.Spec.TLS) == 0:
 		case h.certificate != nil:
 			if winner := h.certificate; name != "" && (name != winner.secret || s.Ingress.Namespace != winner.source.Ingress.Namespace) {
-				s.add(Note, field, "The certificate of the older Ingress %s applies to %s.", winner.source.id(), h)
+				s.add(Note, field, "The certificate of the earlier Ingress %s applies to %s.", winner.source.id(), h)
 			}
 		case (name != "" || !h.hasTLS) && !h.mayChange(s, field):
 		case secret != nil && secret.Error != "":

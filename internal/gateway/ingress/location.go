@@ -24,6 +24,8 @@ type location struct {
 	declared, pathType string
 	// fallback means that it takes the requests that match no path.
 	fallback bool
+	// closed means that it responds with 500, although its Ingress is served on other hosts.
+	closed bool
 
 	pattern pattern
 	// match is the path of an HTTPRoute's match, and order is [Origin.Order].
@@ -66,10 +68,17 @@ func (l *location) closeHost(reason any) {
 }
 
 func (l *location) loseTo(winner *location) {
-	if s := l.source; s != winner.source && s.protected() && compareAges(s, winner.source) == 0 {
+	const overtaken = "The Ingress %s has the same path, and takes its requests, because it has had the host first or owns it. " +
+		"ingress-nginx prefers this older one, so remove one of them."
+	switch s, age := l.source, compareAges(l.source, winner.source); {
+	case s != winner.source && s.protected() && age == 0:
 		s.add(Blocked, l.field, "The Ingress %s has the same path, and no timestamp says which is older, "+
 			"so the path could lose its protection. Remove one of them.", winner.source.id())
-	} else {
+	case age < 0 && s.protected():
+		s.add(Blocked, l.field, overtaken, winner.source.id())
+	case age < 0:
+		s.add(Partial, l.field, overtaken, winner.source.id())
+	default:
 		s.add(Note, l.field, "The path gets no requests, because an earlier one of the Ingress %s takes them.", winner.source.id())
 	}
 }
@@ -122,7 +131,7 @@ func (h *host) pathLocations() []*location {
 		seen[text] = l
 		return false
 	})
-	return dropIntruders(locations)
+	return h.dropIntruders(locations)
 }
 
 // literalLocations is pathLocations for a host without regular expressions: exact paths come first,
@@ -158,7 +167,7 @@ func (h *host) literalLocations() []*location {
 		return lost
 	})
 	slices.SortStableFunc(prefixes, func(a, b *location) int { return cmp.Compare(len(b.declared), len(a.declared)) })
-	return slices.Concat(exacts, h.slashRedirects(), dropIntruders(prefixes))
+	return slices.Concat(exacts, h.slashRedirects(), h.dropIntruders(prefixes))
 }
 
 // isInProtectedPrefix reports whether a shorter path of a protected Ingress covers an ImplementationSpecific
@@ -166,7 +175,7 @@ func (h *host) literalLocations() []*location {
 func (h *host) isInProtectedPrefix(l *location) bool {
 	for i := 1; i < len(l.declared); i++ {
 		outer := h.claims[claim{l.declared[:i], false}]
-		if outer == nil || outer.source == l.source || !outer.source.protected() || outer.source.intrudes(l.source) {
+		if outer == nil || outer.source == l.source || !outer.source.protected() || h.intrudes(outer.source, l.source) {
 			continue
 		}
 		if outer.pathType == stringPrefix || l.declared[i-1] == '/' || l.declared[i] == '/' {
@@ -194,17 +203,21 @@ func (h *host) slashRedirects() (redirects []*location) {
 }
 
 // locate returns the location that serves a path, or nil. It skips one that has taken the path from an
-// older location in another namespace, unless that is a catch-all.
+// earlier location in another namespace, unless that is a catch-all.
 func (h *host) locate(path string) (found *location) {
 	for _, l := range h.locations {
 		if start := l.pattern.start; len(start) <= len(path) && strings.EqualFold(start, path[:len(start)]) {
-			if re, err := regexp.Compile("^(?:" + l.pattern.regex + ")$"); err == nil && re.MatchString(path) &&
-				(found == nil || len(start) > len("/") && found.source.intrudes(l.source)) {
+			if l.pattern.matches(path) && (found == nil || len(start) > len("/") && h.intrudes(found.source, l.source)) {
 				found = l
 			}
 		}
 	}
 	return found
+}
+
+func (p pattern) matches(path string) bool {
+	re, err := regexp.Compile("^(?:" + p.regex + ")$")
+	return err == nil && re.MatchString(path)
 }
 
 // plainPath matches the paths that have one spelling, and that the Gateway API allows as a prefix.

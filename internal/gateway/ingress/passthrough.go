@@ -18,7 +18,7 @@ type passthrough struct {
 // findPassthrough needs the locations of a host. It closes the host if TLS connections would bypass the
 // access control of one.
 func (c *converter) findPassthrough(h *host) {
-	i := slices.IndexFunc(h.sources, func(s *source) bool { return s.passthrough && h.mayChange(s, s.values[passthroughAnnotation].field) })
+	i := slices.IndexFunc(h.sources, func(s *source) bool { return s.passthrough && h.mayProtect(s, s.values[passthroughAnnotation].field) })
 	if i < 0 {
 		return
 	}

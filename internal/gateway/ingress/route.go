@@ -106,7 +106,7 @@ func (c *converter) addLocation(at *site, l *location) {
 	case at.validator != nil && at.certificate == nil && !l.isExempt():
 		s.add(Partial, "spec.tls", "Until %s has its own certificate, which client certificates need, its paths respond with 500.", at.host)
 		fallthrough
-	case s.blocked:
+	case s.blocked || l.closed:
 		at.add(g, l, rules)
 		return
 	case redirect != nil:

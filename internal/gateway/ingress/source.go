@@ -22,6 +22,8 @@ type source struct {
 	blocked  bool
 	// closesHost is the field of a blocking finding that concerns the other paths of its hosts too.
 	closesHost string
+	// rounds has the [Claim.Round] for each of its names.
+	rounds map[string]uint32
 
 	useRegex, sslRedirect, forceSSLRedirect, wwwRedirect bool
 	rewriteTarget, forwardedPrefix, vhost                string
@@ -139,11 +141,15 @@ func (c *converter) parse(s *source) {
 func (s *source) id() string { return s.Ingress.Namespace + "/" + s.Ingress.Name }
 
 func (s *source) add(effect Effect, field, format string, args ...any) {
-	f := Finding{field, effect, fmt.Sprintf(format, args...)}
+	s.record(Finding{field, effect, fmt.Sprintf(format, args...)})
+	s.blocked = s.blocked || effect == Blocked
+}
+
+// record adds a finding without blocking the Ingress.
+func (s *source) record(f Finding) {
 	if !s.reported[f] {
 		s.Findings, s.reported[f] = append(s.Findings, f), true
 	}
-	s.blocked = s.blocked || effect == Blocked
 }
 
 // report adds a finding about an annotation that is set.

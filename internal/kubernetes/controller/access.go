@@ -107,7 +107,12 @@ func (f *fleet) policiesFirst(group []string, isDone func(id string) bool) []str
 	isTarget := func(id string) bool {
 		return f.plan.view.targets[id] != nil || kindOf(id) == kindIngress && !controlsAccess(f.plan.postponed[id])
 	}
+	isGuest := func(id string) bool { return f.plan.guestOrder(id) > 0 }
+	hasGuests := slices.ContainsFunc(group, isGuest)
 	waiting := slices.DeleteFunc(f.plan.changes(), func(id string) bool {
+		if isGuest(id) && !hasGuests { // it must follow the owner of its host
+			return true
+		}
 		// An Ingress is idle before its Gateway, which would then get the blame for it.
 		return isDone(id) || !controlsAccess(f.plan.postponed[id]) || slices.Contains(group, id) ||
 			kindOf(id) == kindIngress && slices.Contains(group, f.plan.gateway.id)

@@ -65,6 +65,27 @@ func (v *view) ingressVersions(previous documents) (all []*object) {
 	return all
 }
 
+// guestOrder returns 1 for a new Ingress that uses the host of a new one in another namespace, and
+// otherwise 0. The first namespace that the nodes see owns a host, so a guest must not be written earlier.
+func (s *selection) guestOrder(id string) int {
+	if s.guests != nil {
+		return s.guests[id]
+	}
+	s.guests = map[string]int{}
+	var added []*ingress.Ingress
+	for id, o := range s.postponed {
+		if o.kind == kindIngress && s.previous[id] == nil {
+			added = append(added, ingressOf(o).Ingress)
+		}
+	}
+	if gateway := typed[*gatewayv1.Gateway](s.view.ingressGateway); gateway != nil && len(added) > 1 {
+		for in := range ingress.Guests(gateway, added) {
+			s.guests[idOf(kindIngress, in.Namespace, in.Name)] = 1
+		}
+	}
+	return s.guests[id]
+}
+
 // markIngresses updates the documents of the Ingresses, once their secrets have been written. A problem
 // also applies to the previous version, so it does not wait.
 func (f *fleet) markIngresses(v *view, previous documents) {

@@ -233,3 +233,18 @@ func TestIngressesAreClosedIfTheGatewaysPolicyCannotBeStored(t *testing.T) {
 	f.refuseStubs([]string{id}, "over quota")
 	wantMarker(t, f.replan().documents[adminIngress], "over quota")
 }
+
+// The nodes give a host to the first namespace that they see, also if the changes need several revisions.
+func TestOwnerOfAHostIsWrittenFirst(t *testing.T) {
+	const guest, owner = "Ingress/auth/login", "Ingress/shop/web"
+	f := policyFleet(t, edgeFor(fromAll, ""))
+	put(t, f.objects, ingressAt(guest, "/oauth2", allowOffice))
+	put(t, f.objects, ingressAt(owner, "/", ""))
+	if got := strings.Join(f.replan().changes(), " "); got != owner+" "+guest {
+		t.Errorf("the changes are %s", got)
+	}
+	f.groups = [][]string{{owner}, {guest}}
+	if got := strings.Join(f.nextChanges(), " "); got != owner {
+		t.Errorf("a search starts with %s", got)
+	}
+}

@@ -180,6 +180,8 @@ type selection struct {
 	accept   func(id string) bool
 	// revokes means that a ReferenceGrant in previous has been changed or deleted.
 	revokes bool
+	// guests caches the result of [selection.guestOrder].
+	guests map[string]int
 }
 
 // selectDocuments collects a Gateway, which may be nil, with everything that attaches to it and
@@ -273,7 +275,8 @@ func (s *selection) changes() []string {
 		return len(s.view.byTarget[id])
 	}
 	return slices.SortedFunc(maps.Keys(s.postponed), func(a, b string) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(policies(b), policies(a)), strings.Compare(a, b))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(s.guestOrder(a), s.guestOrder(b)),
+			cmp.Compare(policies(b), policies(a)), strings.Compare(a, b))
 	})
 }
 

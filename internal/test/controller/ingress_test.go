@@ -267,3 +267,20 @@ func TestIngressAddresses(t *testing.T) {
 	s.delete("Ingress/login")
 	s.await("the address", address, func() string { return s.addressOf("shop") })
 }
+
+func TestIngressJoinsAHost(t *testing.T) {
+	const plain, certificate = nginx + "ssl-redirect: 'false'", "tls: [{hosts: [shop.test], secretName: site}]"
+	s := newIngressScenario(t)
+	s.backend("$OTHER/c")
+	s.certificate("$OTHER", "other")
+	s.ingress("login", "login", "b", plain) // it is at least as old as the next one, and its name comes first
+	s.ingress("$OTHER/shop", "shop", "c", plain, certificate)
+	s.runIngresses()
+	s.wantResponse("shop", "c")
+
+	s.ingress("login", "shop/oauth2", "b", plain, certificate)
+	s.wantResponse("login", "404")
+	s.wantStatus("shop/oauth2", "", "200")
+	s.wantResponse("shop", "c")
+	s.wantBlocked(0)
+}
