@@ -94,7 +94,7 @@ func (b *builder) usersOf(p *port) (users []portUser) {
 	for _, l := range p.serving {
 		policies := b.clientPolicies(l)
 		u := portUser{listener: l, settings: settingsOf(firstValid(policies))}
-		if u.settings != settingsOf(firstValid(policies[2:])) {
+		if u.settings != settingsOf(firstValid(policies[len(policies)-1:])) {
 			u.policy = firstValid(policies)
 		}
 		users = append(users, u)

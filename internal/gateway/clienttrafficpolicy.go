@@ -40,8 +40,9 @@ func (g *generator) configureClients(m *hcmv3.HttpConnectionManager, l *listener
 // clientPolicies returns the policies of a listener, its parent and its Gateway. Each may be nil,
 // and is if it inherits.
 func (b *builder) clientPolicies(l *listener) []*policy {
-	policies := make([]*policy, 3)
-	for i, s := range l.scopes(policyapi.KindClientTrafficPolicy) {
+	scopes := l.scopes(policyapi.KindClientTrafficPolicy)
+	policies := make([]*policy, len(scopes))
+	for i, s := range scopes {
 		if p := b.claims[s]; !p.inheritsClients() {
 			policies[i] = p
 		}

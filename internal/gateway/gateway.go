@@ -18,6 +18,8 @@ type parent struct {
 	// order is the position in order of precedence.
 	order   int
 	created int64
+	// converted means that it has the label [kinds.LabelConverted].
+	converted bool
 	// gateway is nil for a ListenerSet that no Gateway has admitted.
 	gateway    *gateway
 	listeners  []*listener
@@ -56,6 +58,7 @@ func (b *builder) addGateway(id string, object *gatewayv1.Gateway) {
 		passThrough:  object.Labels[kinds.LabelPassThrough] == "true" || settings.IngressClasses != nil,
 		routeMetrics: settings.RouteMetrics.Or(b.requests), requestLog: settings.RequestLog.Or(b.requests),
 	}
+	g.converted = object.Labels[kinds.LabelConverted] == "true"
 	g.gateway, b.parents[id], b.status[id] = g, &g.parent, g.status
 	b.checkTelemetry(g, object.Annotations)
 	first := len(b.problems)

@@ -151,7 +151,11 @@ func (b *builder) refuseExpandedName(doc *document.Document) bool {
 // configureIngressClients adds the settings of Gateways that serve Ingresses to those of their listeners.
 func (b *builder) configureIngressClients() {
 	for _, p := range b.ports {
+		for _, l := range p.serving {
+			b.checkPassthrough(l)
+		}
 		if p.gateway.ingresses == nil {
+			b.keepConvertedClients(p)
 			continue
 		}
 		merged, scheme := map[*clientSpec]*clientSpec{}, "http"
@@ -159,7 +163,6 @@ func (b *builder) configureIngressClients() {
 			scheme = "https"
 		}
 		for _, l := range p.serving {
-			b.checkPassthrough(l)
 			if merged[l.clients] == nil {
 				merged[l.clients] = p.gateway.ingresses.clients(l.clients, scheme, l.Port)
 			}
@@ -173,7 +176,7 @@ func (b *builder) configureIngressClients() {
 // checkPassthrough closes the listener for an Ingress with ssl-passthrough if it would escape the Gateway's
 // login or its validation of clients.
 func (b *builder) checkPassthrough(l *listener) {
-	if l.parent.expanded == nil || l.terminatesTLS() {
+	if l.standsInFor() == nil || l.terminatesTLS() {
 		return
 	}
 	frontend, _ := l.parent.gateway.clientValidation(l.Port)

@@ -5,6 +5,10 @@ import (
 	"strings"
 
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/ingress"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // sitePath is a path that an Ingress declares.
@@ -20,15 +24,27 @@ type exposure struct {
 
 	ingress         string
 	protected, open bool
+	// converted means that the rule is from "ingress convert". Its path is then unknown.
+	converted bool
 }
 
-// measureExposure returns the exposure of each rule that stands for a path of an Ingress.
+// measureExposure returns the exposure of each rule that stands for a path of an Ingress, also after a conversion.
 func (b *builder) measureExposure() (all []exposure) {
 	for _, r := range b.routeOrder {
 		object, _ := r.object.(*gatewayv1.HTTPRoute)
-		for i := 0; r.expanded != nil && object != nil && i < len(object.Spec.Rules); i++ {
-			origin := r.expanded.rules[i]
-			e := exposure{sitePath: sitePath{path: strings.TrimSuffix(origin.Path, "/"), exact: origin.Exact}, ingress: r.id}
+		if object == nil {
+			continue
+		}
+		source := object.Annotations[kinds.AnnotationIngressSource]
+		for i := 0; source != "" && i < len(object.Spec.Rules); i++ {
+			var origin ingress.Origin
+			if r.expanded != nil {
+				origin = r.expanded.rules[i]
+			}
+			e := exposure{
+				sitePath: sitePath{path: strings.TrimSuffix(origin.Path, "/"), exact: origin.Exact},
+				ingress:  wire.DocumentID(kinds.Ingress, r.namespace, source), converted: r.expanded == nil,
+			}
 			if len(object.Spec.Hostnames) > 0 {
 				e.host = string(object.Spec.Hostnames[0])
 			}
@@ -36,7 +52,7 @@ func (b *builder) measureExposure() (all []exposure) {
 				e.open = slices.ContainsFunc(r.listeners, func(l *listener) bool { return l.validator == nil && policiesOf(l, r, i).protector() == nil })
 				e.protected = !e.open
 			}
-			if origin.Path != "" {
+			if origin.Path != "" || e.converted {
 				all = append(all, e)
 			}
 		}
@@ -56,7 +72,7 @@ func openedIngresses(before, after []exposure) map[string]bool {
 	}
 	opened := map[string]bool{}
 	for _, e := range before {
-		if !e.protected {
+		if !e.protected || e.converted { // the routes of a conversion have their own warning
 			continue
 		}
 		if open[e.ingress] && !protected[e.ingress] {
@@ -72,7 +88,7 @@ func openedIngresses(before, after []exposure) map[string]bool {
 func byPath(all []exposure) map[sitePath]exposure {
 	paths := make(map[sitePath]exposure, len(all))
 	for _, e := range all {
-		if !paths[e.sitePath].open {
+		if !e.converted && !paths[e.sitePath].open {
 			paths[e.sitePath] = e
 		}
 	}

@@ -13,14 +13,17 @@ import (
 // hostnames. Users cannot do that themselves, and a stored route would lose its requests, with their access
 // control, as soon as an Ingress has a certificate for its host.
 func (b *builder) followHostnames(r *route, l *listener, hostnames []gatewayv1.Hostname) *failure {
-	if x := l.parent.gateway.ingresses; x == nil || l != x.http && l != x.https || l.port == nil {
+	gw := l.parent.gateway
+	servesIngresses := gw.ingresses != nil && (l == gw.ingresses.http || l == gw.ingresses.https)
+	if l.port == nil || !servesIngresses && l != gw.defaultHTTPS(l.Port) {
 		return nil
 	}
 	for i, hostname := range hostnames {
 		switch winner := l.port.listenerFor(string(hostname)); {
 		case r.expanded != nil && !l.serves() && winner == nil:
 			b.advise(Warning, specOf(r.id), "the listener %s of %s does not serve; see the Gateway's status", l.Name, l.parent.id)
-		case winner == nil || winner == l || (r.expanded == nil) == (winner.parent.expanded == nil):
+		case winner == nil || winner == l:
+		case r.expanded == nil && winner.standsInFor() != l, r.expanded != nil && winner.parent.expanded != nil:
 		case winner.Protocol == l.Protocol && b.selects(winner.namespaces, r.namespace) &&
 			// The policies of a third namespace could remove the Ingress's protection.
 			(r.expanded == nil || winner.parent.namespace == r.namespace || winner.parent.namespace == l.parent.namespace):

@@ -6,11 +6,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // addListenerSet appends the listeners of a ListenerSet to those of its Gateway.
 func (b *builder) addListenerSet(id string, object *gatewayv1.ListenerSet) {
 	p := &parent{referrer: referrer{"ListenerSet", object.Namespace}, identity: b.identify(id), order: len(b.parents), created: created(object)}
+	p.converted = object.Labels[kinds.LabelConverted] == "true"
 	b.parents[id], b.status[id] = p, p.listenerSetStatus
 	var f *failure
 	if p.gateway, f = b.admitListenerSet(p, object.Spec.ParentRef); f != nil {

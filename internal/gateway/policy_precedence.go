@@ -31,8 +31,7 @@ func (b *builder) inheritPolicies() {
 	for _, doc := range slices.Concat(b.byKind["Gateway"], b.byKind["ListenerSet"]) {
 		for _, l := range b.parents[doc.ID].listeners {
 			of := func(kind string) *policy {
-				scopes := l.scopes(kind)
-				return b.mostSpecific(l.parent.gateway, scopes[:]...)
+				return b.mostSpecific(l.parent.gateway, l.scopes(kind)...)
 			}
 			l.listenerPolicies = listenerPolicies{
 				security: of(policyapi.KindSecurityPolicy), traffic: of(policyapi.KindBackendTrafficPolicy), client: of(policyapi.KindClientTrafficPolicy),
@@ -75,12 +74,13 @@ func (b *builder) inheritPolicies() {
 
 // scopes returns where the policies of a listener can be, with the most specific first. The listener for an
 // Ingress's host replaces the Gateway's HTTPS listener there, and so must not escape its policies.
-func (l *listener) scopes(kind string) [3]scope {
+func (l *listener) scopes(kind string) []scope {
 	p, gw := l.parent, l.parent.gateway
-	if p.expanded != nil {
-		return [3]scope{{kind, p.key, ""}, {kind, gw.key, string(gw.ingresses.https.Name)}, {kind, gw.key, ""}}
+	scopes := append(make([]scope, 0, 4), scope{kind, p.key, string(l.Name)}, scope{kind, p.key, ""})
+	if https := l.standsInFor(); https != nil {
+		scopes = append(scopes, scope{kind, gw.key, string(https.Name)})
 	}
-	return [3]scope{{kind, p.key, string(l.Name)}, {kind, p.key, ""}, {kind, gw.key, ""}}
+	return append(scopes, scope{kind, gw.key, ""})
 }
 
 // belongsToSite reports whether a policy holds the options of "ecpctl expose".

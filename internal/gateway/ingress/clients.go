@@ -53,6 +53,30 @@ func (s settings) clients(own *policyapi.ClientTrafficPolicySpec, scheme string,
 	return &spec
 }
 
+// AddConvertedClients returns the settings of an HTTPS listener: those of its own policy, and those that a
+// conversion has put into the policy for the whole Gateway.
+func AddConvertedClients(own, converted *policyapi.ClientTrafficPolicySpec, port int32) *policyapi.ClientTrafficPolicySpec {
+	valueIn := func(changes *policyapi.HeaderChanges, name string) string {
+		for _, h := range cmp.Or(changes, &policyapi.HeaderChanges{}).Set {
+			if strings.EqualFold(h.Name, name) {
+				return h.Value
+			}
+		}
+		return ""
+	}
+	headers := cmp.Or(converted.Headers, &policyapi.HeaderSettings{})
+	s := settings{
+		proxyProtocol: converted.ProxyProtocol != nil,
+		trustsScheme:  valueIn(headers.EarlyRequestHeaders, "X-Forwarded-Proto") == "",
+		underscores:   headers.WithUnderscoresAction == "Allow",
+		hsts:          valueIn(headers.LateResponseHeaders, "Strict-Transport-Security"),
+	}
+	if d := converted.ClientIPDetection; d != nil && d.XForwardedFor != nil {
+		s.trustedProxies = d.XForwardedFor.TrustedCIDRs
+	}
+	return s.clients(own, "https", port)
+}
+
 // underlay returns the changes of a user's policy, which may be nil, with those of ours that it does not replace.
 func underlay(ours policyapi.HeaderChanges, own *policyapi.HeaderChanges) *policyapi.HeaderChanges {
 	own = cmp.Or(own, &policyapi.HeaderChanges{})

@@ -19,9 +19,8 @@ import (
 // maxRules is the Gateway API's limit for the rules of a route.
 const maxRules = 16
 
-// The annotation names the Ingress that a document was generated from, and the label lets kubectl prune
-// such documents. Nodes reject unknown annotations in ecp.internal, so they have another domain.
-const sourceAnnotation, convertedLabel = "ingress.ecp.internal/source", "ingress.ecp.internal/converted"
+// Nodes reject unknown annotations in ecp.internal, so these have another domain.
+const sourceAnnotation, convertedLabel = kinds.AnnotationIngressSource, kinds.LabelConverted
 
 // mergeType lets the policies that users attach to the Gateway still apply.
 const mergeType = "StrategicMerge"

@@ -33,6 +33,13 @@ const (
 // that ignore it only refuse more requests.
 const LabelIngressAccess = "ingress.ecp.internal/access"
 
+// LabelConverted marks the documents that are generated from Ingresses, with the value "true". It lets
+// kubectl prune them, and gives a ListenerSet the policies of its Gateway's HTTPS listener.
+const LabelConverted = "ingress.ecp.internal/converted"
+
+// AnnotationIngressSource names the Ingress that a document is generated from.
+const AnnotationIngressSource = "ingress.ecp.internal/source"
+
 // The values of [LabelIngressAccess].
 const (
 	UniformAccess = "uniform"

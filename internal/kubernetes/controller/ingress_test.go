@@ -248,3 +248,11 @@ func TestOwnerOfAHostIsWrittenFirst(t *testing.T) {
 		t.Errorf("a search starts with %s", got)
 	}
 }
+
+// Without the label, a converted host would lose the policies of the HTTPS listener.
+func TestConvertedLabelReachesTheNodes(t *testing.T) {
+	for _, id := range []string{edge, "ListenerSet/shop/host"} {
+		o := put(t, newCache(t), id+" metadata: {labels: {team: shop, "+kinds.LabelConverted+": 'true'}}, spec: {}")
+		wantKeys(t, id, metadataOf(o).Labels, kinds.LabelConverted)
+	}
+}

@@ -182,8 +182,8 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	if kind == kindGateway && len(settings) > 0 {
 		metadata["annotations"] = settings
 	}
-	if kind == kindGateway && o.Labels[kinds.LabelPassThrough] == "true" {
-		metadata["labels"] = fields{kinds.LabelPassThrough: "true"}
+	if labels := translatorLabels(kind, o.Labels); len(labels) > 0 {
+		metadata["labels"] = labels
 	}
 	if value, set := settings[policyapi.AnnotationSettings]; set && slices.Contains(policyKinds, kind) {
 		metadata["annotations"] = fields{policyapi.AnnotationSettings: value}
@@ -194,6 +194,18 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 		o.document = nil
 	}
 	return o
+}
+
+// translatorLabels returns the labels of an object that change its translation.
+func translatorLabels(kind string, labels map[string]string) fields {
+	kept := fields{}
+	if kind == kindGateway && labels[kinds.LabelPassThrough] == "true" {
+		kept[kinds.LabelPassThrough] = "true"
+	}
+	if hasListeners(kind) && labels[kinds.LabelConverted] == "true" {
+		kept[kinds.LabelConverted] = "true"
+	}
+	return kept
 }
 
 // specOf returns a copy of the spec in an object's document.
