@@ -161,7 +161,14 @@ func (l *loader) checkSkippedIngresses(skipped []*object) error {
 }
 
 func (o *object) isNginxSettings() bool {
-	return o.is("ConfigMap") && o.child("metadata").child("labels").text("app.kubernetes.io/name") == "ingress-nginx"
+	if !o.is("ConfigMap") {
+		return false
+	}
+	labels := map[string]string{}
+	for key, value := range o.child("metadata").child("labels") {
+		labels[key] = fmt.Sprint(value)
+	}
+	return kinds.IsNginxConfigMap(labels, slices.Collect(maps.Keys(o.child("data"))))
 }
 
 // checkNginxSettings compares ingress-nginx's ConfigMap, which is not applied, with the Gateways.

@@ -2,6 +2,7 @@ package kinds
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -26,6 +27,19 @@ var (
 	supportedKey = regexp.MustCompile(`^((white|allow|deny)list-source-range|global-auth-.*|` +
 		`use-proxy-protocol|use-forwarded-headers|enable-real-ip|proxy-real-ip-cidr|forwarded-for-header)$`)
 )
+
+// nginxChart matches the label helm.sh/chart of ingress-nginx, which nameOverride does not change.
+var nginxChart = regexp.MustCompile(`^(rke2-)?ingress-nginx-v?\d`)
+
+// IsNginxConfigMap reports whether the labels and keys of a ConfigMap are those of ingress-nginx.
+func IsNginxConfigMap(labels map[string]string, keys []string) bool {
+	if labels["app.kubernetes.io/name"] == "ingress-nginx" || nginxChart.MatchString(labels["helm.sh/chart"]) {
+		return true
+	}
+	// An alias of the chart changes both labels.
+	isTypical := func(key string) bool { return key == "allow-snippet-annotations" || supportedKey.MatchString(key) }
+	return labels["app.kubernetes.io/component"] == "controller" && slices.ContainsFunc(keys, isTypical)
+}
 
 // IsBlockingKey reports whether a key of ingress-nginx's ConfigMap may control access, and has no equivalent.
 func IsBlockingKey(key string) bool { return blockingKey.MatchString(key) }

@@ -44,6 +44,8 @@ type migration struct {
 
 	// usage is [gateway.Result.Usage], or 0 if the limit is exceeded.
 	usage float64
+	// classError is the result of [migration.blockContested].
+	classError error
 }
 
 func (m *migration) addFlags(cmd *cobra.Command) {
@@ -62,13 +64,16 @@ func (m *migration) convert(cmd *cobra.Command, args []string) (err error) {
 	if m.input, err = read(m.files); err != nil {
 		return err
 	}
-	m.selectClasses(m.classes, cmd.Flags().Changed("class"))
+	if err := m.selectClasses(m.classes, cmd.Flags().Changed("class")); err != nil {
+		return err
+	}
 	for _, warning := range m.warnings {
 		say(cmd.ErrOrStderr(), "warning: %s", warning)
 	}
 	if m.Result, err = ingress.Convert(m.Input); err != nil {
 		return err
 	}
+	m.classError = m.blockContested()
 	return m.translate(cmd.Context())
 }
 
@@ -166,6 +171,8 @@ the settings of ingress-nginx's ConfigMap as annotations.`,
 func (m *migration) failure(strict bool) error {
 	counts, settings := m.countVerdicts(), ingress.Effect(m.Settings.Verdict())
 	switch blocked, partial := counts[string(ingress.Blocked)], counts[string(ingress.Partial)]; {
+	case m.classError != nil:
+		return m.classError
 	case blocked > 0 || settings == ingress.Blocked:
 		return fmt.Errorf("%s blocked; to drop an annotation or a setting on purpose, list its name in the annotation ecp.internal/ignore", subject(blocked))
 	case strict && (partial > 0 || settings == ingress.Partial):

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -32,7 +31,14 @@ type input struct {
 	// services and secrets have keys of the form NAMESPACE/NAME.
 	services map[string]*corev1.ServiceSpec
 	secrets  map[string]map[ingress.Use]*ingress.Secret
-	// origins has the position of each Ingress, the ConfigMap and the Gateway.
+	// serviceAnnotations has the same keys as services.
+	serviceAnnotations map[string]map[string]string
+	// configMaps and ingressClasses are those of all installations of ingress-nginx.
+	configMaps     []*corev1.ConfigMap
+	ingressClasses []metav1.ObjectMeta
+	// contested says, for some Ingresses without a class, why another controller seems to serve them.
+	contested map[*ingress.Ingress]string
+	// origins has the position of each Ingress, each ConfigMap and the Gateway.
 	origins  map[any]manifest.Origin
 	warnings []string
 }
@@ -87,7 +93,7 @@ func (o *object) meta() metav1.ObjectMeta {
 }
 
 func read(files manifest.Input) (*input, error) {
-	in := &input{origins: map[any]manifest.Origin{}}
+	in := &input{origins: map[any]manifest.Origin{}, serviceAnnotations: map[string]map[string]string{}}
 	in.services, in.secrets = map[string]*corev1.ServiceSpec{}, map[string]map[ingress.Use]*ingress.Secret{}
 	in.Service = func(namespace, name string) *corev1.ServiceSpec { return in.services[namespace+"/"+name] }
 	in.Secret = func(namespace, name string, use ingress.Use) *ingress.Secret {
@@ -156,6 +162,8 @@ func (in *input) readerFor(o *object) func(*object, manifest.Origin) error {
 		return in.addIngress
 	case o.Kind == "Gateway" && group == gatewayv1.GroupName:
 		return in.addGateway
+	case o.Kind == "IngressClass" && group == kinds.IngressGroup:
+		return in.addIngressClass
 	case o.APIVersion != "v1":
 	case o.Kind == "Service":
 		return in.addService
@@ -199,6 +207,7 @@ func (in *input) addGateway(o *object, at manifest.Origin) error {
 func (in *input) addService(o *object, _ manifest.Origin) error {
 	spec := &corev1.ServiceSpec{}
 	in.services[o.meta().Namespace+"/"+o.meta().Name] = spec
+	in.serviceAnnotations[o.meta().Namespace+"/"+o.meta().Name] = o.meta().Annotations
 	if o.Spec == nil {
 		return nil
 	}
@@ -238,28 +247,10 @@ func (in *input) addSecret(o *object, _ manifest.Origin) error {
 	return nil
 }
 
-// auxiliary matches the names of ingress-nginx's other ConfigMaps, which have the same label.
-var auxiliary = regexp.MustCompile(`(^|-)(tcp|udp)(-services)?$|-custom-(add|proxy)-headers$`)
-
-func (in *input) addConfigMap(o *object, at manifest.Origin) error {
-	switch {
-	case o.Metadata.Labels["app.kubernetes.io/name"] != "ingress-nginx":
-	case auxiliary.MatchString(o.meta().Name):
-		if len(o.Data) > 0 {
-			in.warnings = append(in.warnings, at.Position()+": the ports or headers in the ConfigMap "+o.meta().Name+" are not converted")
-		}
-	case in.ConfigMap != nil:
-		return fmt.Errorf("%s has a ConfigMap of ingress-nginx too; keep only that of the controller that you replace", in.origins[in.ConfigMap].Position())
-	default:
-		in.ConfigMap = &corev1.ConfigMap{ObjectMeta: o.meta(), Data: o.Data.strings()}
-		in.origins[in.ConfigMap] = at
-	}
-	return nil
-}
-
 // selectClasses drops the Ingresses of other classes, and assumes what the input lacks. The classes of
 // a Gateway in the input replace the default ones.
-func (in *input) selectClasses(classes []string, explicit bool) {
+func (in *input) selectClasses(classes []string, explicit bool) error {
+	byDefault := in.Gateway == nil && !explicit
 	if in.Gateway == nil {
 		in.Gateway, explicit = ingress.DefaultGateway(), true
 		in.warnings = append(in.warnings, fmt.Sprintf("no Gateway in the input has the annotation %s, so the Gateway %s/%s is assumed; "+
@@ -269,9 +260,8 @@ func (in *input) selectClasses(classes []string, explicit bool) {
 		metav1.SetMetaDataAnnotation(&in.Gateway.ObjectMeta, kinds.AnnotationIngressClasses, strings.Join(classes, ","))
 	}
 	classes = kinds.IngressClasses(in.Gateway.Annotations[kinds.AnnotationIngressClasses])
-	if in.ConfigMap == nil {
-		in.warnings = append(in.warnings, "the input has no ConfigMap with the label app.kubernetes.io/name: ingress-nginx; "+
-			"add it, because it can have an allow list or a login for all Ingresses")
+	if err := in.selectConfigMap(classes); err != nil {
+		return err
 	}
 	skipped := map[string]bool{}
 	in.Ingresses = slices.DeleteFunc(in.Ingresses, func(x *ingress.Ingress) bool {
@@ -283,4 +273,8 @@ func (in *input) selectClasses(classes []string, explicit bool) {
 	if len(skipped) > 0 {
 		in.warnings = append(in.warnings, "skipped the Ingresses of these classes, which --class can select: "+strings.Join(slices.Sorted(maps.Keys(skipped)), ", "))
 	}
+	if byDefault {
+		in.checkClassless()
+	}
+	return nil
 }
