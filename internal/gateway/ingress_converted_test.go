@@ -62,3 +62,16 @@ func TestConvertedPassthroughDoesNotEscapeALogin(t *testing.T) {
 		}
 	}
 }
+
+// Anyone can put the label on a ListenerSet, and replace the Gateway's policies there.
+func TestConvertedListenerTakesNoForeignRoutes(t *testing.T) {
+	_, converted := convertIngress(t, "", "own")
+	for namespace, want := range map[string]bool{"team": true, "other": false} {
+		route := admit(t, "{kind: HTTPRoute, metadata: {namespace: "+namespace+", name: r}, spec: {parentRefs: [{namespace: default, name: edge}], "+
+			"hostnames: [x.test], rules: [{matches: [{path: {value: /r}}]}]}}")
+		routes := strings.Join(describeIngressRoutes(t, translate(t, Input{Documents: slices.Concat(converted, route)})), "\n")
+		if strings.Contains(routes, "tcp-443/x.test HTTPRoute/"+namespace+"/r/") != want {
+			t.Errorf("with a route from %s, the routes are\n%s", namespace, routes)
+		}
+	}
+}

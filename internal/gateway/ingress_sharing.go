@@ -25,8 +25,8 @@ func (b *builder) followHostnames(r *route, l *listener, hostnames []gatewayv1.H
 		case winner == nil || winner == l:
 		case r.expanded == nil && winner.standsInFor() != l, r.expanded != nil && winner.parent.expanded != nil:
 		case winner.Protocol == l.Protocol && b.selects(winner.namespaces, r.namespace) &&
-			// The policies of a third namespace could remove the Ingress's protection.
-			(r.expanded == nil || winner.parent.namespace == r.namespace || winner.parent.namespace == l.parent.namespace):
+			// The policies of a third namespace could remove the route's protection. None can target an expanded listener.
+			(winner.parent.expanded != nil || winner.parent.namespace == r.namespace || winner.parent.namespace == l.parent.namespace):
 			b.attachToListener(r, winner, hostnames[i:i+1])
 		case r.expanded != nil:
 			return failuref(gatewayv1.RouteReasonNotAllowedByListeners,
