@@ -85,6 +85,7 @@ func TestVerdicts(t *testing.T) {
 	server.Close()
 	leaf := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}) // for *.example.com
 	certificate := edit(secret(fmt.Sprintf("tls.crt: %q, tls.key: CONFIDENTIAL", leaf)), "users", "x")
+	node := offlineNode(t)
 	for name, c := range map[string]struct{ input, verdicts, detail string }{
 		"unquoted values":          {one("~ssl-redirect: false, ~proxy-body-size: 0, ~proxy-read-timeout: 600000, ~enable-cors: yes"), "ready", "Credentials"},
 		"invalid timeout":          {one("~proxy-read-timeout: 60s"), "ready", "without a unit"},
@@ -203,6 +204,12 @@ func TestVerdicts(t *testing.T) {
 			blocked := strings.Contains(c.verdicts, "blocked")
 			if strings.Join(verdicts, " ") != c.verdicts || !strings.Contains(stdout, c.detail) || failed != blocked {
 				t.Errorf("want %s with %q, got:\n%s%s", c.verdicts, c.detail, stdout, stderr)
+			}
+			switch err := applyDirectly(t, node, c.input); {
+			case blocked && err == nil:
+				t.Error("check blocks an Ingress that a node accepts")
+			case !blocked && err != nil && !reliesOnAssumptions(c.input):
+				t.Errorf("check accepts an Ingress that a node refuses: %v", err)
 			}
 			documents, warnings, failed := run(t, c.input, "convert")
 			if failed != blocked || (documents == "") != blocked {

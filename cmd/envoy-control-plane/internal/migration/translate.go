@@ -23,6 +23,9 @@ const capacity = "A fleet holds about 4,000 hosts that each have a certificate a
 
 // translate validates and translates the documents as a node would. Each error blocks its Ingress, and
 // each warning, which is about a setting without an effect, makes it partial.
+//
+// A dry run through package offline cannot replace this: it limits the size of the input and the number
+// of findings, reports no usage, and cannot assume a CA. TestVerdicts checks that the two agree.
 func (m *migration) translate(ctx context.Context) error {
 	result := m.Result
 	add := func(findings *ingress.Findings, effect ingress.Effect, kind, path, detail string) {
