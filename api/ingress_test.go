@@ -8,7 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic/impact"
 )
 
@@ -74,7 +74,7 @@ func TestIngressAccessRules(t *testing.T) {
 		if unsafe := impact.Compare(before, r.latest()).Unsafe; (unsafe != "") != c.access {
 			t.Errorf("%+v: the reason against an automatic rollback is %q", c, unsafe)
 		}
-		if got := new(routepolicy.Fallbacks).HasNewAccessRules(r.latest(), before); got != c.access {
+		if got := new(revision.Fallbacks).HasNewAccessRules(r.latest(), before); got != c.access {
 			t.Errorf("%+v: a new proxy must skip the previous revision: %v", c, got)
 		}
 	}

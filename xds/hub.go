@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/xds/content"
 	"github.com/org/envoy-control-plane/xds/session"
 )
@@ -303,7 +303,7 @@ type fleet struct {
 	secrets  map[*group]struct{}
 
 	credentials fleetCredentials
-	fallbacks   routepolicy.Fallbacks
+	fallbacks   revision.Fallbacks
 }
 
 // mayFallBack reports whether a starting proxy may get the stable revision before revision n.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
-// Package routepolicy reads the translator's output, so it is tested against that.
+// Package revision reads the translator's output, so it is tested against that.
 func TestNewAccessRulesAreNoticed(t *testing.T) {
 	const fleet = `{kind: Gateway, metadata: {name: edge}, spec: {gatewayClassName: any,
   listeners: [{name: http, protocol: HTTP, port: 80}, {name: tcp, protocol: TCP, port: 5432}]}}
@@ -50,7 +50,7 @@ func TestNewAccessRulesAreNoticed(t *testing.T) {
 		return fsm.NewRevision(&fsmpb.Revision{}, resources)
 	}
 	stable := revision(fleet + optOut)
-	var fallbacks routepolicy.Fallbacks
+	var fallbacks revision.Fallbacks
 	for _, c := range []struct {
 		old, text string
 		want      bool

@@ -17,8 +17,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/gateway/substitute"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // A fleet's endpoints can change many times a second while thousands of its agents poll. Digests are
@@ -108,10 +108,10 @@ type fleetSnapshot struct {
 
 	secrets   Opener
 	used      time.Time // guarded by snapshots.mu
-	fallbacks routepolicy.Fallbacks
+	fallbacks revision.Fallbacks
 
 	mu       sync.Mutex
-	revision *revision
+	revision *summary
 	// described is the latest description, or nil if there is no snapshot. It is reused until
 	// describedUntil.
 	described      *agentapi.SnapshotInfo
@@ -125,8 +125,8 @@ type fleetSnapshot struct {
 	downloaded time.Time
 }
 
-// revision summarizes a snapshot's revision.
-type revision struct {
+// summary is a snapshot's revision, with what is derived from it.
+type summary struct {
 	*fsm.Revision
 
 	digest            []byte
@@ -135,8 +135,8 @@ type revision struct {
 	requested map[string]bool
 }
 
-func summarize(r *fsm.Revision) *revision {
-	out, h := &revision{Revision: r, requested: map[string]bool{}}, sha256.New()
+func summarize(r *fsm.Revision) *summary {
+	out, h := &summary{Revision: r, requested: map[string]bool{}}, sha256.New()
 	for _, url := range servedTypes(r) {
 		for res := range r.Resources(url) {
 			hashVersion(h, url, res.Name, res.Version)

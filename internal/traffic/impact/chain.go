@@ -14,6 +14,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // decodedChain is a filter chain without its virtual hosts.
@@ -26,16 +28,20 @@ type decodedChain struct {
 	optional map[string]string
 }
 
-func (x *index) decodeChain(ch *chain, generated bool) *decodedChain {
-	if ch.decoded != nil {
-		return ch.decoded
+func (x *index) decodeChain(ch *revision.Chain, generated bool) *decodedChain {
+	if known := x.decodedChains[ch]; known != nil {
+		return known
 	}
 	d := &decodedChain{traits: traits{}, optional: map[string]string{}}
-	config, manager, tls := &listenerv3.FilterChain{}, &hcmv3.HttpConnectionManager{}, &tlsv3.DownstreamTlsContext{}
-	x.decode(ch.body, config)
-	x.decode(without(ch.manager, managerTable), manager)
-	if ch.manager != nil && len(config.Filters) > 0 {
-		config.Filters = config.Filters[:len(config.Filters)-1]
+	x.decodedChains[ch] = d
+	settings := x.reader.DecodeChain(ch)
+	config := settings.Chain
+	manager := cmp.Or(settings.Manager, &hcmv3.HttpConnectionManager{})
+	if last := len(config.Filters) - 1; ch.Manager != nil && last >= 0 {
+		if ch.Extension != "" { // the source and the default configuration matter too
+			d.common = encode(config.Filters[last])
+		}
+		config.Filters = config.Filters[:last]
 	}
 	if generated { // these accompany the optional filters
 		manager.LocalReplyConfig = nil
@@ -53,14 +59,14 @@ func (x *index) decodeChain(ch *chain, generated bool) *decodedChain {
 		d.traits.addFilter(f.GetName(), cmp.Or(f.GetTypedConfig().GetTypeUrl(), cmp.Or(f.GetConfigDiscovery().GetTypeUrls()...)), value)
 		return false
 	})
-	if config.GetTransportSocket().GetTypedConfig().UnmarshalTo(tls) == nil && tls.CommonTlsContext != nil {
+	if tls := settings.TLS; tls.GetCommonTlsContext() != nil {
 		d.traits[trait{Protection, "client certificate check"}] = encode(tls.RequireClientCertificate) +
 			encode(&tlsv3.CommonTlsContext{ValidationContextType: tls.CommonTlsContext.ValidationContextType})
 		d.traits[trait{Other, "certificate"}] = encode(&tlsv3.CommonTlsContext{
 			TlsCertificates: tls.CommonTlsContext.TlsCertificates, TlsCertificateSdsSecretConfigs: tls.CommonTlsContext.TlsCertificateSdsSecretConfigs,
 		})
 	}
-	d.common, ch.decoded = encode(config)+encode(manager)+string(tableSettings(last(ch.manager, managerTable))), d
+	d.common += encode(config) + encode(manager)
 	return d
 }
 
@@ -100,13 +106,12 @@ func (x *index) digest(config string) string {
 
 // compareChains returns the differences for all routes of a chain. It returns nil, rather than an empty
 // map, if the filters of single routes cannot differ either.
-func (c *comparison) compareChains(old, now *chain, generated bool) differences {
-	d, known := c.chains[[2]*chain{old, now}]
+func (c *comparison) compareChains(old, now *revision.Chain, generated bool) differences {
+	d, known := c.chains[[2]*revision.Chain{old, now}]
 	if known {
 		return d
 	}
-	if !bytes.Equal(old.body, now.body) || c.called != nil || c.anyChanged(fsm.TypeExtension, all(old.body, chainFilters, filterName)) ||
-		c.anyChanged(fsm.TypeExtension, all(old.manager, managerFilters, filterName)) {
+	if !bytes.Equal(old.Body, now.Body) || c.called != nil || c.changesExtensionOf(old) {
 		a, b := c.before.decodeChain(old, generated), c.after.decodeChain(now, generated)
 		d = differences{}
 		d.compare(a.traits, b.traits)
@@ -114,6 +119,15 @@ func (c *comparison) compareChains(old, now *chain, generated bool) differences 
 			d[trait{Other, "filter chain"}] = "filter chain changed"
 		}
 	}
-	c.chains[[2]*chain{old, now}] = d
+	c.chains[[2]*revision.Chain{old, now}] = d
 	return d
+}
+
+// changesExtensionOf reports whether one of a chain's filters receives another configuration through ECDS.
+func (c *comparison) changesExtensionOf(ch *revision.Chain) bool {
+	if c.changed[fsm.TypeExtension] == nil {
+		return false
+	}
+	return c.anyChanged(fsm.TypeExtension, encoded.All(ch.Body, encoded.ChainFilters, encoded.FilterName)) ||
+		c.anyChanged(fsm.TypeExtension, encoded.All(ch.Manager, encoded.ManagerFilters, encoded.FilterName))
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // cluster is a cluster without its name, which changes with a generated backend's port or protocol.
@@ -32,7 +34,7 @@ func (x *index) cluster(name string) *cluster {
 		return out
 	}
 	c, t := &clusterv3.Cluster{}, traits{}
-	x.decode(without(body, clusterName, clusterStats), c)
+	x.decode(encoded.Without(body, encoded.ClusterName, encoded.ClusterStats), c)
 	var addresses []string
 	hostnames := map[string]bool{}
 	for _, locality := range c.GetLoadAssignment().GetEndpoints() {
@@ -87,14 +89,16 @@ func trustOf(tls *tlsv3.UpstreamTlsContext, hostnames map[string]bool) traits {
 // for the same address.
 func (x *index) targets(name string) (out []string) {
 	body := x.body(fsm.TypeCluster, name)
-	if !x.charge(len(body) / scanRatio) {
+	if !x.charge(len(body) / revision.ScanRatio) {
 		return nil
 	}
-	for _, address := range all(body, clusterAssignment, assignmentLocalities, localityItems, itemEndpoint, endpointAddress) {
-		out = append(out, string(address))
+	for endpoint := range encoded.Values(body, encoded.ClusterAssignment, encoded.AssignmentLocalities, encoded.LocalityItems) {
+		if address := encoded.Last(endpoint, encoded.ItemEndpoint, encoded.EndpointAddress); address != nil {
+			out = append(out, string(address))
+		}
 	}
 	if out == nil {
-		return []string{cmp.Or(string(last(body, clusterEDS, edsService)), name)}
+		return []string{cmp.Or(encoded.Text(body, encoded.ClusterEDS, encoded.EDSService), name)}
 	}
 	return out[:min(len(out), maxPeers)]
 }

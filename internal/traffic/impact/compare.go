@@ -3,6 +3,7 @@ package impact
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -11,6 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // maxComparedBytes is the amount of configuration that one comparison of two revisions decodes. With
@@ -18,14 +21,16 @@ import (
 const maxComparedBytes = 64 << 20
 
 const (
-	// Scanning fields and searching for a name are this many times cheaper than decoding.
-	scanRatio, searchRatio = 16, 256
+	// searchRatio is how many times cheaper it is to search for a name than to decode.
+	searchRatio = 256
 	// itemCost is charged for each domain, rule and difference, however short.
 	itemCost = 256
 	maxPeers = 8
 
 	revertible = Backend | Protocol | Rewrite | Timeout | Balancing
 )
+
+var errTooLarge = errors.New("it is too large to compare")
 
 // comparison is the state of one call of Compare.
 type comparison struct {
@@ -36,7 +41,7 @@ type comparison struct {
 	changed map[string]map[string]bool
 	// called has the changed clusters that are more than a backend, such as an authorization server.
 	called []string
-	chains map[[2]*chain]differences
+	chains map[[2]*revision.Chain]differences
 	// rules become the Changes.
 	rules []*siteRule
 	work  int
@@ -48,7 +53,7 @@ func Compare(before, after *fsm.Revision) Diff {
 	if len(changes) == 0 {
 		return Diff{}
 	}
-	c := &comparison{changed: map[string]map[string]bool{}, chains: map[[2]*chain]differences{}}
+	c := &comparison{changed: map[string]map[string]bool{}, chains: map[[2]*revision.Chain]differences{}}
 	for _, change := range changes {
 		if c.changed[change.GetTypeUrl()] == nil {
 			c.changed[change.GetTypeUrl()] = map[string]bool{}
@@ -62,6 +67,9 @@ func Compare(before, after *fsm.Revision) Diff {
 	c.checkResources(changes)
 	c.markDeletedSites()
 	c.addPeers()
+	if c.before.reader.Err() != nil || c.after.reader.Err() != nil {
+		c.unsafe("has a resource that cannot be decoded")
+	}
 	for _, r := range c.rules {
 		c.Changes = append(c.Changes, r.Change)
 	}
@@ -72,9 +80,18 @@ func Compare(before, after *fsm.Revision) Diff {
 func (c *comparison) charge(bytes int) bool {
 	c.work += bytes
 	if c.work > maxComparedBytes {
-		c.Truncated, c.Unsafe = true, cmp.Or(c.Unsafe, "it is too large to compare")
+		c.Truncated = true
+		c.Unsafe = cmp.Or(c.Unsafe, errTooLarge.Error())
 	}
 	return !c.Truncated
+}
+
+// limit is like charge, for a [revision.Reader].
+func (c *comparison) limit(bytes int) error {
+	if !c.charge(bytes) {
+		return errTooLarge
+	}
+	return nil
 }
 
 func (c *comparison) decode(body []byte, into proto.Message) {
@@ -93,7 +110,7 @@ func (c *comparison) surroundings(old, now *host) (d differences, touched bool) 
 	if old == nil || now == nil {
 		return d, true
 	}
-	chain := c.compareChains(old.chain(), now.chain(), old.listener.generated && now.listener.generated)
+	chain := c.compareChains(old.chain(), now.chain(), old.listener.Generated && now.listener.Generated)
 	if !c.charge(itemCost * len(chain)) {
 		return d, true
 	}
@@ -101,11 +118,13 @@ func (c *comparison) surroundings(old, now *host) (d differences, touched bool) 
 	if old.listener.settings != now.listener.settings {
 		d[trait{Other, "listener"}] = "listener changed"
 	}
-	if old.id != now.id || !bytes.Equal(old.settings, now.settings) {
+	if old.table.id != now.table.id || !bytes.Equal(old.table.settings, now.table.settings) {
 		d[trait{Other, "route configuration"}] = "route configuration changed"
 	}
-	return d, len(d) > 0 || !bytes.Equal(old.encoded, now.encoded) || c.anyChanged(fsm.TypeCluster, old.clusters) ||
-		c.called != nil || chain != nil && last(old.encoded, hostRoutes, routeFilters) != nil
+	hostChanged := !bytes.Equal(old.Body, now.Body)
+	clustersChanged := c.called != nil || c.anyChanged(fsm.TypeCluster, old.clusters)
+	routeFiltersMayDiffer := chain != nil && encoded.Last(old.Body, encoded.HostRoutes, encoded.RouteFilters) != nil
+	return d, len(d) > 0 || hostChanged || clustersChanged || routeFiltersMayDiffer
 }
 
 // compareSites compares all hosts of the sites that a difference touches.
@@ -124,7 +143,7 @@ func (c *comparison) compareSites() {
 			c.compareRules(h[0], h[1], func(a, b *rule, d differences) {
 				name := cmp.Or(a, b).name()
 				rules[name] = cmp.Or(rules[name], &siteRule{Change: Change{Site: site, Rule: name}})
-				c.merge(rules[name], cmp.Or(h[0], h[1]).listener.port, a, b, d)
+				c.merge(rules[name], cmp.Or(h[0], h[1]).listener.place, a, b, d)
 			})
 			c.checkHosts(h[0], h[1])
 		}
@@ -145,18 +164,18 @@ type siteRule struct {
 	details  []string
 }
 
-// merge adds the versions of a rule on one port.
-func (c *comparison) merge(r *siteRule, port uint32, a, b *rule, d differences) {
+// merge adds the versions of a rule on one listener, such as "port 80".
+func (c *comparison) merge(r *siteRule, place string, a, b *rule, d differences) {
 	var detail string
 	aspects := Other
 	switch {
 	case a == nil:
-		detail = fmt.Sprintf("added on port %d: %s", port, b.outcome())
+		detail = fmt.Sprintf("added on %s: %s", place, b.outcome())
 		if c.before.sites[r.Site] {
 			c.unsafe("adds the rule %s of %s", r.Rule, r.Site)
 		}
 	case b == nil:
-		detail = fmt.Sprint("removed from port ", port)
+		detail = "removed from " + place
 		c.unsafe("removes the rule %s of %s", r.Rule, r.Site)
 	case len(d) == 0 && a.Fixed: // a redirect to HTTPS does not stand in for the rule that it leads to
 		return

@@ -2,8 +2,7 @@
 // also works for fleets without documents. Its functions are pure and safe for concurrent use.
 //
 // Listeners and route configurations are indexed in their encoded form. Only the virtual hosts that a
-// change can affect are decoded. Scoped routes, VHDS and matcher trees have no rules here, and any
-// change to them is unsafe.
+// change can affect are decoded. Matcher trees have no rules here, and any change to them is unsafe.
 package impact
 
 // Diff is the difference between two revisions, as visitors notice it.

@@ -4,8 +4,8 @@ import "slices"
 
 func (x *index) targetsOf(rules ...*rule) (out []string) {
 	for _, r := range rules {
-		for _, name := range r.backends {
-			out = append(out, x.targets(name)...)
+		for _, backend := range r.backends {
+			out = append(out, x.targets(backend.Cluster)...)
 		}
 	}
 	return out

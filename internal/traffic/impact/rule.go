@@ -5,28 +5,31 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
-	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
-// rule is a raw route, or the routes that one match of a document generates.
+// rule is a [revision.Rule], reduced to what is compared.
 type rule struct {
 	Route
 
 	match    *routev3.RouteMatch
 	position int
+	backends []revision.Backend
+	policies []string
 	// outcomes describes each backend, redirect or response.
-	outcomes, backends, policies     []string
+	outcomes []string
+	// These have the settings of each route, of each action that forwards, of each cluster, and of each
+	// cluster's verification of its servers.
 	routes, actions, clusters, trust []traits
 	// fragile means that a change of the backends may be one of access: some backends have their own
 	// filters, or the rule fails closed. A missing backend gets the same response as a missing login
@@ -46,114 +49,119 @@ func (x *index) decodeHost(h *host) (out decodedHost) {
 	if h == nil || x.Truncated {
 		return out
 	}
-	v, generated := &routev3.VirtualHost{}, h.listener.generated
-	x.decode(without(h.encoded, hostDomains), v)
-	for routes := v.Routes; len(routes) > 0 && x.charge(itemCost); {
-		n := 1
-		for generated && n < len(routes) && routes[n].GetName() == routes[0].GetName() {
-			n++
+	for source := range x.reader.Rules(h.Host) {
+		if !x.charge(itemCost) {
+			break
 		}
-		switch name := routes[0].GetName(); {
-		case generated && name == routepolicy.ChallengeRoute:
-		case generated && name == routepolicy.AmbiguousPathRoute:
-			out.pathChecks += encode(&routev3.VirtualHost{Routes: routes[:n]})
-		default:
-			r := x.newRule(h, v.GetName(), routes[:n])
-			r.position = len(out.rules.items)
-			out.rules.add(encode(r.match), r)
-		}
-		routes = routes[n:]
+		r := x.newRule(h, source)
+		r.position = len(out.rules.items)
+		out.rules.add(encode(r.match), r)
 	}
-	out.traits = x.filterTraits(h, v.TypedPerFilterConfig, "")
-	v.Name, v.Routes, v.TypedPerFilterConfig = "", nil, nil
-	if generated { // these follow from the rules
-		v.RetryPolicy, v.RequestBodyBufferLimit = nil, nil
+	out.pathChecks = string(h.PathChecks())
+
+	settings := &routev3.VirtualHost{}
+	x.decode(encoded.Without(h.Body, encoded.HostName, encoded.HostDomains, encoded.HostRoutes), settings)
+	out.traits = x.filterTraits(h, settings.TypedPerFilterConfig, "")
+	settings.TypedPerFilterConfig = nil
+	if h.Generated { // these follow from the rules
+		settings.RetryPolicy = nil
+		settings.RequestBodyBufferLimit = nil
 	}
-	out.traits.addFields(v)
+	out.traits.addFields(settings)
 	return out
 }
 
 func (x *index) filterTraits(h *host, configs map[string]*anypb.Any, policy string) traits {
 	t := traits{}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		optional := x.decodeChain(h.chain(), h.listener.generated).optional[name]
+		optional := x.decodeChain(h.chain(), h.listener.Generated).optional[name]
 		t.addFilter(name, configs[name].GetTypeUrl(), x.digest(name+encode(configs[name])+optional+x.extension(name, policy)))
 	}
 	return t
 }
 
-// newRule consumes the routes of a rule.
-func (x *index) newRule(h *host, hostName string, routes []*routev3.Route) *rule {
-	r, generated := &rule{Route: Route{Logs: []string{routes[0].GetName()}, Fixed: true}}, h.listener.generated
-	literal := slices.ContainsFunc(routes, func(e *routev3.Route) bool { return e.GetMatch().GetSafeRegex() == nil })
-	for _, e := range routes {
-		// A route's twin for old connections, and the other spellings of its path, follow from that route.
-		if generated && (routepolicy.IsUnavailable(e.Metadata) || routepolicy.IsUpgradeCopy(e) || literal && e.Match.GetSafeRegex() != nil) {
-			continue
-		}
-		policies := routepolicy.Of(e.Metadata)
-		entry := e.Metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()["credentials"].GetStringValue()
-		t := x.filterTraits(h, e.TypedPerFilterConfig, entry)
-		if generated && e.Match != nil {
-			t[trait{Backend, "weights"}], t[trait{Protection, "invalid policy"}] = encode(e.Match.RuntimeFraction), policies.Invalid
-			r.policies, r.fragile = policies.Policies, r.fragile || e.Match.RuntimeFraction != nil
-			e.Match.RuntimeFraction, e.Match.FilterState, e.Metadata = nil, nil, nil
-		}
-		if r.match == nil || len(encode(e.Match)) < len(encode(r.match)) { // routes for special cases add conditions
-			r.match = e.Match
-		}
-		switch response := e.GetDirectResponse(); {
-		case e.GetRoute() != nil:
-			if e.StatPrefix != "" {
-				r.Stats = []string{traffic.RouteName(&wire.RouteMetrics{VirtualHost: strings.Trim(hostName, "."), Route: strings.Trim(e.StatPrefix, ".")})}
-			}
-			x.addAction(r, e.GetRoute())
-			r.Fixed, e.Action = false, nil
-		case generated && response.GetStatus() >= http.StatusInternalServerError && response.GetBody() == nil:
-			r.outcomes = append(r.outcomes, fmt.Sprintf("error %d (invalid backend, filter or policy)", response.GetStatus()))
-			r.Fixed, r.fragile, e.Action = false, true, nil
-		case response != nil:
-			r.outcomes = append(r.outcomes, fmt.Sprint("fixed response ", response.GetStatus()))
-		case e.GetRedirect() != nil:
-			r.outcomes = append(r.outcomes, "redirect")
-		default:
-			r.outcomes, r.Fixed = append(r.outcomes, "a filter"), false
-		}
-		e.Name, e.Match, e.StatPrefix, e.TypedPerFilterConfig = "", nil, "", nil
-		r.routes = append(r.routes, t.addFields(e))
+// newRule consumes a rule.
+func (x *index) newRule(h *host, source *revision.Rule) *rule {
+	r := &rule{match: source.Match, backends: source.Backends, policies: source.Policies}
+	r.Fixed = source.Kind == revision.FixedResponse || source.Kind == revision.Redirect
+	r.Logs = []string{source.LogName}
+	if source.StatName != "" {
+		r.Stats = []string{source.StatName}
+	}
+	for _, route := range source.Routes {
+		x.addRoute(h, r, route)
 	}
 	r.outcomes = slices.Compact(r.outcomes)
 	return r
 }
 
+// addRoute clears each field of a route that it has handled. The remaining ones become traits, so that no
+// field goes unnoticed.
+func (x *index) addRoute(h *host, r *rule, route revision.Route) {
+	credentials := route.GetMetadata().GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()["credentials"]
+	t := x.filterTraits(h, route.TypedPerFilterConfig, credentials.GetStringValue())
+	route.TypedPerFilterConfig = nil
+	if h.Generated {
+		t[trait{Backend, "weights"}] = encode(route.Share)
+		t[trait{Protection, "invalid policy"}] = route.InvalidPolicy
+		r.fragile = r.fragile || route.Share != nil
+		route.Metadata = nil
+	}
+	switch status := route.GetDirectResponse().GetStatus(); route.Kind {
+	case revision.Forward:
+		x.addAction(r, route.GetRoute())
+		route.Action = nil
+	case revision.Invalid:
+		r.outcomes = append(r.outcomes, fmt.Sprintf("error %d (invalid backend, filter or policy)", status))
+		r.fragile = true
+		route.Action = nil
+	case revision.FixedResponse:
+		r.outcomes = append(r.outcomes, fmt.Sprint("fixed response ", status))
+	case revision.Redirect:
+		r.outcomes = append(r.outcomes, "redirect")
+	case revision.Filtered:
+		r.outcomes = append(r.outcomes, "a filter")
+	}
+	// The rule has these.
+	route.Name = ""
+	route.Match = nil
+	route.StatPrefix = ""
+	r.routes = append(r.routes, t.addFields(route.Route))
+}
+
+// addAction is like addRoute, for an action that forwards.
 func (x *index) addAction(r *rule, a *routev3.RouteAction) {
 	t := traits{}
-	add := func(name, weight string) {
+	addCluster := func(name, weight string) {
 		c := x.cluster(name)
-		x.charge(len(x.body(fsm.TypeCluster, name)) / scanRatio) // each rule compares it
-		r.backends, r.outcomes = append(r.backends, name), append(r.outcomes, c.label+weight)
-		r.clusters, r.trust = append(r.clusters, c.traits...), append(r.trust, c.trust...)
+		x.charge(len(x.body(fsm.TypeCluster, name)) / revision.ScanRatio) // each rule compares it
+		r.outcomes = append(r.outcomes, c.label+weight)
+		r.clusters = append(r.clusters, c.traits...)
+		r.trust = append(r.trust, c.trust...)
 	}
 	switch weighted := a.GetWeightedClusters(); {
 	case a.GetCluster() != "":
-		add(a.GetCluster(), "")
+		addCluster(a.GetCluster(), "")
 		a.ClusterSpecifier = nil
 	case weighted != nil:
-		plain := len(without([]byte(encode(weighted)), weightedItems)) == 0
+		onlyWeights := len(encoded.Without(encoded.Marshal(weighted), encoded.WeightedItems)) == 0
 		for _, w := range weighted.Clusters {
-			add(w.Name, fmt.Sprintf(" (weight %d)", w.Weight.GetValue()))
-			w.Name, w.Weight = "", nil
-			plain = plain && encode(w) == ""
+			addCluster(w.Name, fmt.Sprintf(" (weight %d)", w.Weight.GetValue()))
+			w.Name = ""
+			w.Weight = nil
+			onlyWeights = onlyWeights && proto.Size(w) == 0
 		}
-		r.fragile = r.fragile || !plain
-		if plain {
+		if onlyWeights {
 			a.ClusterSpecifier = nil
+		} else {
+			r.fragile = true
 		}
 	default:
 		r.outcomes = append(r.outcomes, "a cluster that the request selects")
 	}
 	if retry := a.RetryPolicy; retry != nil {
-		t[fieldTrait("timeout")], retry.PerTryTimeout = encode(retry.PerTryTimeout), nil
+		t[fieldTrait("timeout")] = encode(retry.PerTryTimeout)
+		retry.PerTryTimeout = nil
 	}
 	r.actions = append(r.actions, t.addFields(a))
 }

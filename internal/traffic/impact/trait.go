@@ -9,6 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // trait is a setting, under the name that users read.
@@ -19,6 +20,9 @@ type trait struct {
 
 // traits has the settings of one message. The values may be secret, so they are only compared.
 type traits map[trait]string
+
+// encode returns a message as the value of a trait.
+func encode(m proto.Message) string { return string(encoded.Marshal(m)) }
 
 // fieldTrait classifies a field of a virtual host, route, route action or cluster. It is the allow list
 // for rollbacks: a field that is not listed is Other.
@@ -81,7 +85,7 @@ func (t traits) addFilter(name, typeURL, digest string) {
 // addFields adds each field that is set. Callers first clear the fields that they have handled.
 func (t traits) addFields(m proto.Message) traits {
 	values := map[trait][]byte{}
-	for number, field := range fields([]byte(encode(m))) {
+	for number, field := range encoded.Fields(encoded.Marshal(m)) {
 		key := trait{Other, fmt.Sprint("field ", number)}
 		if f := m.ProtoReflect().Descriptor().Fields().ByNumber(number); f != nil {
 			key = fieldTrait(string(f.Name()))

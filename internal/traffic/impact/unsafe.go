@@ -2,17 +2,18 @@ package impact
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // The checks in this file account for the differences that no rule shows. Each accepts only the cases
@@ -29,10 +30,10 @@ func (c *comparison) unsafe(format string, args ...any) {
 func (c *comparison) checkHosts(old, now *host) {
 	switch {
 	case now == nil:
-		c.unsafe("removes %s from port %d", old.site, old.listener.port)
+		c.unsafe("removes %s from %s", old.site, old.listener.place)
 	case old != nil:
-	case c.before.sites[now.site], last(now.settings, tableVHDS) != nil:
-		c.unsafe("adds %s to port %d", now.site, now.listener.port)
+	case c.before.sites[now.site], now.table.HasVHDS():
+		c.unsafe("adds %s to %s", now.site, now.listener.place)
 	case c.charge(len(c.before.wildcards)):
 		for _, w := range c.before.wildcards {
 			prefix, suffix, _ := strings.Cut(w.site, "*")
@@ -49,32 +50,64 @@ func (c *comparison) checkHosts(old, now *host) {
 func (c *comparison) checkListeners(old, now *listener) {
 	switch {
 	case now == nil:
-		c.unsafe("removes listener %s", old.name)
-		return
+		c.unsafe("removes listener %s", old.Name)
 	case old == nil:
-		samePort := func(l *listener) bool { return l.port == now.port }
-		if !now.generated || now.chains.items == nil || slices.ContainsFunc(c.before.listeners.items, samePort) {
-			c.unsafe("adds listener %s", now.name)
+		portInUse := slices.ContainsFunc(c.before.listeners.items, func(l *listener) bool { return l.port == now.port })
+		if !now.Generated || len(now.Chains) == 0 || portInUse {
+			c.unsafe("adds listener %s", now.Name)
 		}
-		old = &listener{}
-	case old.name != now.name || old.settings != now.settings:
-		c.unsafe("changes listener %s", now.name)
-	case !c.changed[fsm.TypeListener][now.name]:
-		return
+		c.checkChains(nil, now)
+	case old.Name != now.Name || old.settings != now.settings:
+		c.unsafe("changes listener %s", now.Name)
+	case c.changed[fsm.TypeListener][now.Name] || slices.ContainsFunc(now.Chains, c.changesLastFilter):
+		c.checkChains(old.Chains, now)
 	}
-	existing := map[string]*chain{}
-	pair(old.chains, now.chains, func(a, b *chain) {
+}
+
+// changesLastFilter reports whether a chain's last filter receives another configuration through ECDS.
+func (c *comparison) changesLastFilter(ch *revision.Chain) bool {
+	return ch.Extension != "" && c.changed[fsm.TypeExtension][ch.Extension]
+}
+
+// checkChains compares all filter chains of a listener, including those that lead to no rule.
+func (c *comparison) checkChains(oldChains []*revision.Chain, l *listener) {
+	// kept has the unchanged chains, which pair visits before the added ones. A generated chain has one name.
+	kept := names.ServerNames[bool]{}
+	pair(byMatch(oldChains), byMatch(l.Chains), func(old, now *revision.Chain) {
+		name := firstServerName(cmp.Or(old, now))
 		switch {
-		case a == nil:
-			if !now.generated || b.manager == nil || chainFor(existing, b.names[0]) != nil {
-				c.unsafe("adds the filter chain for %s to listener %s", b.names[0], now.name)
+		case old == nil:
+			_, shadows := kept.Find(name)
+			forNewSite := l.Generated && now.Manager != nil
+			if !forNewSite || shadows || kept["*"] {
+				c.unsafe("adds the filter chain for %s to listener %s", name, l.Name)
 			}
-		case b == nil || len(c.compareChains(a, b, now.generated)) > 0:
-			c.unsafe("changes the filter chain for %s of listener %s", a.names[0], now.name)
+		case now == nil || len(c.compareChains(old, now, l.Generated)) > 0:
+			c.unsafe("changes the filter chain for %s of listener %s", name, l.Name)
 		default:
-			existing[a.names[0]] = a // a generated chain has one name
+			kept[name] = true
 		}
 	})
+}
+
+// byMatch prepares filter chains for pairing.
+func byMatch(chains []*revision.Chain) (out keyed[revision.Chain]) {
+	for _, ch := range chains {
+		if ch.Default {
+			out.add("default", ch)
+		} else {
+			out.add("match "+string(encoded.Last(ch.Body, encoded.ChainMatch)), ch)
+		}
+	}
+	return out
+}
+
+// firstServerName returns "*" for a chain without server names.
+func firstServerName(ch *revision.Chain) string {
+	if len(ch.ServerNames) == 0 {
+		return "*"
+	}
+	return strings.ToLower(ch.ServerNames[0])
 }
 
 func (c *comparison) checkResources(changes []*fsmpb.Change) {
@@ -90,30 +123,50 @@ func (c *comparison) checkResources(changes []*fsmpb.Change) {
 		}
 	}
 	for _, change := range changes {
-		url, name, added := change.GetTypeUrl(), change.GetName(), change.GetOp() == fsmpb.Change_ADDED
-		generated, safe := c.after.revision.IsGenerated(name), !fsm.IsServed(url)
-		switch url {
-		case fsm.TypeListener:
-			safe = true // see checkListeners
-		case fsm.TypeRoute:
-			safe = c.after.tables[name] && (added && generated ||
-				bytes.Equal(tableSettings(c.before.body(url, name)), tableSettings(c.after.body(url, name))))
-		case fsm.TypeCluster: // a bootstrap may use a cluster that no route does
-			safe = added && (generated || c.after.backends[name]) ||
-				c.before.backends[name] && (c.after.backends[name] || change.GetOp() == fsmpb.Change_REMOVED)
-		case fsm.TypeExtension: // the rules have compared their credentials
-			safe = generated && (added || isCredentials(name))
-		case fsm.TypeDocument:
-			if !isSafeDocument(change, policies[name]) || c.changesIngressAccess(name) {
-				c.unsafe("changes %s", name)
-			}
+		url, name := change.GetTypeUrl(), change.GetName()
+		if url == fsm.TypeDocument && (!isSafeDocument(change, policies[name]) || c.changesIngressAccess(name)) {
+			c.unsafe("changes %s", name)
 		}
 		old, _ := c.before.revision.Resource(url, name)
 		now, _ := c.after.revision.Resource(url, name)
-		if !safe || old.GetTtlMs() != now.GetTtlMs() || !slices.Equal(old.GetAliases(), now.GetAliases()) {
+		sameDelivery := old.GetTtlMs() == now.GetTtlMs() && slices.Equal(old.GetAliases(), now.GetAliases())
+		if !sameDelivery || !c.isAccountedFor(change) {
 			c.unsafe("changes %s %s", fsm.ShortType(url), name)
 		}
 	}
+}
+
+// isAccountedFor reports whether the comparisons of listeners and rules have seen all that a resource's
+// change does to proxies.
+func (c *comparison) isAccountedFor(change *fsmpb.Change) bool {
+	url, name := change.GetTypeUrl(), change.GetName()
+	added := change.GetOp() == fsmpb.Change_ADDED
+	generated := c.after.revision.IsGenerated(name)
+	id := resourceID{url, name}
+	followedInBoth := change.GetOp() == fsmpb.Change_UPDATED && c.before.followed[id] && c.after.followed[id]
+	unchanged := func(part func(body []byte) []byte) bool {
+		return bytes.Equal(part(c.before.body(url, name)), part(c.after.body(url, name)))
+	}
+
+	switch url {
+	case fsm.TypeListener:
+		return true // see checkListeners
+	case fsm.TypeRoute:
+		return c.after.followed[id] && (added && generated || unchanged(revision.TableSettings))
+	case fsm.TypeScopedRoute:
+		return followedInBoth && unchanged(revision.ScopeSettings)
+	case fsm.TypeVirtualHost:
+		return followedInBoth
+	case fsm.TypeCluster: // a bootstrap may use a cluster that no route does
+		if added {
+			return generated || c.after.backends[name]
+		}
+		return c.before.backends[name] && (c.after.backends[name] || change.GetOp() == fsmpb.Change_REMOVED)
+	case fsm.TypeExtension:
+		// checkChains has compared a connection manager, and the rules have compared their credentials.
+		return followedInBoth || generated && (added || isCredentials(name))
+	}
+	return !fsm.IsServed(url)
 }
 
 // isSafeDocument reports whether the generated resources show all that matters about a document's
@@ -140,74 +193,4 @@ func (c *comparison) changesIngressAccess(id string) bool {
 		return routepolicy.StoredAccessRules(res.GetBody())
 	}
 	return kinds.IsIngressID(id) && rules(c.before.revision) != rules(c.after.revision)
-}
-
-// findCalledClusters searches the old revision for the names of the changed clusters, everywhere but in
-// backends and in other names. Unlike references, this also covers scripts and unknown extensions. A use
-// that only the new revision has is a difference of its own.
-func (c *comparison) findCalledClusters() {
-	if c.changed[fsm.TypeCluster] == nil || c.Truncated {
-		return
-	}
-	var text strings.Builder
-	seen := map[string]bool{} // sites repeat most settings
-	add := func(messages [][]byte, skip ...protowire.Number) {
-		for _, body := range messages {
-			for number, field := range fields(body) {
-				if !slices.Contains(skip, number) && !seen[string(field)] {
-					seen[string(field)] = true
-					text.Write(field)
-				}
-			}
-		}
-	}
-	addTable := func(body []byte) {
-		add(all(body), tableName, tableHosts)
-		add(all(body, tableHosts), hostName, hostDomains, hostRoutes)
-		add(all(body, tableHosts, hostRoutes), routeName, routeStats, routeMatch, routeAction)
-		for _, action := range all(body, tableHosts, hostRoutes, routeAction) {
-			add(all(action), actionCluster, actionWeighted, actionHost)
-			add(all(action, actionWeighted, weightedItems), itemName)
-		}
-	}
-	for _, l := range c.before.listeners.items {
-		text.WriteString(l.settings)
-		for _, ch := range l.chains.items {
-			filters := all(ch.body, chainFilters)
-			if ch.manager != nil {
-				filters = filters[:len(filters)-1]
-			}
-			add(filters, filterName)
-			add(all(ch.body), chainName, chainMatch, chainFilters)
-			add(all(ch.manager), managerStats, managerRDS, managerTable)
-			add(all(ch.manager, managerRDS), rdsName)
-			addTable(last(ch.manager, managerTable))
-		}
-	}
-	for _, url := range slices.DeleteFunc(c.before.revision.Types(), func(url string) bool { return !fsm.IsServed(url) }) {
-		for res := range c.before.revision.Resources(url) {
-			switch url {
-			case fsm.TypeListener:
-			case fsm.TypeRoute:
-				addTable(res.GetBody())
-			case fsm.TypeCluster:
-				add(all(res.GetBody()), clusterName, clusterStats, clusterEDS, clusterAssignment)
-				add(all(res.GetBody(), clusterEDS), edsService)
-			default:
-				add(all(res.GetBody()))
-			}
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.changed[fsm.TypeCluster])) {
-		if c.charge(text.Len()/searchRatio) && mentions(text.String(), name) {
-			c.called = append(c.called, name)
-		}
-	}
-}
-
-// mentions reports whether encoded configuration has a name as a field's value, or quoted in a script.
-func mentions(config, name string) bool {
-	return strings.Contains(config, name) && slices.ContainsFunc(
-		[]string{string(protowire.AppendString(nil, name)), `"` + name + `"`, "'" + name + "'", "[" + name + "]"},
-		func(form string) bool { return strings.Contains(config, form) })
 }

@@ -1,0 +1,130 @@
+// Package encoded reads and edits single fields of protobuf messages without decoding the rest, and has
+// the field numbers of Envoy's messages. Decoding takes many times longer, and ten times the memory.
+//
+// A path is a list of field numbers that leads through nested messages. Readers return parts of their
+// input, and editors return copies. Corrupt input is no error here: readers skip it, and editors keep it.
+// All functions are pure.
+package encoded
+
+import (
+	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+)
+
+// Fields yields the fields of a message, each with its tag. A corrupt remainder has the number 0.
+func Fields(body []byte) iter.Seq2[protowire.Number, []byte] {
+	return func(yield func(protowire.Number, []byte) bool) {
+		for rest := body; len(rest) > 0; {
+			number, _, size := protowire.ConsumeField(rest)
+			if size < 0 {
+				yield(0, rest)
+				return
+			}
+			if !yield(number, rest[:size]) {
+				return
+			}
+			rest = rest[size:]
+		}
+	}
+}
+
+// valueOf returns the string or message in a field from [Fields], or false if it has another type.
+func valueOf(field []byte) ([]byte, bool) {
+	_, wireType, tagSize := protowire.ConsumeTag(field)
+	if wireType != protowire.BytesType {
+		return nil, false
+	}
+	value, _ := protowire.ConsumeBytes(field[tagSize:])
+	return value, true
+}
+
+// walk visits the values at a path. It stops and reports false when visit does.
+func walk(body []byte, path []protowire.Number, visit func([]byte) bool) bool {
+	if len(path) == 0 {
+		return visit(body)
+	}
+	for number, field := range Fields(body) {
+		if number != path[0] {
+			continue
+		}
+		if value, ok := valueOf(field); ok && !walk(value, path[1:], visit) {
+			return false
+		}
+	}
+	return true
+}
+
+// Values yields the strings or messages at a path.
+func Values(body []byte, path ...protowire.Number) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) { walk(body, path, yield) }
+}
+
+// All returns the strings or messages at a path.
+func All(body []byte, path ...protowire.Number) (values [][]byte) {
+	for value := range Values(body, path...) {
+		values = append(values, value)
+	}
+	return values
+}
+
+// Last returns the last string or message at a path. It returns nil only if there is none.
+func Last(body []byte, path ...protowire.Number) (last []byte) {
+	for value := range Values(body, path...) {
+		last = value
+	}
+	return last
+}
+
+// Text is like [Last], and returns a copy as a string.
+func Text(body []byte, path ...protowire.Number) string { return string(Last(body, path...)) }
+
+// Uint returns the value of an integer field, or 0.
+func Uint(body []byte, wanted protowire.Number) (value uint64) {
+	for number, field := range Fields(body) {
+		_, wireType, tagSize := protowire.ConsumeTag(field)
+		if number == wanted && wireType == protowire.VarintType {
+			value, _ = protowire.ConsumeVarint(field[tagSize:])
+		}
+	}
+	return value
+}
+
+// Append adds a string or message to a message.
+func Append(body []byte, number protowire.Number, value []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(body, number, protowire.BytesType), value)
+}
+
+// Without returns a message without some fields.
+func Without(body []byte, skip ...protowire.Number) (out []byte) {
+	for number, field := range Fields(body) {
+		if !slices.Contains(skip, number) {
+			out = append(out, field...)
+		}
+	}
+	return out
+}
+
+// Replace returns a message in which each value at a path is replaced by the result of edit.
+func Replace(body []byte, edit func(value []byte) []byte, path ...protowire.Number) (out []byte) {
+	if len(path) == 0 {
+		return edit(body)
+	}
+	for number, field := range Fields(body) {
+		if value, ok := valueOf(field); ok && number == path[0] {
+			out = Append(out, number, Replace(value, edit, path[1:]...))
+		} else {
+			out = append(out, field...)
+		}
+	}
+	return out
+}
+
+// Marshal encodes a message that has been decoded before, and so is valid. Equal messages have equal
+// encodings.
+func Marshal(m proto.Message) []byte {
+	body, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m)
+	return body
+}
