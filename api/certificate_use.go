@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -16,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // certificateFindings reports the certificates that cannot serve the purpose for which the documents
@@ -82,7 +81,7 @@ func (c *call) lostHostnames(st *fsm.State, secret string, chain []*fsmpb.Certif
 		}
 		for res := range rev.Resources(fsm.TypeListener) {
 			if rev.IsGenerated(res.GetName()) && fsm.Refers(res, fsmpb.Reference_SECRET, secret) {
-				lost = append(lost, serverNamesOf(res, secret)...)
+				lost = append(lost, serverNamesOf(rev, res, secret)...)
 			}
 		}
 	}
@@ -118,17 +117,15 @@ func (c *call) awaitedBy(st *fsm.State, secret *fsmpb.PutSecret) (notices []wire
 }
 
 // serverNamesOf returns the server names for which a secret is a listener's only certificate.
-func serverNamesOf(res *fsmpb.Resource, secret string) (names []string) {
-	listener := &listenerv3.Listener{}
-	_ = proto.Unmarshal(res.GetBody(), listener) // the translator has encoded it
-	for _, chain := range listener.GetFilterChains() {
-		config := &tlsv3.DownstreamTlsContext{}
-		_ = chain.GetTransportSocket().GetTypedConfig().UnmarshalTo(config) // it stays empty without TLS
-		if secrets := config.GetCommonTlsContext().GetTlsCertificateSdsSecretConfigs(); len(secrets) == 1 && secrets[0].GetName() == secret {
-			names = append(names, chain.GetFilterChainMatch().GetServerNames()...)
+func serverNamesOf(rev *fsm.Revision, listener *fsmpb.Resource, secret string) (serverNames []string) {
+	reader := revision.NewReader(rev, nil)
+	for _, chain := range reader.Listener(listener).Chains {
+		secrets := reader.DecodeChain(chain).TLS.GetCommonTlsContext().GetTlsCertificateSdsSecretConfigs()
+		if len(secrets) == 1 && secrets[0].GetName() == secret {
+			serverNames = append(serverNames, chain.ServerNames...)
 		}
 	}
-	return names
+	return serverNames
 }
 
 // checkClientUsage returns a warning if servers would reject a certificate from a client.

@@ -15,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/requestlog"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/explain"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -227,7 +228,7 @@ func liveSites(st *fsm.State, answers []*trafficpb.Answer, now time.Time) func(*
 	return func(f *fsmpb.Fleet) sitelist.Live {
 		rev, _ := st.Revision(f.GetTenant(), f.GetName(), f.GetRevision())
 		return sitelist.Live{
-			Tenant: f.GetTenant(), Fleet: f.GetName(), State: st, Revision: rev, Now: now, StatName: clusterStatName,
+			Tenant: f.GetTenant(), Fleet: f.GetName(), State: st, Revision: rev, Now: now, StatName: revision.ClusterStatName,
 			Routes: statistics[f.GetName()], Log: logs[f.GetName()],
 		}
 	}

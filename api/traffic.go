@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -231,7 +232,7 @@ func (s *Server) addBackendTraffic(ctx context.Context, out *wire.Explanation, s
 	statNames := make([]string, len(out.Backends))
 	for i, b := range out.Backends {
 		res, _ := rev.Resource(fsm.TypeCluster, b.Cluster)
-		statNames[i] = clusterStatName(b.Cluster, res.GetBody())
+		statNames[i] = revision.ClusterStatName(b.Cluster, res.GetBody())
 		q.UnhealthyIn = append(q.UnhealthyIn, b.Cluster)
 	}
 	q.Rows.Clusters = slices.Compact(slices.Sorted(slices.Values(statNames)))

@@ -7,14 +7,9 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
-
-// virtualHost is an encoded virtual host.
-type virtualHost struct {
-	body      []byte
-	generated bool
-}
 
 // fixedResponse is a direct response that a route's author asked for.
 type fixedResponse struct {
@@ -23,27 +18,22 @@ type fixedResponse struct {
 }
 
 // readFixed returns the fixed responses of each site, with a set for each of its virtual hosts.
-func readFixed(hosts []virtualHost) map[string][]map[fixedResponse]bool {
+func readFixed(hosts []revision.Host) map[string][]map[fixedResponse]bool {
 	out := map[string][]map[fixedResponse]bool{}
-	var r reader // stored resources are valid
 	for _, host := range hosts {
 		found := map[fixedResponse]bool{}
-		r.each(host.body, func(route []byte) {
-			response := r.last(route, routeResponse).bytes
-			status := uint32(r.last(response, responseStatus).number)
-			// The translator replaces an invalid rule with a server error that has no body.
-			invalid := host.generated && status >= 500 && r.last(response, responseBody).bytes == nil
-			if status != 0 && !invalid {
-				name := string(r.last(route, routeName).bytes)
-				found[fixedResponse{name, status}] = true
-				found[fixedResponse{name, http.StatusOK}] = true // the status of a gRPC response
+		for route := range host.Summaries() {
+			if route.Fixed {
+				found[fixedResponse{route.Name, route.Status}] = true
+				found[fixedResponse{route.Name, http.StatusOK}] = true // the status of a gRPC response
 			}
-		}, hostRoutes)
-		if len(found) > 0 {
-			r.each(host.body, func(domain []byte) {
-				site := names.Site(string(domain))
-				out[site] = append(out[site], found)
-			}, hostDomains)
+		}
+		if len(found) == 0 {
+			continue
+		}
+		for domain := range host.Domains() {
+			site := names.Site(string(domain))
+			out[site] = append(out[site], found)
 		}
 	}
 	return out

@@ -5,13 +5,11 @@ import (
 	"net/http"
 	"strings"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -25,41 +23,42 @@ type routePolicies struct {
 	respond503 bool
 }
 
-// readPolicies reads encoded route configurations. If the listeners of a site serve one route with
-// different policies, it keeps the description with the most features.
-func readPolicies(configs [][]byte) map[routeKey]routePolicies {
-	out, decoded := map[routeKey]routePolicies{}, map[string]routepolicy.Description{}
-	var r reader // stored resources are valid
-	addRoute := func(site string, b []byte) {
-		encoded := r.last(b, routeMetadata).bytes
-		if encoded == nil {
-			return
+// readPolicies reads the policies of all routes that have any.
+func readPolicies(hosts []revision.Host) map[routeKey]routePolicies {
+	out := map[routeKey]routePolicies{}
+	decoded := map[string]routepolicy.Description{} // most routes have the same metadata as others
+	for _, host := range hosts {
+		if !bytes.Contains(host.Body, []byte(policyapi.MetadataNamespace)) {
+			continue
 		}
-		d, ok := decoded[string(encoded)]
-		if !ok {
-			var metadata corev3.Metadata
-			_ = proto.Unmarshal(encoded, &metadata)
-			d = routepolicy.Of(&metadata)
-			decoded[string(encoded)] = d
+		var site string // a generated virtual host has one
+		for domain := range host.Domains() {
+			site = names.Site(string(domain))
 		}
-		key := routeKey{site, string(r.last(b, routeName).bytes)}
-		p, seen := out[key]
-		if !seen || len(d.Features) > len(p.Features) {
-			status := r.last(r.last(b, routeResponse).bytes, responseStatus).number
-			p = routePolicies{d, status == http.StatusServiceUnavailable && !d.Unavailable}
-		}
-		p.Unavailable = p.Unavailable || d.Unavailable
-		out[key] = p
-	}
-	for _, config := range configs {
-		if bytes.Contains(config, []byte(policyapi.MetadataNamespace)) {
-			r.each(config, func(host []byte) {
-				name := names.Site(string(r.last(host, hostDomains).bytes)) // a generated virtual host has one site
-				r.each(host, func(b []byte) { addRoute(name, b) }, hostRoutes)
-			}, routesHosts)
+		for route := range host.Summaries() {
+			if route.Metadata == nil {
+				continue
+			}
+			d, known := decoded[string(route.Metadata)]
+			if !known {
+				d = revision.PoliciesIn(route.Metadata)
+				decoded[string(route.Metadata)] = d
+			}
+			addPolicies(out, routeKey{site, route.Name}, d, route.Status)
 		}
 	}
 	return out
+}
+
+// addPolicies records a route, whose direct response has the given status. If several routes of a site
+// have the same name, as on different listeners, it keeps the description with the most features.
+func addPolicies(all map[routeKey]routePolicies, key routeKey, d routepolicy.Description, status uint32) {
+	p, seen := all[key]
+	if !seen || len(d.Features) > len(p.Features) {
+		p = routePolicies{Description: d, respond503: status == http.StatusServiceUnavailable && !d.Unavailable}
+	}
+	p.Unavailable = p.Unavailable || d.Unavailable
+	all[key] = p
 }
 
 // featureOf returns the feature of a policy that refuses requests with a cause, or "".

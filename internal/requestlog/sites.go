@@ -1,15 +1,13 @@
 package requestlog
 
 import (
-	"strings"
+	"slices"
 	"sync"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // sites has the domains of a fleet's virtual hosts. It is immutable.
@@ -33,62 +31,26 @@ func servedRevisions(st *fsm.State, key fleetKey) (out []*fsmpb.Revision) {
 	return out
 }
 
-// Field numbers of Envoy's messages.
-const (
-	listenerChains, listenerDefaultChain, chainFilters, filterConfig protowire.Number = 3, 25, 3, 4
-	extensionConfig, anyType, anyValue                               protowire.Number = 2, 1, 2
-	managerRoutes, managerScopes, scopesList, listScopes             protowire.Number = 4, 31, 4, 1
-	scopeRoutes, routesHosts                                         protowire.Number = 5, 2
-	hostName, hostDomains, hostRoutes, hostMatcher                   protowire.Number = 1, 2, 3, 21
-	routeName, routeMetadata, routeResponse, responseStatus          protowire.Number = 14, 4, 7, 1
-	routesName, responseBody                                         protowire.Number = 1, 2
-)
-
 // readSites skips the routes, which are most of a fleet's configuration.
 func readSites(st *fsm.State, key fleetKey) *sites {
 	s := &sites{revisions: servedRevisions(st, key)}
-	var r reader // stored resources are valid
-	var hosts []virtualHost
-	generated := false
-	host := func(b []byte) {
-		// A Gateway generates both of these only to reject the hosts that it does not serve.
-		misdirected := string(r.last(b, hostName).bytes) == routepolicy.MisdirectedHost
-		placeholder := string(r.last(b, hostDomains).bytes) == "*" && r.last(b, hostRoutes).bytes == nil && r.last(b, hostMatcher).bytes == nil
-		if !misdirected && !placeholder {
-			r.each(b, s.add, hostDomains)
-			hosts = append(hosts, virtualHost{b, generated})
-		}
-	}
-	filter := func(b []byte) {
-		if strings.HasSuffix(string(r.last(b, anyType).bytes), ".HttpConnectionManager") {
-			r.each(b, host, anyValue, managerRoutes, routesHosts)
-			r.each(b, host, anyValue, managerScopes, scopesList, listScopes, scopeRoutes, routesHosts)
-		}
-	}
-	read := func(typeURL string, visit func([]byte), path ...protowire.Number) {
+	var hosts []revision.Host
+	for _, typeURL := range revision.HostTypes() {
 		for _, res := range st.InService(key.tenant, key.fleet, typeURL) {
-			r.each(res.GetBody(), visit, path...)
+			hosts = append(hosts, revision.StoredHosts(res)...)
 		}
 	}
-	var configs [][]byte
-	read(fsm.TypeRoute, func(b []byte) { configs = append(configs, b) })
-	s.policies = sync.OnceValue(func() map[routeKey]routePolicies { return readPolicies(configs) })
-	read(fsm.TypeVirtualHost, host)
-	read(fsm.TypeScopedRoute, host, scopeRoutes, routesHosts)
-	read(fsm.TypeListener, filter, listenerChains, chainFilters, filterConfig)
-	read(fsm.TypeListener, filter, listenerDefaultChain, chainFilters, filterConfig)
-	read(fsm.TypeExtension, filter, extensionConfig)
-	for _, config := range configs {
-		generated = strings.HasPrefix(string(r.last(config, routesName).bytes), fsm.GeneratedPrefix)
-		r.each(config, host, routesHosts)
+	// A Gateway generates both of these only to reject the hosts that it does not serve.
+	hosts = slices.DeleteFunc(hosts, func(h revision.Host) bool { return h.IsRepetition() || h.IsPlaceholder() })
+	for _, host := range hosts {
+		for domain := range host.Domains() {
+			site := names.Site(string(domain))
+			s.domains.Add(site, site)
+		}
 	}
+	s.policies = sync.OnceValue(func() map[routeKey]routePolicies { return readPolicies(hosts) })
 	s.fixed = sync.OnceValue(func() map[string][]map[fixedResponse]bool { return readFixed(hosts) })
 	return s
-}
-
-func (s *sites) add(domain []byte) {
-	site := names.Site(string(domain))
-	s.domains.Add(site, site)
 }
 
 // match returns the site that Envoy would choose for a host, or "".

@@ -18,6 +18,7 @@ type Host struct {
 	// Resource is the name of the resource that proxies receive through VHDS, or "".
 	Resource string
 
+	// entrance is nil for a host from [StoredHosts].
 	entrance *Entrance
 }
 

@@ -178,5 +178,8 @@ func FuzzReader(f *testing.F) {
 		old := resources[i%uint(len(resources))]
 		replaced := append(slices.Clip(resources), &fsmpb.Resource{TypeUrl: old.TypeUrl, Name: old.Name, Body: body})
 		readAll(NewReader(fsm.NewRevision(&fsmpb.Revision{}, replaced), nil))
+		for _, host := range StoredHosts(replaced[len(resources)]) {
+			_ = slices.Collect(host.Summaries())
+		}
 	})
 }

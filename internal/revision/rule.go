@@ -154,13 +154,17 @@ func kindOf(route *routev3.Route, generated bool) Kind {
 	case *routev3.Route_Redirect:
 		return Redirect
 	case *routev3.Route_DirectResponse:
-		response := action.DirectResponse
-		if generated && routepolicy.IsRuleFailure(response.GetStatus(), response.GetBody() != nil) {
-			return Invalid
-		}
-		return FixedResponse
+		return responseKind(action.DirectResponse.GetStatus(), action.DirectResponse.GetBody() != nil, generated)
 	}
 	return Filtered
+}
+
+// responseKind returns the kind of a direct response.
+func responseKind(status uint32, hasBody, generated bool) Kind {
+	if generated && routepolicy.IsRuleFailure(status, hasBody) {
+		return Invalid
+	}
+	return FixedResponse
 }
 
 // appendBackends appends the clusters of an action, which may be nil.
