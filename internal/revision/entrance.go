@@ -4,6 +4,8 @@ import (
 	"maps"
 	"strings"
 
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -30,7 +32,7 @@ func (r *Reader) Entrances(l *Listener) []*Entrance {
 	var entrances []*Entrance
 	byKey := make(map[string]*Entrance, len(l.Chains))
 	for _, c := range l.Chains {
-		key := r.EntranceKey(c)
+		key := r.entranceKey(c)
 		if byKey[key] == nil {
 			byKey[key] = &Entrance{Listener: l, Key: key}
 			entrances = append(entrances, byKey[key])
@@ -46,9 +48,15 @@ func (r *Reader) Entrances(l *Listener) []*Entrance {
 	return entrances
 }
 
-// EntranceKey returns the Key of a chain's entrance. The IDs of the route map derive from it, so it
-// must not change.
-func (r *Reader) EntranceKey(c *Chain) string {
+// EntranceKey returns the Key of the entrance that a decoded filter chain belongs to.
+func (r *Reader) EntranceKey(chain *listenerv3.FilterChain, isDefault bool) string {
+	c := r.chain(encoded.Marshal(chain))
+	c.Default = isDefault
+	return r.entranceKey(c)
+}
+
+// entranceKey identifies the routes of a chain. The IDs of the route map derive from it, so it must not change.
+func (r *Reader) entranceKey(c *Chain) string {
 	socket := encoded.Last(c.Body, encoded.ChainSocket, encoded.SocketConfig, encoded.AnyType)
 	rds := encoded.Last(c.Manager, encoded.ManagerRDS)
 	scopes := encoded.Last(c.Manager, encoded.ManagerScopes)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 const (
@@ -43,7 +44,7 @@ func (e *evaluation) forward(backends []wire.ExplainedBackend, ifMissing, ifEmpt
 			if err := e.addEndpoints(b, &cluster, ifEmpty); err != nil {
 				return err
 			}
-		case !errors.Is(err, errNotStored):
+		case !errors.Is(err, revision.ErrNotStored):
 			return err
 		case b.Weight > 0:
 			e.warn("cluster %s is not in this revision; unless the proxy's bootstrap defines it, Envoy %s", b.Cluster, ifMissing)
@@ -56,7 +57,7 @@ func (e *evaluation) forward(backends []wire.ExplainedBackend, ifMissing, ifEmpt
 func (e *evaluation) addEndpoints(b *wire.ExplainedBackend, cluster *clusterv3.Cluster, ifEmpty string) error {
 	assignment, origin := cluster.GetLoadAssignment(), "cluster "+b.Cluster
 	switch eds := cluster.GetEdsClusterConfig(); {
-	case cluster.GetType() == clusterv3.Cluster_EDS && fromUs(eds.GetEdsConfig()):
+	case cluster.GetType() == clusterv3.Cluster_EDS && revision.FromUs(eds.GetEdsConfig()):
 		service := cmp.Or(eds.GetServiceName(), b.Cluster)
 		assignment, origin = &endpointv3.ClusterLoadAssignment{}, fmt.Sprintf("service %s (%s)", service, origin)
 		if err := e.decode(e.fleet.Endpoints(service), assignment); err != nil {

@@ -7,10 +7,11 @@ import (
 	"slices"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // maxDecodedBytes is the amount of configuration and endpoints that one explanation or route map reads.
@@ -51,60 +52,26 @@ func (d *decoder) decode(body []byte, into proto.Message) error {
 	return proto.Unmarshal(body, into)
 }
 
-// Field numbers of RouteConfiguration and VirtualHost.
-const fieldVirtualHosts, fieldRoutes = 2, 3
-
-// decodeExcept decodes a message without one of its fields.
-func (d *decoder) decodeExcept(body []byte, skip protowire.Number, into proto.Message) error {
-	var rest []byte
-	for len(body) > 0 {
-		number, _, size := protowire.ConsumeField(body)
-		if size < 0 {
-			return protowire.ParseError(size)
-		}
-		if number != skip {
-			rest = append(rest, body[:size]...)
-		}
-		body = body[size:]
-	}
-	return d.decode(rest, into)
-}
-
-// items yields the encoded items of a repeated field, in a message that decodeExcept has accepted.
-func items(body []byte, field protowire.Number) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for rest := body; len(rest) > 0; {
-			number, kind, tag := protowire.ConsumeTag(rest)
-			value := rest[tag:]
-			rest = value[protowire.ConsumeFieldValue(number, kind, value):]
-			if item, _ := protowire.ConsumeBytes(value); number == field && kind == protowire.BytesType && !yield(item) {
-				return
-			}
-		}
-	}
-}
-
-// routeConfig is a route configuration. If it is a resource of its own, its virtual hosts are only
-// in encoded.
+// routeConfig is a route configuration. Unless it was decoded as part of a listener, its virtual hosts
+// are only in body.
 type routeConfig struct {
 	*routev3.RouteConfiguration
 
-	encoded []byte
+	body []byte
 }
 
 // virtualHost is like routeConfig, for the routes of a virtual host.
 type virtualHost struct {
 	*routev3.VirtualHost
 
-	encoded []byte
+	body []byte
 }
 
 // loadConfig is like load, for a route configuration.
-func (e *evaluation) loadConfig(name string) (routeConfig, error) {
-	config, err := routeConfig{RouteConfiguration: &routev3.RouteConfiguration{}}, errNotStored
+func (e *evaluation) loadConfig(name string) (config routeConfig, err error) {
+	err = revision.ErrNotStored
 	if res, ok := e.fleet.Revision.Resource(fsm.TypeRoute, name); ok {
-		config.encoded = res.GetBody()
-		err = e.decodeExcept(config.encoded, fieldVirtualHosts, config.RouteConfiguration)
+		config, err = e.decodeConfig(res.GetBody())
 	}
 	if err != nil {
 		return routeConfig{}, fmt.Errorf("%s %s: %w", fsm.ShortType(fsm.TypeRoute), name, err)
@@ -112,9 +79,14 @@ func (e *evaluation) loadConfig(name string) (routeConfig, error) {
 	return config, nil
 }
 
+func (d *decoder) decodeConfig(body []byte) (routeConfig, error) {
+	config := routeConfig{&routev3.RouteConfiguration{}, body}
+	return config, d.decode(encoded.Without(body, encoded.TableHosts), config.RouteConfiguration)
+}
+
 func (d *decoder) decodeHost(body []byte) (virtualHost, error) {
 	host := virtualHost{&routev3.VirtualHost{}, body}
-	return host, d.decodeExcept(body, fieldRoutes, host.VirtualHost)
+	return host, d.decode(encoded.Without(body, encoded.HostRoutes), host.VirtualHost)
 }
 
 // hosts yields the virtual hosts of a configuration. An error ends the sequence, and is left in d.err.
@@ -125,7 +97,7 @@ func (d *decoder) hosts(config routeConfig) iter.Seq[virtualHost] {
 				return
 			}
 		}
-		for body := range items(config.encoded, fieldVirtualHosts) {
+		for body := range encoded.Values(config.body, encoded.TableHosts) {
 			var host virtualHost
 			if host, d.err = d.decodeHost(body); d.err != nil || !yield(host) {
 				return
@@ -136,12 +108,13 @@ func (d *decoder) hosts(config routeConfig) iter.Seq[virtualHost] {
 
 // routes is like hosts, for the routes of a virtual host and their indexes.
 func (d *decoder) routes(host virtualHost) iter.Seq2[int, *routev3.Route] {
-	if host.encoded == nil {
-		return slices.All(host.GetRoutes())
+	if host.body == nil {
+		isSkipped := func(route *routev3.Route) bool { return !assumeNewConnection(route) }
+		return slices.All(slices.DeleteFunc(slices.Clone(host.GetRoutes()), isSkipped))
 	}
 	return func(yield func(int, *routev3.Route) bool) {
 		i := 0
-		for body := range items(host.encoded, fieldRoutes) {
+		for body := range encoded.Values(host.body, encoded.HostRoutes) {
 			route := &routev3.Route{}
 			if d.err = d.decode(body, route); d.err != nil {
 				return
@@ -158,8 +131,5 @@ func (d *decoder) routes(host virtualHost) iter.Seq2[int, *routev3.Route] {
 }
 
 func (h virtualHost) hasRoutes() bool {
-	for range items(h.encoded, fieldRoutes) {
-		return true
-	}
-	return len(h.GetRoutes()) > 0
+	return len(h.GetRoutes()) > 0 || encoded.Last(h.body, encoded.HostRoutes) != nil
 }

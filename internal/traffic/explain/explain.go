@@ -13,21 +13,19 @@ package explain
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // Fleet is the configuration that a fleet's proxies receive.
@@ -130,11 +128,9 @@ func (e *evaluation) setRoute(name string) {
 	}
 }
 
-var errNotStored = errors.New("not in this revision")
-
-// load decodes a resource of the revision. The error wraps errNotStored if there is none.
+// load decodes a resource of the revision. The error wraps revision.ErrNotStored if there is none.
 func (e *evaluation) load(typeURL, name string, into proto.Message) error {
-	err := errNotStored
+	err := revision.ErrNotStored
 	if res, ok := e.fleet.Revision.Resource(typeURL, name); ok {
 		err = e.decode(res.GetBody(), into)
 	}
@@ -169,12 +165,4 @@ func extensionName(config *anypb.Any, category string) string {
 	}
 	name, _, _ := strings.Cut(rest, ".")
 	return name
-}
-
-// fromUs reports whether proxies request a resource from this control plane.
-func fromUs(source *corev3.ConfigSource) bool {
-	return source.GetAds() != nil || source.GetSelf() != nil ||
-		slices.ContainsFunc(source.GetApiConfigSource().GetGrpcServices(), func(g *corev3.GrpcService) bool {
-			return g.GetEnvoyGrpc().GetClusterName() == xdscluster.Name
-		})
 }

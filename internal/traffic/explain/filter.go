@@ -20,6 +20,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // passiveFilters never answer or reroute a well-formed request without a body.
@@ -64,12 +65,12 @@ func (x *exchange) runFilters() error {
 // filterConfig returns a filter's configuration, or nil if it is not available.
 func (x *exchange) filterConfig(f *hcmv3.HttpFilter) (*anypb.Any, error) {
 	discovery := f.GetConfigDiscovery()
-	if !fromUs(discovery.GetConfigSource()) {
+	if !revision.FromUs(discovery.GetConfigSource()) {
 		return f.GetTypedConfig(), nil
 	}
 	var extension corev3.TypedExtensionConfig
 	err := x.load(fsm.TypeExtension, f.GetName(), &extension)
-	if !errors.Is(err, errNotStored) {
+	if !errors.Is(err, revision.ErrNotStored) {
 		return extension.GetTypedConfig(), err
 	}
 	if discovery.GetDefaultConfig() == nil {

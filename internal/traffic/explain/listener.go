@@ -233,7 +233,7 @@ func (e *evaluation) runNetworkFilters(filters []*listenerv3.Filter, encrypted b
 			if encrypted {
 				e.note("the proxy does not terminate TLS, but passes it through to the backend")
 			}
-			e.markEnd(entranceKey(e.listener, e.chain, nil))
+			e.markEnd(e.entranceKey())
 			return e.proxyTCP(f.GetTypedConfig())
 		case "http_connection_manager":
 			switch {

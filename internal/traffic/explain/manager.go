@@ -20,6 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // exchange is an HTTP request on its way through a connection manager.
@@ -247,11 +248,11 @@ func (x *exchange) loadRoutes() error {
 	x.config.RouteConfiguration = x.manager.GetRouteConfig()
 	if rds := x.manager.GetRds(); rds != nil {
 		name := rds.GetRouteConfigName()
-		if !fromUs(rds.GetConfigSource()) {
+		if !revision.FromUs(rds.GetConfigSource()) {
 			return fmt.Errorf("route configuration %s does not come from this control plane", name)
 		}
 		var err error
-		if x.config, err = x.loadConfig(name); errors.Is(err, errNotStored) {
+		if x.config, err = x.loadConfig(name); errors.Is(err, revision.ErrNotStored) {
 			x.conclude(wire.ExplainNoRoute, "route configuration %s is not in this revision", name)
 			x.out.Status = http.StatusNotFound
 		} else if err != nil {

@@ -8,11 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // maxMappedRoutes is the number of routes that a route map considers. The map of a fleet with more
@@ -55,6 +53,7 @@ type mappedRow struct {
 // mapper is the state of one call of Map.
 type mapper struct {
 	*decoder
+	reader     *revision.Reader
 	fleet      Fleet
 	query      MapQuery
 	words      []string
@@ -129,6 +128,7 @@ func newMapper(ctx context.Context, fleet Fleet, query MapQuery) *mapper {
 		ranked: make([]rankedRows, rankFirst+len(query.First)+3),
 		out:    wire.RouteMap{Listeners: []wire.MappedListener{}, Clusters: []wire.MappedCluster{}},
 	}
+	m.reader = revision.NewReader(fleet.Revision, m.charge)
 	m.pinnedHost, _, _ = strings.Cut(query.Pin, ".")
 	for i, name := range slices.Backward(query.First) {
 		m.firstRank[name] = rankFirst + i
@@ -137,16 +137,15 @@ func newMapper(ctx context.Context, fleet Fleet, query MapQuery) *mapper {
 }
 
 func (m *mapper) addListeners() error {
-	for res := range m.fleet.Revision.Resources(fsm.TypeListener) {
-		l := &listenerv3.Listener{}
-		if m.err = m.decode(res.GetBody(), l); m.stopped() {
+	for l := range m.reader.Listeners() {
+		if m.stopped() {
 			break
 		}
-		// The HTTP/3 listener of a Gateway only repeats the routes of its TCP listener.
-		if l.GetUdpListenerConfig().GetQuicOptions() == nil || !strings.HasPrefix(l.GetName(), fsm.GeneratedPrefix) {
+		if !l.IsRepetition() {
 			m.addListener(l)
 		}
 	}
+	m.err = cmp.Or(m.err, m.reader.Err())
 	if errors.Is(m.err, errTooLarge) {
 		m.out.Truncated = true
 		return nil
@@ -159,7 +158,8 @@ func (m *mapper) evaluation() *evaluation { return &evaluation{decoder: m.decode
 
 // stopped reports whether further hosts are left out.
 func (m *mapper) stopped() bool {
-	m.err, m.out.Truncated = cmp.Or(m.err, m.canceled()), m.seen >= maxMappedRoutes
+	m.err = cmp.Or(m.err, m.reader.Err(), m.canceled())
+	m.out.Truncated = m.seen >= maxMappedRoutes
 	return m.err != nil || m.out.Truncated
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 func describeAddress(l *listenerv3.Listener) string {
@@ -29,8 +30,8 @@ func describeAddress(l *listenerv3.Listener) string {
 	return cmp.Or(list(addresses), l.GetAddress().GetPipe().GetPath(), "binds no port")
 }
 
-// describeChain describes the conditions of a filter chain, except for its server names.
-func describeChain(m *chainMatch) (notes []string) {
+// describeChainMatch describes the conditions of a filter chain, except for its server names.
+func describeChainMatch(m *chainMatch) (notes []string) {
 	add := func(name string, values ...string) {
 		if text := list(values); text != "" {
 			notes = append(notes, name+" "+text)
@@ -225,11 +226,11 @@ func (m *mapper) cluster(name string) *wire.MappedCluster {
 		Problem: strings.Join(e.out.Warnings, "; "), Unknown: strings.Join(e.out.Notes, "; "),
 	}
 	switch eds := cluster.GetEdsClusterConfig(); {
-	case errors.Is(err, errNotStored):
+	case errors.Is(err, revision.ErrNotStored):
 		c.Unknown = "the cluster is not in this revision, but the proxies' bootstrap may define it"
 	case err != nil:
 		c.Unknown = err.Error()
-	case cluster.GetType() == clusterv3.Cluster_EDS && fromUs(eds.GetEdsConfig()):
+	case cluster.GetType() == clusterv3.Cluster_EDS && revision.FromUs(eds.GetEdsConfig()):
 		c.Service = cmp.Or(eds.GetServiceName(), name)
 	}
 	m.clusters[name] = c

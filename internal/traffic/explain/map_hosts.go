@@ -9,26 +9,22 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
-// entrance is a way into a listener: one filter chain, or all the chains that share their routes.
-// Without that merging, 1,000 certificates in front of 1,000 hosts would make a million hosts.
+// entrance describes a [revision.Entrance], or the part of it that one scope or VHDS serves.
 type entrance struct {
 	listener *listenerv3.Listener
+	// source is nil for a listener without filter chains.
+	source *revision.Entrance
 	// key identifies the entrance within its listener.
 	key         string
 	protocol    string
@@ -36,34 +32,18 @@ type entrance struct {
 	notes       []string
 	// problems has the TLS problems by server name. The name "" stands for all.
 	problems map[string]string
-	// filter is the configuration of the last network filter. manager is set if that routes HTTP.
-	filter  *anypb.Any
-	manager *hcmv3.HttpConnectionManager
 	// err says why the map cannot follow the entrance.
 	err error
 	// unmatched has the search words that are in none of the server names.
 	unmatched []string
-	// named has the server names of the listener's other chains, for a generated chain that has none.
-	named names.ServerNames[bool]
-	// gates has the filter chains by server name. Both fields are set only for Sites.
-	gates     names.ServerNames[*gate]
-	firstGate *gate
+	// gates describes each filter chain. It is set only for Sites.
+	gates map[*revision.Chain]*gate
 }
 
-// entranceKey identifies the routes of a filter chain. manager may be nil. Envoy requires that the
-// chains of a listener differ in their matches or names.
-func entranceKey(l *listenerv3.Listener, chain *listenerv3.FilterChain, manager *hcmv3.HttpConnectionManager) string {
-	socket := chain.GetTransportSocket().GetTypedConfig().GetTypeUrl()
-	switch rds, scoped := manager.GetRds(), manager.GetScopedRoutes(); {
-	case fromUs(rds.GetConfigSource()):
-		return "rds\x00" + socket + "\x00" + rds.GetRouteConfigName()
-	case fromUs(scoped.GetScopedRds().GetScopedRdsConfigSource()):
-		return "scoped\x00" + socket + "\x00" + scoped.GetName()
-	case chain == l.GetDefaultFilterChain():
-		return "default"
-	}
-	match, _ := proto.MarshalOptions{Deterministic: true}.Marshal(chain.GetFilterChainMatch()) // it was just decoded
-	return "chain\x00" + chain.GetName() + "\x00" + string(match)
+// entranceKey returns the key of the selected filter chain's entrance.
+func (e *evaluation) entranceKey() string {
+	isDefault := e.chain == e.listener.GetDefaultFilterChain()
+	return revision.NewReader(e.fleet.Revision, nil).EntranceKey(e.chain, isDefault)
 }
 
 // hostID identifies a host in the map. host is nil for a filter chain without virtual hosts. Names of
@@ -85,110 +65,99 @@ func (e *evaluation) markEnd(key string) {
 	e.out.RouteMapIDs = []string{id, routeID(id, 0)}
 }
 
-func (m *mapper) addListener(l *listenerv3.Listener) {
-	chains := l.GetFilterChains()
-	if chain := l.GetDefaultFilterChain(); chain != nil {
-		chains = append(chains, chain)
-	}
-	if config := l.GetApiListener().GetApiListener(); config != nil {
-		chains = append(chains, &listenerv3.FilterChain{
-			Filters: []*listenerv3.Filter{{ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: config}}},
-		})
-	}
-	if len(chains) == 0 {
-		in, e := &entrance{listener: l, protocol: "tcp"}, m.evaluation()
-		if l.GetAddress().GetSocketAddress().GetProtocol() == corev3.SocketAddress_UDP {
-			in.protocol = "udp"
-			m.addEnd(in, streamRoute(e, e.proxyUDP(l)))
-			return
-		}
-		m.addEnd(in, unknownRoute(errors.New("the listener has no filter chains of its own")))
+func (m *mapper) addListener(l *revision.Listener) {
+	if len(l.Chains) == 0 {
+		m.addListenerWithoutChains(l.Settings)
 		return
 	}
-	var entrances []*entrance
-	byKey := map[string]*entrance{}
-	for _, chain := range chains {
-		in := m.entranceOf(l, chain)
-		if first := byKey[in.key]; first != nil {
-			first.merge(in)
-			continue
+	for _, source := range m.reader.Entrances(l) {
+		in := m.describeChain(source, source.Chains[0])
+		for _, chain := range source.Chains[1:] {
+			in.merge(m.describeChain(source, chain))
 		}
-		entrances, byKey[in.key] = append(entrances, in), in
-	}
-	for _, in := range entrances {
-		if in.serverNames == nil && m.fleet.Revision.IsGenerated(l.GetName()) {
-			in.named = names.ServerNames[bool]{}
-			for _, other := range entrances {
-				for _, name := range other.serverNames {
-					in.named[name] = true
-				}
-			}
+		if m.stopped() {
+			return
 		}
 		m.addEntrance(in)
 	}
 }
 
-func (m *mapper) entranceOf(l *listenerv3.Listener, chain *listenerv3.FilterChain) *entrance {
-	match := chain.GetFilterChainMatch()
+func (m *mapper) addListenerWithoutChains(l *listenerv3.Listener) {
+	if l.GetAddress().GetSocketAddress().GetProtocol() == corev3.SocketAddress_UDP {
+		e := m.evaluation()
+		m.addEnd(&entrance{listener: l, protocol: "udp"}, streamRoute(e, e.proxyUDP(l)))
+		return
+	}
+	m.addEnd(&entrance{listener: l, protocol: "tcp"}, unknownRoute(errors.New("the listener has no filter chains of its own")))
+}
+
+// describeChain describes an entrance as if it had only one of its filter chains.
+func (m *mapper) describeChain(source *revision.Entrance, chain *revision.Chain) *entrance {
+	l := source.Listener.Settings
+	settings := m.reader.DecodeChain(chain)
 	in := &entrance{
-		listener: l, protocol: "tcp", serverNames: match.GetServerNames(), notes: describeChain(match), problems: map[string]string{},
+		listener:    l,
+		source:      source,
+		key:         source.Key,
+		protocol:    protocolOf(l, settings),
+		serverNames: slices.Clip(chain.ServerNames),
+		problems:    map[string]string{},
+		err:         chain.Err,
 	}
 	switch {
-	case chain == l.GetDefaultFilterChain():
+	case chain.Default:
 		in.notes = []string{"default filter chain"}
 	case l.GetFilterChainMatcher() != nil:
-		in.notes = []string{"if the filter_chain_matcher selects " + quote(chain.GetName())}
+		in.notes = []string{"if the filter_chain_matcher selects " + quote(settings.Chain.GetName())}
+	default:
+		in.notes = describeChainMatch(settings.Chain.GetFilterChainMatch())
 	}
-	for i, f := range chain.GetFilters() {
-		if i == len(chain.GetFilters())-1 {
-			in.filter, in.err = m.networkFilterConfig(f, in.err)
-		} else if name := extensionName(f.GetTypedConfig(), "network"); name == "sni_cluster" {
-			in.err = errors.New("the TLS server name selects the cluster")
-		} else if !isRequestLog(f) && !isGuard(f) {
-			in.notes = append(in.notes, "after filter "+cmp.Or(name, f.GetName()))
-		}
-	}
-	var tls tlsv3.DownstreamTlsContext
-	encrypted := chain.GetTransportSocket().GetTypedConfig().UnmarshalTo(&tls) == nil ||
-		l.GetUdpListenerConfig().GetQuicOptions() != nil
-	if in.filter.MessageIs(in.manager) {
-		in.manager, in.protocol = &hcmv3.HttpConnectionManager{}, "http"
-		in.err = cmp.Or(in.err, in.filter.UnmarshalTo(in.manager))
-		if encrypted {
-			in.protocol = "https"
-		}
-	} else if encrypted || len(in.serverNames) > 0 {
-		in.protocol = "tls"
-	}
+	in.describeFilters(chain, settings.Chain.GetFilters())
+
 	e := m.evaluation()
-	if e.checkSecrets(tls.GetCommonTlsContext(), "TLS handshakes with clients fail"); len(e.out.Warnings) > 0 {
+	e.checkSecrets(settings.TLS.GetCommonTlsContext(), "TLS handshakes with clients fail")
+	if len(e.out.Warnings) > 0 {
 		in.problems[""] = e.out.Warnings[0]
 		for _, name := range in.serverNames {
 			in.problems[name] = e.out.Warnings[0]
 		}
 	}
 	if m.sites != nil {
-		m.addGate(in, chain, &tls)
+		in.gates = map[*revision.Chain]*gate{chain: m.newGate(settings)}
 	}
-	in.key = entranceKey(l, chain, in.manager)
 	return in
 }
 
-// networkFilterConfig returns a filter's configuration, which may be a resource of its own, unless
-// there already is an error.
-func (m *mapper) networkFilterConfig(f *listenerv3.Filter, err error) (*anypb.Any, error) {
-	discovery := f.GetConfigDiscovery()
+func protocolOf(l *listenerv3.Listener, settings revision.ChainSettings) string {
+	encrypted := settings.TLS != nil || l.GetUdpListenerConfig().GetQuicOptions() != nil
 	switch {
-	case discovery == nil && f.GetTypedConfig() == nil:
-		return nil, fmt.Errorf("the map cannot follow network filter %s", f.GetName())
-	case discovery == nil || err != nil:
-		return f.GetTypedConfig(), err
-	case !fromUs(discovery.GetConfigSource()):
-		return nil, fmt.Errorf("the configuration of filter %s does not come from this control plane", f.GetName())
+	case settings.Manager != nil && encrypted:
+		return "https"
+	case settings.Manager != nil:
+		return "http"
+	case encrypted, len(settings.Chain.GetFilterChainMatch().GetServerNames()) > 0:
+		return "tls"
 	}
-	var extension corev3.TypedExtensionConfig
-	err = m.evaluation().load(fsm.TypeExtension, f.GetName(), &extension)
-	return extension.GetTypedConfig(), err
+	return "tcp"
+}
+
+// describeFilters notes the network filters before the last one, and those that the map cannot follow.
+func (in *entrance) describeFilters(chain *revision.Chain, filters []*listenerv3.Filter) {
+	if len(filters) == 0 {
+		return
+	}
+	last := len(filters) - 1
+	for _, f := range filters[:last] {
+		switch name := extensionName(f.GetTypedConfig(), "network"); {
+		case name == "sni_cluster":
+			in.err = errors.New("the TLS server name selects the cluster")
+		case !isRequestLog(f) && !isGuard(f):
+			in.notes = append(in.notes, "after filter "+cmp.Or(name, f.GetName()))
+		}
+	}
+	if chain.Filter == nil && chain.Extension == "" {
+		in.err = fmt.Errorf("the map cannot follow network filter %s", filters[last].GetName())
+	}
 }
 
 // merge adds a filter chain with the same routes. Only what holds for both chains remains.
@@ -212,124 +181,118 @@ func (in *entrance) merge(other *entrance) {
 
 func (m *mapper) addEntrance(in *entrance) {
 	in.unmatched = without(m.words, in.serverNames...)
-	switch e := m.evaluation(); {
+	switch chain := in.source.Chains[0]; {
 	case in.err != nil:
 		m.addEnd(in, unknownRoute(in.err))
-	case in.manager.GetScopedRoutes() != nil:
-		m.addScopes(in, in.manager.GetScopedRoutes())
-	case in.manager.GetRds() != nil:
-		m.addRDS(in, in.manager.GetRds().GetRouteConfigName(), in.manager.GetRds().GetConfigSource())
-	case in.manager != nil:
-		m.addConfig(in, routeConfig{RouteConfiguration: in.manager.GetRouteConfig()})
-	case in.filter == nil:
+	case chain.Manager != nil:
+		m.addTables(in)
+	case chain.Filter == nil:
 		m.addEnd(in, wire.MappedRoute{Outcome: wire.ExplainNoRoute, Detail: "no route: Envoy closes the connection"})
-	case extensionName(in.filter, "network") == "tcp_proxy":
-		m.addEnd(in, streamRoute(e, e.proxyTCP(in.filter)))
 	default:
-		m.addEnd(in, unknownRoute(fmt.Errorf("the map cannot follow network filter %s",
-			cmp.Or(extensionName(in.filter, "network"), typeName(in.filter)))))
+		m.addEnd(in, m.describeLastFilter(chain))
 	}
 }
 
-func (m *mapper) addScopes(in *entrance, scoped *hcmv3.ScopedRoutes) {
-	scopes := scoped.GetScopedRouteConfigurationsList().GetScopedRouteConfigurations()
-	if discovery := scoped.GetScopedRds(); discovery != nil {
-		if !fromUs(discovery.GetScopedRdsConfigSource()) {
-			m.addEnd(in, unknownRoute(errors.New("the scoped routes do not come from this control plane")))
+// describeLastFilter describes the end of a filter chain that does not route HTTP.
+func (m *mapper) describeLastFilter(chain *revision.Chain) wire.MappedRoute {
+	config := &anypb.Any{}
+	if err := m.decode(chain.Filter, config); err != nil {
+		return unknownRoute(err)
+	}
+	name := extensionName(config, "network")
+	if name != "tcp_proxy" {
+		return unknownRoute(fmt.Errorf("the map cannot follow network filter %s", cmp.Or(name, typeName(config))))
+	}
+	e := m.evaluation()
+	return streamRoute(e, e.proxyTCP(config))
+}
+
+func (m *mapper) addTables(in *entrance) {
+	found := false
+	for table := range m.reader.Tables(in.source) {
+		if m.stopped() {
 			return
 		}
-		for res := range m.fleet.Revision.Resources(fsm.TypeScopedRoute) {
-			scope := &routev3.ScopedRouteConfiguration{}
-			if m.err = m.decode(res.GetBody(), scope); m.err != nil {
-				return
-			}
-			scopes = append(scopes, scope)
+		found = true
+		switch within := in.inScope(table.Scope); {
+		case errors.Is(table.Err, revision.ErrNotStored):
+			m.addEnd(within, wire.MappedRoute{
+				Outcome: wire.ExplainNoRoute, Detail: "404, no route configuration", Problem: table.Err.Error(),
+			})
+		case table.Err != nil:
+			m.addEnd(within, unknownRoute(table.Err))
+		default:
+			m.addTable(within, table)
 		}
 	}
-	if len(scopes) == 0 {
+	if !found {
 		m.addEnd(in, wire.MappedRoute{Outcome: wire.ExplainNoRoute, Detail: "404, no routing scopes"})
-	}
-	for _, scope := range scopes {
-		var key []string
-		for _, fragment := range scope.GetKey().GetFragments() {
-			key = append(key, quote(fragment.GetStringKey()))
-		}
-		within := in.part("scope "+scope.GetName(), "scope key "+list(key))
-		if config := scope.GetRouteConfiguration(); config != nil {
-			m.addConfig(within, routeConfig{RouteConfiguration: config})
-		} else {
-			m.addRDS(within, scope.GetRouteConfigurationName(), scoped.GetRdsConfigSource())
-		}
 	}
 }
 
-func (in *entrance) hasOwnChain(domain string) bool {
-	_, found := in.named.Find(domain)
-	return found
+// inScope returns the part of the entrance that a scope serves, or all of it for nil.
+func (in *entrance) inScope(scope *revision.Scope) *entrance {
+	if scope == nil {
+		return in
+	}
+	var key []string
+	for _, fragment := range scope.Key {
+		key = append(key, quote(fragment))
+	}
+	return in.part("scope "+scope.Name, "scope key "+list(key))
 }
 
 // part returns a copy of the entrance for some of its requests.
 func (in *entrance) part(key, note string) *entrance {
 	part := *in
-	part.key, part.notes = in.key+"\x00"+key, append(slices.Clip(in.notes), note)
+	part.key = in.key + "\x00" + key
+	part.notes = append(slices.Clip(in.notes), note)
 	return &part
 }
 
-func (m *mapper) addRDS(in *entrance, name string, source *corev3.ConfigSource) {
-	if !fromUs(source) {
-		m.addEnd(in, unknownRoute(fmt.Errorf("route configuration %s does not come from this control plane", name)))
+func (m *mapper) addTable(in *entrance, table *revision.Table) {
+	var config routeConfig
+	if config, m.err = m.decodeConfig(table.Body); m.err != nil {
 		return
 	}
-	if m.stopped() {
-		return
+	var onDemand *entrance
+	if table.HasVHDS() {
+		onDemand = in.part("vhds", "on demand (VHDS)")
 	}
-	config, err := m.evaluation().loadConfig(name)
-	if err != nil {
-		m.addEnd(in, wire.MappedRoute{Outcome: wire.ExplainNoRoute, Detail: "404, no route configuration", Problem: err.Error()})
-		return
-	}
-	m.addConfig(in, config)
-}
-
-func (m *mapper) addConfig(in *entrance, config routeConfig) {
 	found := false
-	for host := range m.hosts(config) {
-		found = true
+	for host := range m.reader.Hosts(table) {
 		if m.stopped() {
 			return
 		}
-		m.addVirtualHost(in, config, host)
-	}
-	if vhds := config.GetVhds(); vhds != nil {
-		onDemand := in.part("vhds", "on demand (VHDS)")
-		if !fromUs(vhds.GetConfigSource()) {
-			m.addEnd(onDemand, unknownRoute(errors.New("the virtual hosts do not come from this control plane")))
-			return
-		}
-		for res := range m.fleet.Revision.Resources(fsm.TypeVirtualHost) {
-			if strings.HasPrefix(res.GetName(), config.GetName()+"/") && !m.stopped() {
-				var host virtualHost
-				if host, m.err = m.decodeHost(res.GetBody()); m.err == nil {
-					m.addVirtualHost(onDemand, config, host)
-				}
-				found = true
-			}
+		found = true
+		if host.Resource != "" {
+			m.addVirtualHost(onDemand, config, host)
+		} else {
+			m.addVirtualHost(in, config, host)
 		}
 	}
-	if !found {
+	switch {
+	case table.OnDemandErr != nil:
+		m.addEnd(onDemand, unknownRoute(table.OnDemandErr))
+	case !found:
 		m.addEnd(in, wire.MappedRoute{Outcome: wire.ExplainNoRoute, Detail: "404, no virtual hosts"})
 	}
 }
 
-func (m *mapper) addVirtualHost(in *entrance, config routeConfig, v virtualHost) {
+func (m *mapper) addVirtualHost(in *entrance, config routeConfig, source revision.Host) {
+	var v virtualHost
+	if v, m.err = m.decodeHost(source.Body); m.err != nil {
+		return
+	}
 	h := m.host(in, v.VirtualHost, v.GetDomains())
-	// Each HTTPS listener of a Gateway has a host that rejects the other listeners' names, or serves
-	// them for clients without SNI. Listing them would show every hostname twice.
-	if (v.GetName() == routepolicy.MisdirectedHost || slices.ContainsFunc(v.GetDomains(), in.hasOwnChain)) && h.ID != m.pinnedHost {
+	// Listing repetitions would show every hostname twice.
+	if source.IsRepetition() && h.ID != m.pinnedHost {
 		return
 	}
 	if m.sites != nil {
-		m.addSites(in, config, v)
+		if source.IsSite() {
+			m.addSites(in, config, v, source.Generated)
+		}
 		return
 	}
 	if len(in.serverNames) > 0 && !slices.Contains(in.serverNames, h.Hostnames[0]) {

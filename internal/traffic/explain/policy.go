@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // isGuard reports whether a network filter only records which HTTP filters a connection has.
@@ -26,7 +27,7 @@ func assumeNewConnection(route *routev3.Route) bool {
 			return s.GetKey() == policyapi.PolicyFiltersState || s.GetKey() == policyapi.RawFiltersState
 		})
 	}
-	return !routepolicy.IsUnavailable(route.GetMetadata()) && !routepolicy.IsUpgradeCopy(route)
+	return !revision.IsTwin(route)
 }
 
 // describePolicies adds the policies of the route that matches, with their features in the order of their names.

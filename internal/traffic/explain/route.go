@@ -45,7 +45,7 @@ func (x *exchange) selectRoute() error {
 	if x.fleet.Revision.IsGenerated(x.config.GetName()) && !x.fleet.Revision.IsGenerated(x.host.GetName()) {
 		x.out.VirtualHost = strings.Join(x.host.GetDomains(), ", ") // the name is spelled for statistics
 	}
-	x.out.RouteMapIDs = []string{hostID(x.out.Listener, entranceKey(x.listener, x.chain, x.manager), x.host.VirtualHost)}
+	x.out.RouteMapIDs = []string{hostID(x.out.Listener, x.entranceKey(), x.host.VirtualHost)}
 	if err := understood(x.host.VirtualHost); err != nil {
 		return err
 	}

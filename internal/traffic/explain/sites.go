@@ -89,7 +89,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 }
 
 // addSites adds a virtual host to the site of each of its domains.
-func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
+func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, generated bool) {
 	protection := map[*gate][]string{}
 	for _, domain := range v.GetDomains() {
 		if g := in.gateOf(names.Site(domain)); g != nil {
@@ -99,7 +99,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 	x := &exchange{evaluation: m.evaluation(), config: config, host: v}
 	var rules []*wire.SiteRule
 	policies, credentials := map[string]bool{}, map[string]bool{}
-	var previous *routev3.Route // ends as the last route
+	var previous *routev3.Route
 	cost := siteBytes + 64*len(in.listener.GetAdditionalAddresses())
 	for i, route := range m.routes(v) {
 		x.route = route
@@ -121,11 +121,6 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost) {
 			rules, cost = append(rules, rule), cost+ruleBytes+clusterBytes*len(rule.Clusters)
 		}
 		previous = route
-	}
-	// A Gateway has virtual hosts also for listeners without routes, and for certificates' names.
-	generated := m.fleet.Revision.IsGenerated(config.GetName())
-	if generated && (previous == nil || previous.GetName() == routepolicy.ChallengeRoute) {
-		return
 	}
 	forwards := (rules != nil || v.GetMatcher() != nil) &&
 		(in.protocol == "https" || v.GetRequireTls() != routev3.VirtualHost_ALL)

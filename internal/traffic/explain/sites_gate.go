@@ -1,18 +1,15 @@
 package explain
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
-	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // gate is what one filter chain contributes to the sites behind it.
@@ -70,27 +67,27 @@ func setsAny(config *anypb.Any, fields string) (found bool) {
 	return found
 }
 
-// addGate records a filter chain under its server names. "" stands for a chain without any.
-func (m *mapper) addGate(in *entrance, chain *listenerv3.FilterChain, tls *tlsv3.DownstreamTlsContext) {
-	g := &gate{logged: slices.ContainsFunc(in.manager.GetAccessLog(), func(l *accesslogv3.AccessLog) bool {
+// newGate describes a filter chain.
+func (m *mapper) newGate(settings revision.ChainSettings) *gate {
+	g := &gate{logged: slices.ContainsFunc(settings.Manager.GetAccessLog(), func(l *accesslogv3.AccessLog) bool {
 		return l.GetTypedConfig().MessageName().Name() == "HttpGrpcAccessLogConfig"
 	})}
-	for _, secret := range tls.GetCommonTlsContext().GetTlsCertificateSdsSecretConfigs() {
-		if fromUs(secret.GetSdsConfig()) {
+	for _, secret := range settings.TLS.GetCommonTlsContext().GetTlsCertificateSdsSecretConfigs() {
+		if revision.FromUs(secret.GetSdsConfig()) {
 			g.secrets = append(g.secrets, secret.GetName())
 		}
 	}
-	if tls.GetRequireClientCertificate().GetValue() {
+	if settings.TLS.GetRequireClientCertificate().GetValue() {
 		g.protection = append(g.protection, "client_certificate")
 	}
-	for _, f := range chain.GetFilters() {
+	for _, f := range settings.Chain.GetFilters() {
 		protection, fields := protectionOf(extensionName(f.GetTypedConfig(), "network"))
 		if protection != "" && (fields == "" || setsAny(f.GetTypedConfig(), fields)) {
 			g.protection = appendNew(g.protection, protection)
 		}
 	}
 	x := &exchange{evaluation: m.evaluation()}
-	for _, f := range in.manager.GetHttpFilters() {
+	for _, f := range settings.Manager.GetHttpFilters() {
 		if routepolicy.IsFilter(f.GetName()) {
 			continue
 		}
@@ -99,23 +96,11 @@ func (m *mapper) addGate(in *entrance, chain *listenerv3.FilterChain, tls *tlsv3
 			g.filters = append(g.filters, guard{f, protection, fields != "" && !setsAny(config, fields)})
 		}
 	}
-	in.firstGate, in.gates = g, map[string]*gate{}
-	for _, name := range in.serverNames {
-		in.gates[strings.ToLower(name)] = g
-	}
-	if len(in.serverNames) == 0 {
-		in.gates[""] = g
-	}
+	return g
 }
 
 // gateOf returns the filter chain that a client reaches with a site's name, or nil if there is none.
-func (in *entrance) gateOf(host string) *gate {
-	g, _ := in.gates.Find(host)
-	if strings.Contains(host, "*") {
-		return cmp.Or(g, in.gates[""], in.firstGate)
-	}
-	return cmp.Or(g, in.gates[""])
-}
+func (in *entrance) gateOf(host string) *gate { return in.gates[in.source.ChainFor(host)] }
 
 // addProtection adds the protection of the filters that are active for the exchange's route.
 func (x *exchange) addProtection(found []string, filters []guard) []string {

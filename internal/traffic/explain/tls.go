@@ -6,6 +6,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // handshake evaluates a filter chain's transport socket, and reports whether it terminates TLS.
@@ -36,7 +37,7 @@ func (e *evaluation) checkSecrets(config *tlsv3.CommonTlsContext, consequence st
 	}, config.GetTlsCertificateSdsSecretConfigs()...)
 	var missing []string
 	for _, secret := range secrets {
-		if fromUs(secret.GetSdsConfig()) && !e.fleet.HasSecret(secret.GetName()) {
+		if revision.FromUs(secret.GetSdsConfig()) && !e.fleet.HasSecret(secret.GetName()) {
 			missing = append(missing, secret.GetName())
 		}
 	}
