@@ -139,7 +139,7 @@ test-all: test test-race coverage test-long ## Run the quick and the long tests
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
 	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
 	@ECP_SCHEDULES=5 $(TEST) -run '^Test(Simulation|Model|AgreesWithEnvoyOn.*|AllocationsFollowInputAndOutputLimit)$$' \
-	  ./cluster ./cluster/rollout ./xds ./internal/traffic/explain ./internal/gateway
+	  ./cluster ./cluster/rollout ./xds ./internal/revision/explain ./internal/gateway
 	@$(LONG_TEST) -p 1 $(SOLO_SUITES)
 	@$(LONG_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
 

@@ -6,7 +6,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
 // explainRequest says how a fleet's proxies would handle a request. It is a read, although it has a

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/internal/traffic/impact"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 // The listener without a hostname keeps a host that gets its own listener, which is not a second set of rules.

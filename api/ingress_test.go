@@ -9,7 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision"
-	"github.com/org/envoy-control-plane/internal/traffic/impact"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 const officeOnly = `"nginx.ingress.kubernetes.io/whitelist-source-range":"10.0.0.0/8"`

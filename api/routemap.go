@@ -8,7 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
 // maxMapTerms is the number of search words, and of failing clusters, in a request for the route map.

@@ -13,8 +13,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/site"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // handover moves a site from an uploaded certificate to an automatic one. The automatic one's secret

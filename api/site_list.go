@@ -16,8 +16,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/traffic"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 

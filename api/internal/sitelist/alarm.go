@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/traffic"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/site"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
 )
 
 // maxCacheBytes is the estimated memory that a node uses to cache lists of sites. Above it, the least

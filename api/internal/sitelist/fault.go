@@ -8,7 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
 // fault is ill health that needs no request to show. The zero value means that there is none.

@@ -9,8 +9,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/requestlog"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/traffic"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
 // model is the content of a Kubernetes cluster, in the notation of put, from the oldest object to the

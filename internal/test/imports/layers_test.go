@@ -45,8 +45,8 @@ func TestLayers(t *testing.T) {
 func TestCoreDoesNotTranslate(t *testing.T) {
 	t.Parallel()
 	denied := []string{
-		"internal/gateway/document", "internal/traffic/explain", "internal/site", "internal/kubernetes/controller",
-		"internal/gateway/ingress", "sigs.k8s.io/gateway-api",
+		"internal/gateway/document", "internal/revision/explain", "internal/revision/impact", "internal/site",
+		"internal/kubernetes/controller", "internal/gateway/ingress", "sigs.k8s.io/gateway-api",
 	}
 	for from, dependencies := range dependenciesOf(t, "fsm", "cluster", "xds", "archive") {
 		// Service discovery reads EndpointSlices.

@@ -9,7 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/traffic/explain"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
 // randomFleet builds a fleet from a list of choices, so that changing one choice is a small edit.

@@ -45,7 +45,7 @@ type Peer struct {
 
 // Route has the names under which proxies report a rule's requests in one revision.
 type Route struct {
-	// Stats are the names of its statistics (see traffic.RouteName), and Logs its route names in the
+	// Stats are the names of its statistics (see names.RouteStat), and Logs its route names in the
 	// request log. Other rules may share them.
 	Stats, Logs []string
 	// Fixed marks a redirect or a fixed response that the author asked for. The error response that

@@ -14,7 +14,6 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
-	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
 // Approximate memory, without strings, of a site with its settings, of a rule, and of a rule's backend.
@@ -41,7 +40,7 @@ type Site struct {
 	Credentials []string
 	// Rules are the routes that forward. They have no Traffic.
 	Rules []*wire.SiteRule
-	// Statistics has the distinct [traffic.RouteName] of each rule that has one. Uncounted is the number
+	// Statistics has the distinct [names.RouteStat] of each rule that has one. Uncounted is the number
 	// of rules without.
 	Statistics []string
 	Uncounted  int
@@ -202,7 +201,7 @@ func (s *Site) finish() {
 		if r.Metrics == nil {
 			s.Uncounted++
 		} else {
-			s.Statistics = append(s.Statistics, traffic.RouteName(r.Metrics))
+			s.Statistics = append(s.Statistics, names.RouteStat(r.Metrics.VirtualHost, r.Metrics.Route))
 		}
 	}
 	if s.URLs == nil {
