@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"net/http"
 	"slices"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -25,26 +24,32 @@ type pathChecks struct {
 	matches []compiledMatch
 	scopes  []spelling.Scope
 	allowed spelling.Allowed
-	// converted means that the hostname has routes for Ingresses.
-	converted bool
 	// allParameters means that any semicolon could evade a regular expression with an unknown rest:
 	// "/admin;.css" would match `.*\.css`, and "/admin;x/y" would not match "/admin/.+".
 	allParameters bool
 	// lastAdmission is the index of the last match that may deny a request, or -1.
 	lastAdmission int
+
+	// refusals has the encoded routes by the index of the match that they precede, and size counts their bytes.
+	refusals map[int][]byte
+	size     int
+	// readsQuery means that one of them uses [pathAndQuery].
+	readsQuery bool
 }
 
+// newPathChecks prepares the checks for a hostname. converted means that it has routes for Ingresses.
 func (g *generator) newPathChecks(l *listener, matches []compiledMatch, converted bool) *pathChecks {
-	c := &pathChecks{g: g, matches: matches, allowed: l.allowedSpellings(), converted: converted, lastAdmission: -1}
+	c := &pathChecks{g: g, matches: matches, allowed: l.allowedSpellings(), lastAdmission: -1, refusals: map[int][]byte{}}
 	c.scopes = make([]spelling.Scope, len(matches))
-	mayDeny, hasRegex := converted, false // a blocked Ingress denies without a filter
+	mayDeny := converted // a blocked Ingress denies without a filter
+	hasRegex := false
 	for i, m := range matches {
 		c.scopes[i] = g.scopeOf(m.match)
 		p := m.protection
 		if p.denies || len(p.admission) > 0 {
 			c.lastAdmission = i
 		}
-		mayDeny = mayDeny || p.raw || p.guarded || p.limited && m.ignoresParameters
+		mayDeny = mayDeny || p.raw || p.guarded || p.denies || p.limited && m.ignoresParameters
 		hasRegex = hasRegex || m.ignoresParameters
 	}
 	c.allParameters = mayDeny && hasRegex
@@ -53,48 +58,79 @@ func (g *generator) newPathChecks(l *listener, matches []compiledMatch, converte
 
 // addTo adds the checks to the same matches with other spellings.
 func (c *pathChecks) addTo(respelled []compiledMatch) {
-	refusals := map[int][]byte{} // by the match that they precede
-	size := 0
-	refuseBefore := func(i int, match *routev3.RouteMatch) {
-		route := c.g.refuse(match)
-		refusals[i] = append(refusals[i], route...)
-		size += len(route)
-	}
 	for i, m := range c.matches {
 		// To nginx, "/public;x" is not below /public, so that rule must not take it from a login on "/".
+		// It gets its routes without other spellings back.
 		if i < c.lastAdmission && c.firstLater(i, m.protection.bypasses) >= 0 {
 			respelled[i] = m
 		}
-		// A reading may leave a regular expression for a later rule.
-		if c.scopes[i].Rest == spelling.Unknown && m.protection.forwards {
-			if later := c.firstLater(i, m.protection.lacks); later >= 0 {
-				refuseBefore(i, c.ifAmbiguous(withPath(m.match, m.match.GetSafeRegex()), i))
-				c.noteUnknownRest(i, later)
-			}
+		if m.protection.forwards {
+			c.keepWithin(i)
 		}
-		// The rules up to the first one that lacks a protection may still take the spellings of this one.
-		if c.protects(m.protection) {
-			if later := c.firstLater(i, func(p *protection) bool { return p.lacks(m.protection) }); later >= 0 {
-				refuseBefore(later, c.spellingsOf(i))
-				c.noteUnknownRest(i, later)
-			}
+		if m.protection.protects() {
+			c.protect(i)
 		}
-		if c.g.exceeds(size) { // the caller's charge then fails
+		if c.g.exceeds(c.size) { // the caller's charge then fails
 			break
 		}
 	}
-	for i, routes := range refusals {
+	if c.readsQuery {
+		// Before Envoy 1.39, no regular expression matches a query that is invalid UTF-8, as HTTP/2 allows.
+		check := pathRegex(&matcherv3.RegexMatcher{Regex: c.allowed.Ambiguous(true)})
+		check.Headers = []*routev3.HeaderMatcher{pathAndQuery(".*")}
+		check.Headers[0].InvertMatch = true
+		c.refuseBefore(0, check)
+	}
+	for i, routes := range c.refusals {
 		respelled[i].routes = slices.Concat(routes, respelled[i].routes)
 	}
 }
 
-// protects reports whether a rule has a protection that another one could lack. The rule with which
-// Ingresses refuse malformed escapes has none: it only keeps those from the regular expressions.
-func (c *pathChecks) protects(p *protection) bool {
-	if c.converted && p.status == http.StatusBadRequest {
-		return false
+// keepWithin refuses the requests for the match i that a backend may read as outside its scope.
+func (c *pathChecks) keepWithin(i int) {
+	m := c.matches[i]
+	if c.scopes[i].Rest == spelling.Unknown {
+		if later := c.firstLater(i, m.protection.lacks); later >= 0 {
+			c.refuseBefore(i, c.ifAmbiguous(withPath(m.match, m.match.GetSafeRegex()), i))
+			c.noteUnknownRest(i, later)
+		}
 	}
-	return p.blocks || p.denies || len(p.admission)+len(p.conditions) > 0
+	mayHideHost := m.protection.rewritesByRegex && !c.allowed.RepeatedSlashes
+	if mayHideHost && c.lastAdmission >= 0 {
+		c.refuseBefore(i, withPath(m.match, spellingsMatcher(c.scopes[i].RepeatedSlash())))
+	}
+}
+
+// protect refuses the requests that a backend may read as those of the match i. The rules up to the first
+// one that lacks one of its protections may still take them.
+func (c *pathChecks) protect(i int) {
+	m := c.matches[i]
+	later := c.firstLater(i, func(p *protection) bool { return p.lacks(m.protection) })
+	if later < 0 {
+		return
+	}
+	pattern := &matcherv3.RegexMatcher{Regex: c.scopes[i].Spellings()}
+	if c.scopes[i].SpellingsSize() > envoyRegexSize {
+		pattern = spellingsMatcher(pattern.Regex)
+	}
+	switch check := withPath(m.match, pattern); {
+	case m.match.GetSafeRegex() != nil: // its scope has plain paths that it does not match, and those must pass
+		c.refuseBefore(later, c.ifAmbiguous(check, i))
+		c.noteUnknownRest(i, later)
+	case c.allowed != spelling.Allowed{}:
+		c.refuseBefore(later, c.ifAmbiguous(check, i))
+		if m.match.GetPrefix() == "" { // other escapes are not ambiguous
+			c.refuseBefore(later, c.g.otherSpellings(m.match))
+		}
+	default:
+		c.refuseBefore(later, check)
+	}
+}
+
+func (c *pathChecks) refuseBefore(i int, match *routev3.RouteMatch) {
+	route := c.g.refuse(match)
+	c.refusals[i] = append(c.refusals[i], route...)
+	c.size += len(route)
 }
 
 // firstLater returns the index of the first match after i that may have the same paths, and whose
@@ -108,26 +144,18 @@ func (c *pathChecks) firstLater(i int, condition func(*protection) bool) int {
 	return -1
 }
 
-// spellingsOf returns a match for the requests that a backend may take for those of the match i.
-func (c *pathChecks) spellingsOf(i int) *routev3.RouteMatch {
-	pattern := &matcherv3.RegexMatcher{Regex: c.scopes[i].Spellings()}
-	if c.scopes[i].SpellingsSize() > envoyRegexSize {
-		pattern = spellingsMatcher(pattern.Regex)
-	}
-	m := c.matches[i].match
-	// The scope of a regular expression has plain paths that it does not match, and those must pass.
-	if m.GetSafeRegex() != nil || c.allowed != (spelling.Allowed{}) {
-		return c.ifAmbiguous(withPath(m, pattern), i)
-	}
-	return withPath(m, pattern)
-}
-
 // ifAmbiguous restricts a check for the match i to the paths on whose segments backends may disagree.
 func (c *pathChecks) ifAmbiguous(check *routev3.RouteMatch, i int) *routev3.RouteMatch {
-	pattern := &matcherv3.RegexMatcher{Regex: c.allowed.Ambiguous(c.allParameters || c.scopes[i].Rest != spelling.Unknown)}
-	ambiguous := &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: pattern}}
-	check.Headers = append(check.Headers, headerMatcher(":path", ambiguous))
+	allParameters := c.allParameters || c.scopes[i].Rest != spelling.Unknown
+	check.Headers = append(check.Headers, pathAndQuery(c.allowed.Ambiguous(allParameters)))
+	c.readsQuery = true
 	return check
+}
+
+// pathAndQuery returns a further condition for the path. Unlike the path of a match, it includes the query.
+func pathAndQuery(pattern string) *routev3.HeaderMatcher {
+	regex := &matcherv3.RegexMatcher{Regex: pattern}
+	return headerMatcher(":path", &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: regex}})
 }
 
 // noteUnknownRest says that the check for the match i refuses harmless requests too, if it does. The

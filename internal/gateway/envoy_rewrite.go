@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
@@ -38,15 +39,25 @@ func checkRewrite(r policyapi.RegexReplacement) *matcherv3.RegexMatcher {
 	return checked.matcher
 }
 
+// unvariedStart matches the start of a path that is the same with parameters and other escapes.
+var unvariedStart = regexp.MustCompile(`^/[-\w~.]*`)
+
 // refuseDotSegments returns the routes that precede those of a match, so that no rewrite of its branches
 // creates a dot segment. A backend would resolve it, and serve a path outside the rewrite's target.
-func refuseDotSegments(m *routev3.RouteMatch, branches []branch) (routes []*routev3.Route) {
+func (g *generator) refuseDotSegments(m *routev3.RouteMatch, branches []branch) (routes []*routev3.Route) {
 	for _, br := range branches {
 		paths := br.filters.extension.dotSegments
 		isSame := func(e *routev3.Route) bool { return e.Match.GetSafeRegex() == paths }
-		if paths != nil && !slices.ContainsFunc(routes, isSame) {
-			routes = append(routes, refuseAmbiguous(withPath(m, paths)))
+		if paths == nil || slices.ContainsFunc(routes, isSame) {
+			continue
 		}
+		check := withPath(m, paths)
+		// The pattern of the rewrite may also match the paths of other rules.
+		if start := unvariedStart.FindString(g.scopeOf(m).Start); len(start) > len("/") {
+			prefix := &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: start}, IgnoreCase: true}
+			check.Headers = append(check.Headers, headerMatcher(":path", prefix))
+		}
+		routes = append(routes, refuseAmbiguous(check))
 	}
 	return routes
 }

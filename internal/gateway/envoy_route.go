@@ -118,7 +118,7 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 					slices.Reverse(matches)
 				}
 			}
-			host := &routev3.VirtualHost{Routes: refuseDotSegments(m.envoy, r.branches[i])}
+			host := &routev3.VirtualHost{Routes: g.refuseDotSegments(m.envoy, r.branches[i])}
 			name, statistics := r.envoyNames(i, j)
 			for _, match := range matches {
 				for _, br := range r.branches[i] {

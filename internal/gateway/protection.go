@@ -4,9 +4,11 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
@@ -22,8 +24,11 @@ type protection struct {
 	// blocks means that some requests are redirected or fail, instead of reaching a backend. denies means
 	// that they are not redirected, and forwards that others may reach a backend.
 	blocks, denies, forwards bool
-	// status is that of the rule's direct response, or 0.
-	status uint32
+	// refusesMalformed means that an Ingress uses the rule to keep malformed escapes from its regular
+	// expressions. That is no protection of a resource.
+	refusesMalformed bool
+	// rewritesByRegex means that a regular expression rewrites the path.
+	rewritesByRegex bool
 	// admission identifies each login, address rule and raw filter. conditions identifies each limit and
 	// each change of a request header, which a backend may rely on. Both are sorted.
 	admission, conditions []string
@@ -40,6 +45,12 @@ type protection struct {
 	asksServer, sendsPath bool
 	// public means that the rule is exempt from a login.
 	public bool
+}
+
+// protects reports whether a rule has a protection that another one could lack.
+func (p *protection) protects() bool {
+	hasChecks := len(p.admission) > 0 || len(p.conditions) > 0
+	return !p.refusesMalformed && (p.blocks || p.denies || hasChecks)
 }
 
 // bypasses reports whether a rule forwards requests that another one's access control may deny.
@@ -105,7 +116,8 @@ func (x *rule) protection() *protection {
 	if x.summary != nil {
 		return x.summary
 	}
-	p := &protection{at: x.at, status: x.filters.extension.status}
+	p := &protection{at: x.at}
+	p.refusesMalformed = x.filters.extension.status == http.StatusBadRequest && x.route.object.GetLabels()[kinds.LabelIngressAccess] != ""
 	all := []*filters{&x.filters}
 	for _, w := range x.backends {
 		if w.filters != nil {
@@ -119,6 +131,7 @@ func (x *rule) protection() *protection {
 		p.raw = p.raw || f.unresolved || f.raw != nil
 		p.blocks = p.blocks || f.redirect != nil || f.extension.status != 0
 		p.denies = p.denies || f.unresolved || f.extension.status != 0
+		p.rewritesByRegex = p.rewritesByRegex || f.extension.pattern != nil
 		filtered = filtered || len(f.specs) > 0
 	}
 	p.denies = p.denies || x.invalid != nil || len(x.backends) == 0 && x.filters.redirect == nil

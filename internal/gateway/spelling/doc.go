@@ -2,7 +2,7 @@
 // Envoy.
 //
 // Envoy resolves dot segments and backslashes, and decodes the escapes of letters, digits and "-._~".
-// A backend may go further, in any combination:
+// A backend may go further, in one or several of these ways:
 //
 //   - nginx, PHP and most other servers decode all escapes, including %2F. IIS also takes %5C for a slash.
 //   - nginx and Tomcat merge repeated slashes.

@@ -1,6 +1,7 @@
 package spelling
 
 import (
+	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
@@ -75,19 +76,56 @@ func suspectEdges(group *syntax.Regexp, before, after []*syntax.Regexp, left, ri
 		}
 		choices = append(choices, format(before)+dots+segmentEnd)
 	}
-	if right.open && hasDots && !startsSegment(after) {
+	// Dots before a slash were a segment before the rewrite, unless it adds more.
+	if right.open && hasDots && (right.anyDot || !startsSegment(after)) {
 		start := anyText + anySlash
 		if left.open {
 			start = "(?:" + start + ")?"
 		}
-		// Unless a literal marks the end of the group, a single dot could be that of any hidden file.
+		// Unless the end of the group is marked, a single dot could be that of any hidden file.
+		rest, marked := following(group, after)
 		dots := `\.\.`
-		if startsWithLiteral(after) || right.literalDot || left.anyDot {
+		if marked || right.literalDot || left.anyDot {
 			dots += "?"
 		}
-		choices = append(choices, format(before)+start+dots+format(after))
+		choices = append(choices, format(before)+start+dots+rest)
 	}
 	return choices
+}
+
+// following returns the expression for the text after a group. If that may be any text, and the group
+// ends with a greedy repetition, it starts with a character at which the repetition stops. marked
+// means that this or a literal shows where the group ends.
+func following(group *syntax.Regexp, after []*syntax.Regexp) (rest string, marked bool) {
+	parts := flatten(group)
+	last := parts[len(parts)-1]
+	isGreedy := (last.Op == syntax.OpStar || last.Op == syntax.OpPlus) && last.Flags&syntax.NonGreedy == 0
+	if !isGreedy || !takesAnyText(after) {
+		return format(after), startsWithLiteral(after)
+	}
+	repeated, err := regexp.Compile("^" + format(last.Sub) + "$")
+	if err != nil {
+		return format(after), false
+	}
+	stops := &syntax.Regexp{Op: syntax.OpCharClass}
+	for char := '!'; char <= '~'; char++ {
+		switch n := len(stops.Rune); {
+		case repeated.MatchString(string(char)):
+		case n > 0 && stops.Rune[n-1] == char-1:
+			stops.Rune[n-1] = char
+		default:
+			stops.Rune = append(stops.Rune, char, char)
+		}
+	}
+	if stops.Rune == nil {
+		return "", true
+	}
+	return "(?:" + stops.String() + anyText + ")?", true
+}
+
+// takesAnyText reports whether some parts are ".*", with or without an anchor.
+func takesAnyText(parts []*syntax.Regexp) bool {
+	return len(parts) > 0 && isDotStar(parts[0]) && isEnd(parts[1:])
 }
 
 // side describes the rest of a segment of the result, on one side of a group.

@@ -52,6 +52,8 @@ func TestCreatesDotSegment(t *testing.T) {
 		{pattern: `^/p([^/]*)-(.*)$`, substitution: `/\1.\2`},
 		{pattern: `^/p(a*)-(a*)-(.*)$`, substitution: `/\1.\2.\3`},
 		{pattern: `^/p(?:-(?P<name>[a.]+))+/(.*)$`, substitution: `/\1/\2`},
+		{pattern: `^/p/((?:[^%]|%..)+).*$`, substitution: `/\1`},
+		{pattern: `^/p/([^-]+).*$`, substitution: `/\1`},
 		{pattern: `^/p`, substitution: `/public/`},
 		{pattern: `-`, substitution: `/`},
 		{pattern: `-a`, substitution: ``},
@@ -77,7 +79,7 @@ func TestCreatesDotSegment(t *testing.T) {
 					t.Fatalf("%s becomes %s, but passes %s", path, result, guard)
 				}
 			})
-			for _, path := range []string{"/p", "/p/", "/p/v1..v2", "/p/.well-known/a", "/p/a.b/[...slug].js", "/p/Inc.", "/p-a.b/c", "/p.js"} {
+			for _, path := range []string{"/p", "/p/", "/p/v1..v2", "/p/.well-known/a", "/p/a.b/[...slug].js", "/p/Inc.", "/p/..data/...main", "/p-a.b/c", "/p.js"} {
 				if refuses.MatchString(path) {
 					t.Errorf("%s is refused by %s", path, guard)
 				}

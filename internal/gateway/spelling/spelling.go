@@ -20,7 +20,7 @@ const (
 	// anySeparator is everything that a backend may reduce to the slash between two segments.
 	anySeparator = anyParameters + anySlash + emptySegments
 	// anyRoot is the same for the first slash, which may follow what looks like a host.
-	anyRoot = `(?://+[!-.0-~]+)?/` + emptySegments
+	anyRoot = `/(?:` + anySlash + `+[!-.0-~]+` + anySlash + `)?` + emptySegments
 	// segmentEnd is the rest of a path after a complete segment.
 	segmentEnd = `(?:(?:[/;]|` + escapedSlash + `)` + anyText + `)?`
 )
@@ -83,7 +83,7 @@ func (s Scope) Spellings() string {
 // SpellingsSize estimates from above how many instructions RE2 compiles [Scope.Spellings] to. The costs
 // were measured with Envoy, and are far below an estimate from the syntax.
 func (s Scope) SpellingsSize() int {
-	const ends, separator, choice = 20, 25, 9
+	const ends, separator, choice = 32, 25, 9
 	size := ends
 	if s.Rest == Nothing {
 		size += separator
@@ -99,6 +99,19 @@ func (s Scope) SpellingsSize() int {
 		}
 	}
 	return size
+}
+
+// RepeatedSlash matches the paths of the scope in which two slashes follow its start. A rewrite that
+// drops the start would move them to the front, where a URL parser takes the next segment for a host.
+func (s Scope) RepeatedSlash() string {
+	pattern := ""
+	if start := strings.TrimSuffix(s.Start, "/"); start != "" {
+		pattern = "(?i:/" + respell(start, "/") + ")"
+	}
+	if s.Rest == Unknown { // the rewrite may drop more
+		pattern += anyText
+	}
+	return pattern + anySlash + anySlash + anyText
 }
 
 // Allowed says which spellings the owner of a listener wants forwarded, whatever a backend makes of them.

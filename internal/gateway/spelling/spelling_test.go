@@ -50,6 +50,12 @@ func readings(sent string) []string {
 		func(p string) string { return host.ReplaceAllString(p, "$1") },
 		func(p string) string { return parameters.ReplaceAllString(p, "") },
 		strings.NewReplacer("%2F", "/").Replace,
+		func(p string) string {
+			if strings.Contains(sent, ";") { // no backend drops parameters before it looks for a host
+				return p
+			}
+			return host.ReplaceAllString(p, "$1")
+		},
 		func(p string) string { return parameters.ReplaceAllString(p, "") },
 		func(p string) string { return repeated.ReplaceAllString(p, "/") },
 		func(p string) string {
@@ -82,7 +88,7 @@ func TestSpellings(t *testing.T) {
 	}
 	hidden := whole(Allowed{}.HiddenParent())
 	// The expressions let a parameter or a host end at any escaped slash, not only at the first.
-	imprecise := regexp.MustCompile(`(;|^//)[^/]*%2F`)
+	imprecise := regexp.MustCompile(`(;|^/(/|%2F))[^/]*%2F|^/%2F.*;`)
 	eachText("/", []string{"/", "%2F", ";", ".", "a", "b"}, 5, func(sent string) {
 		if hasDotSegment(sent) || hidden.MatchString(sent) { // Envoy resolves the former
 			return

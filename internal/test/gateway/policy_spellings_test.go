@@ -36,18 +36,20 @@ func areaOf(areas []area, path string) area {
 	return areas[slices.IndexFunc(areas, func(a area) bool { return strings.HasPrefix(path+"/", a.prefix+"/") })]
 }
 
-var pathParameters = regexp.MustCompile(`;[^/]*`)
+// The parts of a path that Tomcat and PHP's parse_url drop.
+var (
+	pathParameters = regexp.MustCompile(`;[^/]*`)
+	leadingHost    = regexp.MustCompile(`^//[^/]+/`)
+)
 
-// backendReadings returns the paths that nginx, Tomcat and two kinds of PHP application serve for a path.
+// backendReadings returns the paths that nginx, Tomcat and three kinds of PHP application serve for a path.
 func backendReadings(sent string) []string {
 	decode := func(p string) string { return must(url.PathUnescape(p)) }
-	parsed := sent // parse_url takes a leading "//" for the start of a host
-	if rest, hasHost := strings.CutPrefix(sent, "//"); hasHost && !strings.HasPrefix(rest, "/") {
-		_, rest, _ = strings.Cut(rest, "/")
-		parsed = "/" + rest
-	}
+	parseURL := func(p string) string { return leadingHost.ReplaceAllString(p, "/") }
 	return []string{
-		path.Clean(decode(sent)), path.Clean(decode(pathParameters.ReplaceAllString(sent, ""))), decode(sent), decode(parsed),
+		path.Clean(decode(sent)),
+		path.Clean(decode(pathParameters.ReplaceAllString(sent, ""))),
+		decode(sent), decode(parseURL(sent)), parseURL(decode(sent)),
 	}
 }
 
@@ -113,6 +115,9 @@ func TestAccessControlFailsClosedForPaths(t *testing.T) {
 	}
 }
 
+// mayBeRefused matches a hidden parent segment, and a leading host that could end at several slashes.
+var mayBeRefused = regexp.MustCompile(`\.\.|^/(/|%2F).*%2[Ff]`)
+
 func (f *fleet) checkSpellings(t *testing.T, r *rand.Rand, hosts [][]area) {
 	t.Helper()
 	f.eventually(t, call{url: "http://ready.test/", want: "a"})
@@ -138,7 +143,7 @@ func (f *fleet) checkSpellings(t *testing.T, r *rand.Rand, hosts [][]area) {
 				readings = append(readings, backendReadings(read)...)
 			}
 			harmless := !slices.ContainsFunc(readings, isProtected) && !slices.ContainsFunc(readings, entersProtected)
-			if harmless && !strings.Contains(sent, "..") && got.backend == "" {
+			if harmless && !mayBeRefused.MatchString(sent) && got.backend == "" {
 				t.Fatalf("%s gets %d, although it is read as %q; the areas are %v", sent, got.status, readings, areas)
 			}
 		}
@@ -184,4 +189,56 @@ extAuth: {http: {path: /check, backendRefs: [{name: b, port: 80}], headersToBack
 	if forged < 20 {
 		t.Errorf("only %d names were those of the login", forged)
 	}
+}
+
+// Spellings has the cases that random paths do not reach.
+func (policies) Spellings() []scenario {
+	const rewriting = "{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: %s}}"
+	const denied = "\n--- SecurityPolicy closed\ntarget: app#closed\nauthorization: {defaultAction: Deny}"
+	return []scenario{{
+		name: "a query that is invalid UTF-8",
+		documents: passThroughGateway + `--- HTTPRoute app
+rules: [{to: a}, {name: closed, matches: [{path: {type: RegularExpression, value: "/admin(/.*)?"}}], to: a}]` + denied,
+		await: gets("x.test", "403", "/admin"),
+		then: func(t *testing.T, f *fleet) {
+			for path, want := range map[string]string{"/admin%2Fx": "400", "//admin": "400", "/other": "a"} {
+				f.check(t, call{url: "http://x.test" + path + "?\xff", http2: true, want: want})
+			}
+		},
+		thenOnOldest: true,
+	}, {
+		name: "rewrites",
+		documents: passThroughGateway + `--- HTTPRouteFilter strip
+urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: "^/app/(.*)$", substitution: '/\1'}}}
+--- HTTPRouteFilter join
+urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: "^/(.*)_(.*)$", substitution: '/\1.\2'}}}
+--- HTTPRoute app
+rules:
+- to: a
+- {matches: [{path: {value: /app}}], to: a, filters: [` + fmt.Sprintf(rewriting, "strip") + `]}
+- {matches: [{path: {value: /img}}], to: a, filters: [` + fmt.Sprintf(rewriting, "join") + `]}
+- {name: closed, matches: [{path: {value: /app/admin}}], to: a}` + denied,
+		await: gets("x.test", "403", "/app/admin"),
+		calls: slices.Concat(gets("x.test", "400", "/app//host/admin", "/img/._/a"), unchanged("x.test", "/other/a_/b"),
+			[]call{rewrite("/app/static//a%2Fb", "/static//a%2Fb")}),
+	}, {
+		name: "other escapes where slashes are allowed",
+		documents: httpGateway + `
+metadata: {annotations: {ecp.internal/allow: escaped-slashes}}
+--- HTTPRoute app
+rules: [{name: rest, to: a}, {name: closed, matches: [{path: {value: /@me}}], to: a}]
+--- SecurityPolicy rest
+target: app#rest
+authorization: {rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.0/8]}}]}` + denied,
+		await: gets("x.test", "403", "/@me"),
+		calls: append(gets("x.test", "400", "/%40me", "/@me;a"), unchanged("x.test", "/a%2Fb")...),
+	}, {
+		name: "a direct response for a regular expression",
+		documents: passThroughGateway + `--- HTTPRouteFilter closed
+directResponse: {statusCode: 403}
+--- HTTPRoute app
+rules: [{to: a}, {matches: [{path: {type: RegularExpression, value: "/users/[^/]+/keys"}}], filters: [` + fmt.Sprintf(rewriting, "closed") + `]}]`,
+		await: gets("x.test", "403", "/users/1/keys"),
+		calls: append(gets("x.test", "400", "/users/1/keys;a", "/users;a/1/keys"), unchanged("x.test", "/cart;a")...),
+	}}
 }
