@@ -157,6 +157,9 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 				}
 			}
 		}
+		if s.checksAddress && t.listener.addressHeader().name != "" {
+			rp.filters[routepolicy.UnreadableAddressFilter] = g.enableFilter()
+		}
 		if s.credentials != nil {
 			t.credentials[s.policy.id], fields[metadataCredentials] = s, structpb.NewStringValue(s.policy.id)
 			rp.filters[routepolicy.SelectorFilter], rp.filters[t.credentialsFilter()] = g.enableFilter(), g.enableFilter()

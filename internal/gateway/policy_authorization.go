@@ -57,10 +57,10 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 		b.checkInheritedProviders(p, nil)
 	}
 	a = p.requireVerified(a)
-	checksAddress := func(r policyapi.AuthorizationRule) bool { return len(r.Principal.ClientCIDRs) > 0 }
+	checksAddress := slices.ContainsFunc(a.Rules, func(r policyapi.AuthorizationRule) bool { return len(r.Principal.ClientCIDRs) > 0 })
 	return &setting{
 		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
-		onlyTokens: len(a.Rules) > 0 && !slices.ContainsFunc(a.Rules, checksAddress),
+		onlyTokens: len(a.Rules) > 0 && !checksAddress, checksAddress: checksAddress,
 		filters: func(g *generator, _ *routeTable) map[string]proto.Message {
 			return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(p, a, true)}
 		},
@@ -203,11 +203,7 @@ func (g *generator) principal(owner *policy, r policyapi.AuthorizationRule) *pre
 	p := r.Principal
 	var all []*predicate
 	if len(p.ClientCIDRs) > 0 {
-		ranges := &ipmatcherv3.Ip{StatPrefix: "client_cidrs"}
-		for _, cidr := range p.ClientCIDRs {
-			ranges.CidrRanges = append(ranges.CidrRanges, cidrRange(cidr))
-		}
-		all = append(all, g.customPredicate(&networkinputsv3.SourceIPInput{}, ranges))
+		all = append(all, g.clientIsIn(p.ClientCIDRs))
 	}
 	if jwt := p.JWT; jwt != nil {
 		provider, account := owner.tokenProvider(jwt)
@@ -227,6 +223,15 @@ func (g *generator) principal(owner *policy, r policyapi.AuthorizationRule) *pre
 		}
 	}
 	return andPredicate(all...)
+}
+
+// clientIsIn matches the clients whose address is in one of some valid ranges.
+func (g *generator) clientIsIn(cidrs []string) *predicate {
+	ranges := &ipmatcherv3.Ip{StatPrefix: "client_cidrs"}
+	for _, cidr := range cidrs {
+		ranges.CidrRanges = append(ranges.CidrRanges, cidrRange(cidr))
+	}
+	return g.customPredicate(&networkinputsv3.SourceIPInput{}, ranges)
 }
 
 // cidrRange converts a range from a valid policy.

@@ -81,7 +81,8 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 	}
 	s := &setting{
 		name: policyapi.FeatureRateLimit, summary: strings.Join(summaries, "; "),
-		filters: func(*generator, *routeTable) map[string]proto.Message { return filters },
+		checksAddress: slices.ContainsFunc(spec.RateLimit.Local.Rules, selectsAddresses),
+		filters:       func(*generator, *routeTable) map[string]proto.Message { return filters },
 	}
 	if p.belongsToSite() && len(early.Descriptors) > 0 {
 		s.withOnlyPassword = func(*generator, *routeTable) map[string]proto.Message {
@@ -127,6 +128,15 @@ func (b *builder) setRetryAfter(at Location, config *localratelimitv3.LocalRateL
 	} else {
 		config.ResponseHeadersToAdd = replaceHeader("retry-after", strconv.Itoa(wait))
 	}
+}
+
+func selectsAddresses(r policyapi.RateLimitRule) bool {
+	for _, s := range r.ClientSelectors {
+		if s.SourceCIDR != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // countsAddresses reports whether [policyapi.RateLimitSettings] apply to a rule. Strangers could use up any

@@ -30,6 +30,14 @@ const (
 	StreamedSizeFilter  = fsm.GeneratedPrefix + "streamed-size" // in clusters, whose metadata then has this key
 )
 
+// Names of the extensions of a listener that takes the client's address from a header.
+const (
+	// AddressMutation is the early header mutation that makes the header readable for Envoy.
+	AddressMutation = fsm.GeneratedPrefix + "readable-address"
+	// UnreadableAddressFilter refuses a request if Envoy still could not read the header.
+	UnreadableAddressFilter = fsm.GeneratedPrefix + "unreadable-address"
+)
+
 // CredentialsSuffix follows the name of a route configuration in that of its credentials filter.
 const CredentialsSuffix = "/credentials"
 
@@ -38,7 +46,7 @@ const CredentialsSuffix = "/credentials"
 func IsFilter(name string) bool {
 	switch name {
 	case LateHeadersFilter, ErrorPagesFilter, StripHeadersFilter, ExtAuthFilter, OIDCFilter, SelectorFilter,
-		AddressFilter, ClientLimitFilter, DeclaredSizeFilter, BufferedSizeFilter, DigestFilter,
+		UnreadableAddressFilter, AddressFilter, ClientLimitFilter, DeclaredSizeFilter, BufferedSizeFilter, DigestFilter,
 		BodyLimitFilter, AuthorizationFilter, RateLimitFilter, ZstdFilter, BrotliFilter, GzipFilter, FirstEncodingFilter, StickyFilter:
 		return true
 	}

@@ -3,12 +3,15 @@ package explain
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/early_header_mutation/header_mutation/v3"
+
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // mutateEarlyHeaders evaluates the early header mutations of a pass-through Gateway or a
@@ -18,6 +21,12 @@ func (x *exchange) mutateEarlyHeaders() error {
 		var config mutationv3.HeaderMutation
 		if err := unpack(extension.GetTypedConfig(), &config); err != nil {
 			return err
+		}
+		if extension.GetName() == routepolicy.AddressMutation {
+			for _, m := range config.GetMutations() {
+				x.removeClientPort(m.GetAppend().GetHeader().GetKey())
+			}
+			continue
 		}
 		for _, m := range config.GetMutations() {
 			if err := understood(m); err != nil {
@@ -47,6 +56,14 @@ func (x *exchange) mutateEarlyHeaders() error {
 		}
 	}
 	return nil
+}
+
+// removeClientPort has the effect of [routepolicy.AddressMutation] on a header with one address. Lists
+// do not matter, because no route can be evaluated that depends on X-Forwarded-For.
+func (x *exchange) removeClientPort(header string) {
+	if client, err := netip.ParseAddrPort(x.headers[header]); err == nil {
+		x.headers[header] = client.Addr().Unmap().String()
+	}
 }
 
 // formatCommand finds escaped percent signs, the command REQ, and the start of any other command.

@@ -55,6 +55,8 @@ func filterTrait(name, typeURL string) trait {
 	switch name {
 	case routepolicy.ExtAuthFilter, routepolicy.OIDCFilter, routepolicy.SelectorFilter, routepolicy.StripHeadersFilter:
 		return trait{Protection, "login"}
+	case routepolicy.UnreadableAddressFilter:
+		return trait{Protection, "client address check"}
 	case routepolicy.DeclaredSizeFilter, routepolicy.BodyLimitFilter, routepolicy.BufferedSizeFilter:
 		return trait{Protection, "body limit"}
 	case routepolicy.ZstdFilter, routepolicy.BrotliFilter, routepolicy.GzipFilter, routepolicy.FirstEncodingFilter:

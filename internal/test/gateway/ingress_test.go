@@ -368,6 +368,10 @@ func TestIngress(t *testing.T) {
 			{url: "http://x.test/", want: "308"},
 			{url: "https://x.test/", header: headers{"X-Forwarded-For: 192.0.2.1"}, want: "403"},
 			{url: "https://x.test/", from: inside, header: headers{"X-Forwarded-For: 192.0.2.1, 192.0.2.2"}, want: "403"},
+			{
+				url: "https://x.test/", from: inside, header: headers{"X-Forwarded-For: " + strings.Repeat("192.0.2.9, ", 20) + "192.0.2.1:51234"},
+				want: "a", sawHeader: headers{"X-Real-IP: 192.0.2.1"},
+			},
 		},
 	}, {
 		name:    "settings of the Gateway",
