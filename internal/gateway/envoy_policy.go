@@ -168,8 +168,8 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	g.handleBrokenSessions(t, rp)
 	// Clients must not be able to send the headers that a login sets.
 	rp.strip = strip
-	if config := stripHeaders(strip); config != nil {
-		rp.filters[routepolicy.StripHeadersFilter] = g.pack(config)
+	if rp.controlsAccess() {
+		rp.filters[routepolicy.StripHeadersFilter] = g.pack(stripHeaders(strip))
 	}
 
 	if len(features) > 0 {

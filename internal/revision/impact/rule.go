@@ -14,6 +14,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -74,10 +75,22 @@ func (x *index) decodeHost(h *host) (out decodedHost) {
 func (x *index) filterTraits(h *host, configs map[string]*anypb.Any, policy string) traits {
 	t := traits{}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		if name == routepolicy.StripHeadersFilter && hasOnlyAddressRules(configs) {
+			continue // it follows from them, and is no login
+		}
 		optional := x.decodeChain(h.chain(), h.listener.Generated).optional[name]
 		t.addFilter(name, configs[name].GetTypeUrl(), x.digest(name+encode(configs[name])+optional+x.extension(name, policy)))
 	}
 	return t
+}
+
+// hasOnlyAddressRules reports whether some filters check the client's address, but no credentials.
+func hasOnlyAddressRules(configs map[string]*anypb.Any) bool {
+	has := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return configs[name] != nil })
+	}
+	return has(routepolicy.AuthorizationFilter, routepolicy.ClientLimitFilter, routepolicy.RateLimitFilter) &&
+		!has(routepolicy.ExtAuthFilter, routepolicy.OIDCFilter, routepolicy.SelectorFilter)
 }
 
 // newRule consumes a rule.

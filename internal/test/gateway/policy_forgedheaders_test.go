@@ -46,6 +46,14 @@ extAuth:
 		await: []call{forging("http://x.test/", identities...)},
 		calls: []call{forging("http://x.test/open", identities...), forging("http://x.test/open", forwarded...)},
 	}, {
+		name:      "address rules, and a login that sets no headers",
+		documents: httpGateway + "--- HTTPRoute all\nrules: [{to: a}]" + addressRuleHosts(),
+		await:     []call{forging("http://allow.test/", forwarded...)},
+		calls: []call{
+			forging("http://login.test/", forwarded...), forging("http://limit.test/", forwarded...),
+			{url: "http://open.test/", header: headers{"X.Real.IP: kept"}, want: "a", sawHeader: headers{"X.Real.IP: kept"}},
+		},
+	}, {
 		name: "the headers of ingress-nginx",
 		documents: httpGateway + `
 --- HTTPRoute app
