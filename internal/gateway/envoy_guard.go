@@ -46,6 +46,9 @@ func (g *generator) guardFilters(t *routeTable) []*listenerv3.Filter {
 	if t.policyFilters {
 		set(policyFiltersState, policyFiltersVersion)
 	}
+	if t.checksVersion {
+		set(policyapi.UpgradeState, waitsForUpgrade)
+	}
 	var marks strings.Builder
 	for _, name := range sortedKeys(t.rawFilters) {
 		marks.WriteString(rawFilterMark(name))

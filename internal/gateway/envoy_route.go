@@ -43,6 +43,8 @@ type compiledMatch struct {
 	// anyPath means that the match is for the prefix "/". ignoresParameters means that its path is a
 	// regular expression without a semicolon.
 	anyPath, ignoresParameters bool
+	// upgradePolicy is the result of [routePolicies.otherUpgrades].
+	upgradePolicy string
 	// defaultRetry means that a route needs the virtual host's retry policy.
 	defaultRetry bool
 	// buffers means that retries, mirrors, policies or raw filters may need the whole body of a request.
@@ -136,6 +138,7 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 				return nil
 			}
 			c.routes = g.marshal(host)
+			c.upgradePolicy = r.branches[i][0].policies.otherUpgrades()
 			out, pending = append(out, c), pending+len(c.routes)
 		}
 	}

@@ -31,6 +31,8 @@ type routeTable struct {
 	largeBodies bool
 	// digests means that a route uses the filter of [generator.digestFilters].
 	digests bool
+	// checksVersion means that a route depends on [waitsForUpgrade].
+	checksVersion bool
 
 	// listener is the first listener of the table's filter chain.
 	listener *listener
@@ -150,6 +152,7 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, 
 	var defaultRetry, buffers bool
 	checks, matches := g.guardPaths(t, l, hostname)
 	host = append(host, checks...)
+	g.guardUpgrades(t, matches)
 	for _, m := range matches {
 		if g.exceeds(len(host)) {
 			break

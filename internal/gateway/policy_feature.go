@@ -96,6 +96,8 @@ type setting struct {
 	onlyTokens bool
 	// sendsPath means that an HTTP server decides on the path of each request.
 	sendsPath bool
+	// otherUpgrades means that upgrades other than WebSocket are allowed; see [generator.guardUpgrades].
+	otherUpgrades bool
 	// checksAddress means that the client's address may decide whether a request is admitted.
 	checksAddress bool
 	// hashesAddress means that the client's address chooses the endpoint, also for a TCPRoute or TLSRoute.

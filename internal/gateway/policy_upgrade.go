@@ -1,33 +1,128 @@
 package gateway
 
 import (
+	"cmp"
+	"regexp"
+	"slices"
 	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
+
+const webSocket = "websocket"
+
+// http2Upgrade matches the names of HTTP/2, in which a client could send the backend any request unchecked.
+// Envoy ignores "Upgrade: h2c", but not the "h2c" that remains of "Upgrade: TLS/1.0, h2c".
+var http2Upgrade = regexp.MustCompile(`^(?:h2c?(?:-.*)?|http/2.*)$`)
 
 // httpUpgrade allows only the listed upgrades, so WebSockets must be listed too.
 func (b *builder) httpUpgrade(p *policy, spec *policyapi.BackendTrafficPolicySpec) *setting {
 	if len(spec.HTTPUpgrade) == 0 {
 		return nil
 	}
-	enabled, names := map[string]bool{"websocket": false}, []string{}
+	enabled, names := map[string]bool{webSocket: false}, []string{}
 	for i, upgrade := range spec.HTTPUpgrade {
 		name := strings.ToLower(upgrade.Type)
 		if name == "connect" {
 			b.rejectField(p, specOf(p.id).item("httpUpgrade", i).field("type"), "CONNECT is not supported; use a TCPRoute or TLSRoute")
 		}
-		enabled[name], names = true, append(names, name)
+		if !http2Upgrade.MatchString(name) {
+			enabled[name], names = true, append(names, name)
+		}
 	}
 	var configs []*routev3.RouteAction_UpgradeConfig
 	for _, name := range sortedKeys(enabled) {
 		configs = append(configs, &routev3.RouteAction_UpgradeConfig{UpgradeType: name, Enabled: wrapperspb.Bool(enabled[name])})
 	}
+	summary := "no upgrades"
+	if len(names) > 0 {
+		summary = "upgrades only to " + strings.Join(names, ", ")
+	}
 	return &setting{
-		name: "http_upgrade", summary: "upgrades only to " + strings.Join(names, ", "),
+		name: "http_upgrade", summary: summary, otherUpgrades: slices.ContainsFunc(configs, isOtherUpgrade),
 		route: forwarding(func(_ *generator, action *routev3.RouteAction, _ *rule) { action.UpgradeConfigs = configs }),
 	}
+}
+
+func isOtherUpgrade(c *routev3.RouteAction_UpgradeConfig) bool { return c.UpgradeType != webSocket }
+
+// Except for WebSocket, an older Envoy forwards the bytes that follow a request for an upgrade without
+// waiting for the 101. A backend that ignores the upgrade reads them as the next request, which no rule
+// has checked. So where the rules of a hostname differ in protection, only newer Envoys allow such upgrades.
+//
+// All proxies get the same resources. Each compares its own version once per connection, and records the
+// result in the filter state. A connection without that state counts as one of an older Envoy.
+
+// waitsForUpgrade is a format that is "true" from the version of [lint.PausedUpgrade], the first that is
+// tested to wait.
+const waitsForUpgrade = "%CEL(" + envoyVersion + ".major_number > 1u || " + envoyVersion + ".minor_number > 39u || " +
+	envoyVersion + ".minor_number == 39u && " + envoyVersion + ".patch >= 3u)%"
+
+const envoyVersion = "xds.node.user_agent_build_version.version"
+
+// otherUpgrades returns the ID of the policy that allows upgrades other than WebSocket, or "". rp may be nil.
+func (rp *routePolicies) otherUpgrades() string {
+	if rp == nil {
+		return ""
+	}
+	for _, s := range rp.settings {
+		if s.otherUpgrades {
+			return s.policy.id
+		}
+	}
+	return ""
+}
+
+// guardUpgrades applies that rule to the matches of a hostname, whose routes it may replace.
+func (g *generator) guardUpgrades(t *routeTable, matches []compiledMatch) {
+	first := slices.IndexFunc(matches, func(m compiledMatch) bool { return m.upgradePolicy != "" && m.protection.forwards })
+	if first < 0 {
+		return
+	}
+	p := matches[first].protection
+	if !slices.ContainsFunc(matches, func(m compiledMatch) bool { return p.lacks(m.protection) || m.protection.lacks(p) }) {
+		return
+	}
+	t.checksVersion = true
+	pending := 0
+	for i, m := range matches {
+		if m.upgradePolicy == "" || g.exceeds(pending) { // the caller's charge then fails
+			continue
+		}
+		g.usesNewer(specOf(m.upgradePolicy).field("httpUpgrade"), lint.PausedUpgrade)
+		var host routev3.VirtualHost
+		g.err = cmp.Or(g.err, proto.Unmarshal(m.routes, &host))
+		host.Routes = splitByVersion(host.Routes)
+		matches[i].routes = g.marshal(&host)
+		pending += len(matches[i].routes)
+	}
+}
+
+// splitByVersion turns off the upgrades other than WebSocket, and precedes each route that had any with
+// a copy that keeps them, for the Envoys that wait.
+func splitByVersion(routes []*routev3.Route) (out []*routev3.Route) {
+	waits := &matcherv3.FilterStateMatcher{
+		Key: policyapi.UpgradeState, Matcher: &matcherv3.FilterStateMatcher_StringMatch{StringMatch: exactString("true")},
+	}
+	for _, e := range routes {
+		configs := e.GetRoute().GetUpgradeConfigs()
+		if slices.ContainsFunc(configs, isOtherUpgrade) {
+			newer := proto.CloneOf(e)
+			newer.Match.FilterState = append(newer.Match.FilterState, waits)
+			out = append(out, newer)
+		}
+		for _, c := range configs {
+			if isOtherUpgrade(c) {
+				c.Enabled = wrapperspb.Bool(false)
+			}
+		}
+		out = append(out, e)
+	}
+	return out
 }

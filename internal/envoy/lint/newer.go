@@ -20,6 +20,7 @@ const (
 	BodySizeLimit  Newer = "body_size_limit"
 	WeakETag       Newer = "weaken_etag_on_compress"
 	RetryAfter     Newer = "enable_retry_after_header"
+	PausedUpgrade  Newer = "http_pause_generic_upgrade_request_body"
 )
 
 // availability has the first Envoy release with a setting, and completes the sentence "An older proxy".
@@ -33,6 +34,7 @@ func newerSettings() map[Newer]availability {
 		BodySizeLimit:  {"1.40", "buffers request bodies that have no Content-Length in order to limit them"},
 		WeakETag:       {"1.38", "removes the ETag of the responses that it compresses"},
 		RetryAfter:     {"1.40", "omits Retry-After if the rules of a rate limit have different rates"},
+		PausedUpgrade:  {"1.39.3", "refuses upgrades other than WebSocket on a host whose paths differ in protection"},
 	}
 }
 

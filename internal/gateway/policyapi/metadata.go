@@ -50,6 +50,10 @@ const (
 	RawFiltersState    = "ecp.filters"
 )
 
+// UpgradeState is the key of the filter state that says whether a connection's Envoy holds back a client's
+// bytes until the backend has agreed to an upgrade.
+const UpgradeState = "ecp.upgrades"
+
 // AnnotationInvalid marks the stub that the Kubernetes controller sends in place of a refused access
 // policy. Its value is the reason. The translator treats such a policy as invalid.
 const AnnotationInvalid = "ecp.internal/invalid"

@@ -38,8 +38,14 @@ func IsUnavailable(metadata *corev3.Metadata) bool {
 	return metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()[policyapi.MetadataUnavailable].GetBoolValue()
 }
 
-// IsUpgradeCopy reports whether a route repeats the next one in order to exempt upgrades from a body limit.
+// IsUpgradeCopy reports whether a route repeats the next one in order to exempt upgrades from a body limit,
+// or to allow them only on newer Envoys.
 func IsUpgradeCopy(route *routev3.Route) bool {
+	for _, state := range route.GetMatch().GetFilterState() {
+		if state.GetKey() == policyapi.UpgradeState {
+			return true
+		}
+	}
 	return route.GetTypedPerFilterConfig()[StreamedSizeFilter] != nil
 }
 

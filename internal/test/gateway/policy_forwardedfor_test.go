@@ -152,7 +152,7 @@ func TestIntermediateEnvoys(t *testing.T) {
 	for i, envoy := range all[1 : len(all)-1] {
 		t.Run(filepath.Base(filepath.Dir(envoy)), func(t *testing.T) {
 			f := startEdgeProxy(t, fmt.Sprint("intermediate-", i), envoy)
-			runOn(t, f.name, f.envoy, policies{}.ForwardedAddress())
+			runOn(t, f.name, f.envoy, slices.Concat(policies{}.ForwardedAddress(), policies{}.UpgradeBypass()))
 		})
 	}
 }
