@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 // maxAliasPaths is the number of a host's aliases times the number of its paths, counted for the host's
@@ -284,18 +286,12 @@ func (c *converter) findCertificate(h *host) {
 			h.hasTLS, h.certificate = true, &certificate{s, name}
 			if secret == nil {
 				s.add(Note, field, "The Secret is not in the input, and is assumed to exist.")
-			} else if secret.Hosts != nil && !covers(secret.Hosts, h.name) { // nodes have no names here, and warn by themselves
+			} else if secret.Hosts != nil && !names.CertificateCovers(secret.Hosts, h.name) { // nodes have no names here, and warn by themselves
 				s.add(Partial, field, "The certificate is not valid for %s, so clients will reject it. ingress-nginx uses the default one "+
 					"instead; for that, remove secretName.", h)
 			}
 		}
 	}
-}
-
-// covers reports whether the names of a certificate include a host.
-func covers(names []string, hostname string) bool {
-	_, parent, _ := strings.Cut(hostname, ".")
-	return slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, hostname) || strings.EqualFold(n, "*."+parent) })
 }
 
 // secretFor returns the Secret that lists a host in an Ingress, or else one whose certificate covers it.
