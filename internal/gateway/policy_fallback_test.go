@@ -40,7 +40,7 @@ func TestNewAccessRulesAreNoticed(t *testing.T) {
 	const optOut = `
 ---
 {kind: SecurityPolicy, metadata: {name: status}, spec: {targetRef: {group: gateway.networking.k8s.io, kind: HTTPRoute, name: wiki, sectionName: status}}}`
-	revision := func(text string) *fsm.Revision {
+	revisionOf := func(text string) *fsm.Revision {
 		docs := admit(t, text)
 		resources := slices.Clone(translate(t, Input{Documents: docs}).Resources)
 		for _, doc := range docs {
@@ -49,7 +49,7 @@ func TestNewAccessRulesAreNoticed(t *testing.T) {
 		}
 		return fsm.NewRevision(&fsmpb.Revision{}, resources)
 	}
-	stable := revision(fleet + optOut)
+	stable := revisionOf(fleet + optOut)
 	var fallbacks revision.Fallbacks
 	for _, c := range []struct {
 		old, text string
@@ -71,7 +71,7 @@ func TestNewAccessRulesAreNoticed(t *testing.T) {
 		{"name: wiki, port", "name: new-wiki, port", false},
 		{"name: db, port", "name: new-db, port", false},
 	} {
-		if got := fallbacks.HasNewAccessRules(revision(strings.Replace(fleet+optOut, c.old, c.text, 1)), stable); got != c.want {
+		if got := fallbacks.HasNewAccessRules(revisionOf(strings.Replace(fleet+optOut, c.old, c.text, 1)), stable); got != c.want {
 			t.Errorf("changing %q to %q gives %v", c.old, c.text, got)
 		}
 	}
