@@ -14,15 +14,29 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// next splits off the first field of a message, with its tag. value is nil unless the field is a string
+// or a message. A corrupt field has the number 0, and extends to the end.
+func next(body []byte) (number protowire.Number, value []byte, size int) {
+	number, wireType, tagSize := protowire.ConsumeTag(body)
+	if tagSize < 0 {
+		return 0, nil, len(body)
+	}
+	if wireType == protowire.BytesType {
+		value, size = protowire.ConsumeBytes(body[tagSize:])
+	} else {
+		size = protowire.ConsumeFieldValue(number, wireType, body[tagSize:])
+	}
+	if size < 0 {
+		return 0, nil, len(body)
+	}
+	return number, value, tagSize + size
+}
+
 // Fields yields the fields of a message, each with its tag. A corrupt remainder has the number 0.
 func Fields(body []byte) iter.Seq2[protowire.Number, []byte] {
 	return func(yield func(protowire.Number, []byte) bool) {
 		for rest := body; len(rest) > 0; {
-			number, _, size := protowire.ConsumeField(rest)
-			if size < 0 {
-				yield(0, rest)
-				return
-			}
+			number, _, size := next(rest)
 			if !yield(number, rest[:size]) {
 				return
 			}
@@ -31,26 +45,18 @@ func Fields(body []byte) iter.Seq2[protowire.Number, []byte] {
 	}
 }
 
-// valueOf returns the string or message in a field from [Fields], or false if it has another type.
-func valueOf(field []byte) ([]byte, bool) {
-	_, wireType, tagSize := protowire.ConsumeTag(field)
-	if wireType != protowire.BytesType {
-		return nil, false
-	}
-	value, _ := protowire.ConsumeBytes(field[tagSize:])
-	return value, true
-}
-
 // walk visits the values at a path. It stops and reports false when visit does.
 func walk(body []byte, path []protowire.Number, visit func([]byte) bool) bool {
 	if len(path) == 0 {
 		return visit(body)
 	}
-	for number, field := range Fields(body) {
-		if number != path[0] {
+	for len(body) > 0 {
+		number, value, size := next(body)
+		body = body[size:]
+		if number != path[0] || value == nil {
 			continue
 		}
-		if value, ok := valueOf(field); ok && !walk(value, path[1:], visit) {
+		if !walk(value, path[1:], visit) {
 			return false
 		}
 	}
@@ -113,7 +119,7 @@ func Replace(body []byte, edit func(value []byte) []byte, path ...protowire.Numb
 		return edit(body)
 	}
 	for number, field := range Fields(body) {
-		if value, ok := valueOf(field); ok && number == path[0] {
+		if _, value, _ := next(field); number == path[0] && value != nil {
 			out = Append(out, number, Replace(value, edit, path[1:]...))
 		} else {
 			out = append(out, field...)
