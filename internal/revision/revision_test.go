@@ -90,7 +90,10 @@ func indirectResources(t testing.TB) []*fsmpb.Resource {
 		RdsConfigSource: ads,
 		ConfigSpecifier: &hcmv3.ScopedRoutes_ScopedRds{ScopedRds: &hcmv3.ScopedRds{ScopedRdsConfigSource: ads}},
 	}
-	manager, err := anypb.New(&hcmv3.HttpConnectionManager{RouteSpecifier: &hcmv3.HttpConnectionManager_ScopedRoutes{ScopedRoutes: scopes}})
+	manager, err := anypb.New(&hcmv3.HttpConnectionManager{
+		StatPrefix:     "http:80",
+		RouteSpecifier: &hcmv3.HttpConnectionManager_ScopedRoutes{ScopedRoutes: scopes},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,6 +168,29 @@ func TestMissingResources(t *testing.T) {
 		if backends != nil || !errors.Is(errors.Join(gaps...), ErrNotStored) {
 			t.Errorf("without %s: %v, %v", missing, backends, gaps)
 		}
+	}
+}
+
+func TestStatsOfDiscoveredManager(t *testing.T) {
+	resources := indirectResources(t)
+	l := NewReader(fsm.NewRevision(&fsmpb.Revision{}, resources), nil).Listener(resources[0])
+	if got := l.Chains[0].Stats(); got != (ChainStats{"http", "http_80"}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestStoredHostsOfAPIListener(t *testing.T) {
+	table := &routev3.RouteConfiguration{VirtualHosts: []*routev3.VirtualHost{{Name: "greeter"}}}
+	manager, err := anypb.New(&hcmv3.HttpConnectionManager{
+		RouteSpecifier: &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: table},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	body := encoded.Marshal(&listenerv3.Listener{ApiListener: &listenerv3.ApiListener{ApiListener: manager}})
+	hosts := StoredHosts(&fsmpb.Resource{TypeUrl: fsm.TypeListener, Body: body})
+	if len(hosts) != 1 || hosts[0].Name() != "greeter" {
+		t.Errorf("got %+v", hosts)
 	}
 }
 
