@@ -21,6 +21,12 @@ import (
 // scope is a target of a policy: an object, or one of its rules or listeners.
 type scope struct{ id, section string }
 
+// listenerOf is a listener with the ID of its Gateway or ListenerSet.
+type listenerOf struct {
+	parent string
+	gatewayv1.Listener
+}
+
 // extensions is the part of a [view] for EnvoyExtensionPolicies.
 type extensions struct {
 	byScope map[scope][]*object
@@ -81,15 +87,62 @@ func (f *fleet) closeExtended(v *view, previous documents) {
 			}
 		}
 	}
+	f.closeExtendedIngresses(v, previous)
+}
+
+// closeExtendedIngresses records the Ingresses that need a policy of one of their listeners.
+func (f *fleet) closeExtendedIngresses(v *view, previous documents) {
+	if len(v.ingresses) == 0 {
+		return
+	}
+	gateway := v.ingressGateway
+	specific := v.specificListeners(previous)
 	for id, o := range v.ingresses {
 		needed := documents{}
 		for _, l := range f.ingressGateway.listeners {
-			maps.Copy(needed, v.neededExtensions(o, previous[id], v.listenerScopes(scope{v.ingressGateway.id, string(l.Name)})))
+			scopes := v.listenerScopes(listenerOf{gateway.id, l}, previous)
+			maps.Copy(needed, v.neededExtensions(o, previous[id], scopes))
+		}
+		hosts := append(ingressOf(o).hosts(), ingressOf(previous[id]).hosts()...)
+		// The nodes never serve an Ingress on the listener of a third namespace.
+		for _, namespace := range slices.Compact([]string{gateway.Namespace, o.Namespace}) {
+			for _, l := range specific[namespace] {
+				if slices.ContainsFunc(hosts, func(host string) bool { return coversHostname(string(*l.Hostname), host) }) {
+					maps.Copy(needed, v.neededExtensions(o, previous[id], v.listenerScopes(l, previous)))
+				}
+			}
 		}
 		if len(needed) > 0 {
 			v.extensions.closedIngresses[id] = describeExtensions(needed)
 		}
 	}
+}
+
+// specificListeners returns, by namespace, the listeners that have a hostname and share a port with
+// a hostless one of the Gateway. They serve the Ingresses for that hostname with their own policies.
+func (v *view) specificListeners(previous documents) map[string][]listenerOf {
+	found := map[string][]listenerOf{}
+	for id, parent := range v.targets {
+		if !hasListeners(parent.kind) {
+			continue
+		}
+		for _, l := range v.listenersOf(id, previous) {
+			if l.Hostname != nil && servesHTTP(l) && v.hostlessScopes(v.ingressGateway.id, l, previous) != nil {
+				found[parent.Namespace] = append(found[parent.Namespace], listenerOf{id, l})
+			}
+		}
+	}
+	return found
+}
+
+// hostlessScopes returns a Gateway's listeners without a hostname that have the port and protocol of l.
+func (v *view) hostlessScopes(gateway string, l gatewayv1.Listener, previous documents) (found []scope) {
+	for _, other := range v.listenersOf(gateway, previous) {
+		if other.Hostname == nil && other.Port == l.Port && other.Protocol == l.Protocol {
+			found = append(found, scope{gateway, string(other.Name)})
+		}
+	}
+	return found
 }
 
 func describeExtensions(needed documents) string {
@@ -110,13 +163,16 @@ func (v *view) extendedRules(route, version *object, previous documents) (rules 
 			}
 		}
 	}
-	listeners := v.listenersFor(route, spec, previous)
+	var inherited [][]scope
+	for _, l := range v.listenersFor(route, spec, previous) {
+		inherited = append(inherited, v.listenerScopes(l, previous))
+	}
 	needed = documents{}
 	for i, rule := range spec.Rules {
 		closed := false
 		for _, name := range append([]string{rule.Name}, added...) {
-			for _, listener := range listeners {
-				scopes := append([]scope{{route.id, name}, {id: route.id}}, v.listenerScopes(listener)...)
+			for _, ofListener := range inherited {
+				scopes := append([]scope{{route.id, name}, {id: route.id}}, ofListener...)
 				found := v.neededExtensions(route, previous[route.id], scopes)
 				maps.Copy(needed, found)
 				closed = closed || len(found) > 0
@@ -133,22 +189,25 @@ func extendedRouteOf(o *object) extendedRoute {
 	return decode[struct{ Spec extendedRoute }](o.document).Spec
 }
 
-// listenersFor returns the listeners to which a route may attach, or else one empty scope.
-func (v *view) listenersFor(route *object, spec extendedRoute, previous documents) (found []scope) {
+// listenersFor returns the listeners to which a route may attach, or else an empty one.
+func (v *view) listenersFor(route *object, spec extendedRoute, previous documents) (found []listenerOf) {
 	for _, ref := range spec.ParentRefs {
 		id := parentID(route.Namespace, ref)
 		for _, l := range v.listenersOf(id, previous) {
 			selected := ptr.Deref(ref.SectionName, l.Name) == l.Name && ptr.Deref(ref.Port, l.Port) == l.Port
-			isHTTP := l.Protocol == gatewayv1.HTTPProtocolType || l.Protocol == gatewayv1.HTTPSProtocolType
-			if selected && isHTTP && sharesHostname(l, spec.Hostnames) {
-				found = append(found, scope{id, string(l.Name)})
+			if selected && servesHTTP(l) && sharesHostname(l, spec.Hostnames) {
+				found = append(found, listenerOf{id, l})
 			}
 		}
 	}
 	if found == nil {
-		return []scope{{}}
+		return []listenerOf{{}}
 	}
 	return found
+}
+
+func servesHTTP(l gatewayv1.Listener) bool {
+	return l.Protocol == gatewayv1.HTTPProtocolType || l.Protocol == gatewayv1.HTTPSProtocolType
 }
 
 func (v *view) listenersOf(id string, previous documents) []gatewayv1.Listener {
@@ -169,23 +228,43 @@ func (v *view) listenersOf(id string, previous documents) []gatewayv1.Listener {
 
 // sharesHostname reports whether some name matches both a listener and the hostnames of a route.
 func sharesHostname(l gatewayv1.Listener, hostnames []string) bool {
-	covers := func(pattern, name string) bool {
-		suffix, wildcard := strings.CutPrefix(pattern, "*")
-		return pattern == name || wildcard && strings.HasSuffix(name, suffix)
-	}
 	own := string(ptr.Deref(l.Hostname, "*"))
-	return len(hostnames) == 0 || slices.ContainsFunc(hostnames, func(name string) bool { return covers(own, name) || covers(name, own) })
+	overlaps := func(name string) bool { return coversHostname(own, name) || coversHostname(name, own) }
+	return len(hostnames) == 0 || slices.ContainsFunc(hostnames, overlaps)
 }
 
-// listenerScopes returns where the policies of a listener can be, with the most specific first.
-func (v *view) listenerScopes(listener scope) []scope {
-	scopes := []scope{listener, {id: listener.id}}
-	if owner := v.targets[listener.id]; owner != nil {
-		for _, gateway := range owner.parents {
-			scopes = append(scopes, scope{id: gateway})
+func coversHostname(pattern, name string) bool {
+	suffix, wildcard := strings.CutPrefix(pattern, "*")
+	return pattern == name || wildcard && strings.HasSuffix(name, suffix)
+}
+
+// listenerScopes returns where the policies of a listener can be, with the most specific first. As on
+// the nodes, a converted ListenerSet inherits from the Gateway's HTTPS listener, which it replaces.
+func (v *view) listenerScopes(l listenerOf, previous documents) []scope {
+	scopes := []scope{{l.parent, string(l.Name)}, {id: l.parent}}
+	owner := v.targets[l.parent]
+	if owner == nil {
+		return scopes
+	}
+	for _, gateway := range owner.parents {
+		if l.Protocol == gatewayv1.HTTPSProtocolType && isConvertedSet(owner, previous[owner.id]) {
+			scopes = append(scopes, v.hostlessScopes(gateway, l.Listener, previous)...)
 		}
+		scopes = append(scopes, scope{id: gateway})
 	}
 	return scopes
+}
+
+// isConvertedSet reports whether an object is a ListenerSet from "ingress convert", now or in its
+// previous version, which may be nil.
+func isConvertedSet(o, old *object) bool {
+	if o.kind != kindListenerSet {
+		return false
+	}
+	if o.Labels[kinds.LabelConverted] == "true" {
+		return true
+	}
+	return old != nil && !same(old, o) && metadataOf(old).Labels[kinds.LabelConverted] == "true"
 }
 
 // neededExtensions returns the policies without which a route or Ingress must not be served. served is its

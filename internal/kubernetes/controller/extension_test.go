@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 const (
@@ -92,6 +94,79 @@ func TestExtensionPolicyClosesItsRules(t *testing.T) {
 		}
 		if bytes.Contains(f.base["Gateway/infra/edge"].document, []byte("ignore")) {
 			t.Errorf("%s: the nodes would refuse the annotation", name)
+		}
+	}
+}
+
+// extensionFor returns an EnvoyExtensionPolicy for a listener of the object with an ID.
+func extensionFor(id, listener string) string {
+	parts := strings.Split(id, "/")
+	return fmt.Sprintf("EnvoyExtensionPolicy/%s/waf spec: {targetRef: {kind: %s, name: %s, sectionName: %s}, %s}",
+		parts[1], parts[0], parts[2], listener, script)
+}
+
+func TestExtensionPolicyOnTheListenerOfAnIngress(t *testing.T) {
+	const wildcard = "port: 80, hostname: '*.test'"
+	for name, c := range map[string]struct {
+		owner, listener, annotations string
+		closed                       bool
+	}{
+		"wildcard":                  {edge, wildcard, "", true},
+		"exact":                     {edge, "port: 80, hostname: shop.test", "", true},
+		"alias":                     {edge, "port: 80, hostname: '*.corp.test'", "~server-alias: shop.corp.test", true},
+		"its own ListenerSet":       {"ListenerSet/shop/set", wildcard, "", true},
+		"the Gateway's ListenerSet": {"ListenerSet/infra/set", wildcard, "", true},
+		"a third namespace":         {"ListenerSet/team/set", wildcard, "", false},
+		"another host":              {edge, "port: 80, hostname: '*.corp.test'", "", false},
+		"another port":              {edge, "port: 81, hostname: '*.test'", "", false},
+		"ignored":                   {edge, wildcard, "ecp.internal/ignore: waf", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			listeners := "listeners: [{name: corp, protocol: HTTP, " + c.listener + "}"
+			manifests := []string{edgeFor(fromAll, ""), ingressAt(adminIngress, "/", c.annotations)}
+			if c.owner == edge {
+				manifests[0] = strings.Replace(manifests[0], "listeners: [", listeners+", ", 1)
+			} else {
+				manifests = append(manifests, c.owner+" spec: {parentRef: {namespace: infra, name: edge}, "+listeners+"]}")
+			}
+			f := policyFleet(t, manifests...)
+			f.exempted = map[string]bool{}
+			put(t, f.objects, extensionFor(c.owner, "corp"))
+			if !c.closed {
+				wantMarker(t, f.replan().documents[adminIngress], "")
+				return
+			}
+			wantMarker(t, f.replan().documents[adminIngress], "/waf")
+
+			// The previous version keeps its host while the edit waits.
+			put(t, f.objects, strings.Replace(ingressAt(adminIngress, "/", ""), "shop.test", "shop.example", 1))
+			wantMarker(t, f.replan().documents[adminIngress], "/waf")
+		})
+	}
+}
+
+func TestExtensionPolicyCoversConvertedListeners(t *testing.T) {
+	const converted = kinds.LabelConverted + ": 'true'"
+	for name, c := range map[string]struct{ before, after, port, target, want string }{
+		"converted":           {converted, converted, "443", "https", "blog#0"},
+		"the label's removal": {converted, "", "443", "https", "blog#0"},
+		"not converted":       {"", "", "443", "https", ""},
+		"another port":        {converted, converted, "8443", "https", ""},
+		"the HTTP listener":   {converted, converted, "443", "http", ""},
+	} {
+		set := func(labels string) string {
+			return "ListenerSet/team/set metadata: {labels: {" + labels + "}}, spec: {parentRef: {namespace: infra, name: edge}, " +
+				"listeners: [{name: a, protocol: HTTPS, hostname: blog.test, port: " + c.port + "}]}"
+		}
+		f := policyFleet(t, edgeFor(fromAll, ""), set(c.before),
+			"HTTPRoute/team/blog spec: {parentRefs: [{kind: ListenerSet, name: set}], rules: [{}]}")
+		f.exempted = map[string]bool{}
+		put(t, f.objects, set(c.after))
+		put(t, f.objects, extensionFor(edge, c.target))
+		docs := f.replan().documents
+		delete(docs, webRoute)
+		if got := closedIn(docs); got != c.want {
+			t.Errorf("%s: closed %q, want %q", name, got, c.want)
 		}
 	}
 }
