@@ -1,10 +1,8 @@
 package manifest
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -158,45 +156,6 @@ func (l *loader) checkSkippedIngresses(skipped []*object) error {
 		}
 	}
 	return err
-}
-
-func (o *object) isNginxSettings() bool {
-	if !o.is("ConfigMap") {
-		return false
-	}
-	labels := map[string]string{}
-	for key, value := range o.child("metadata").child("labels") {
-		labels[key] = fmt.Sprint(value)
-	}
-	return kinds.IsNginxConfigMap(labels, slices.Collect(maps.Keys(o.child("data"))))
-}
-
-// checkNginxSettings compares ingress-nginx's ConfigMap, which is not applied, with the Gateways.
-func (l *loader) checkNginxSettings(objects, gateways []*object) {
-	for _, o := range objects {
-		if !o.isNginxSettings() {
-			continue
-		}
-		for _, key := range slices.Sorted(maps.Keys(o.child("data"))) {
-			value := strings.TrimSpace(fmt.Sprint(cmp.Or[any](o.child("data")[key], "")))
-			if !kinds.IsAccessKey(key) || value == "" || value == "false" || o.ignores(key) {
-				continue
-			}
-			name := kinds.NginxPrefix + strings.TrimPrefix(key, "global-")
-			for _, g := range gateways {
-				switch carried := strings.TrimSpace(g.annotation(name)); {
-				case l.Gateway != "" && g.id() != gatewayID(l.Gateway):
-				case carried == "":
-					l.ok(o.errorf("data."+key, "this setting concerns access, but the ConfigMap is not applied, and %s lacks the annotation %s: "+
-						`use the Gateway from "envoy-control-plane ingress convert --gateway-only", or list the key in the ConfigMap's annotation %s`,
-						g.id(), name, kinds.AnnotationIgnore))
-				case carried != value:
-					l.warnings = append(l.warnings, o.Origin.finding("data."+key,
-						"this value has no effect, because the ConfigMap is not applied; %s has another one in %s", g.id(), name))
-				}
-			}
-		}
-	}
 }
 
 // ingressHint says how to have the skipped Ingresses applied, or returns "" if there are none.

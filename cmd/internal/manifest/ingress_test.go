@@ -112,6 +112,46 @@ data:
 	})
 }
 
+func TestLoadSettingsOfSeveralInstallations(t *testing.T) {
+	labels := func(name string) string {
+		return "labels: {app.kubernetes.io/name: " + name + ", app.kubernetes.io/instance: a, helm.sh/chart: ingress-nginx-4.11.3}"
+	}
+	settings := func(name string) string {
+		return "{apiVersion: v1, kind: ConfigMap, metadata: {name: c, " + labels(name) + "}, data: {whitelist-source-range: 10.0.0.0/8}}\n---\n"
+	}
+	class := func(name, class, annotations string) string {
+		return fmt.Sprintf("{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: %s, %s, annotations: {%s}}}\n---\n",
+			class, labels(name), annotations)
+	}
+	const (
+		skipped   = "notice: ...ConfigMap (1)"
+		refused   = "error: a.yaml:1...--gateway-only"
+		undecided = "notice: a.yaml:1...if the ConfigMap belongs to"
+		isDefault = "ingressclass.kubernetes.io/is-default-class: 'true'"
+	)
+	office, usual := settings("office"), settings("ingress-nginx")
+	serving := func(classes string) string { return strings.Replace(ingressGateway(""), "nginx", "'"+classes+"'", 1) }
+	edge := serving("nginx,_")
+	passes := func(input string, messages ...string) loadCase {
+		return loadCase{files: files{"a.yaml": input}, sent: "Gateway/edge", messages: append(messages, skipped)}
+	}
+	fails := func(input string) loadCase {
+		return loadCase{files: files{"a.yaml": input}, messages: []string{skipped, refused}}
+	}
+	checkLoad(t, map[string]loadCase{
+		"another class":                  passes(office + class("office", "internal", "") + class("ingress-nginx", "nginx", "") + edge),
+		"a served class":                 fails(office + class("office", "nginx", "") + edge),
+		"one of two classes":             fails(office + class("office", "internal", "") + class("office", "nginx", "") + edge),
+		"no class":                       passes(office+edge, undecided),
+		"no class, and another value":    passes(office+ingressGateway("~whitelist-source-range: 192.0.2.0/24"), undecided),
+		"no class, and the same value":   passes(office + ingressGateway("~whitelist-source-range: 10.0.0.0/8")),
+		"the default class":              passes(office+class("office", "internal", isDefault)+edge, undecided),
+		"usual label, another class":     passes(usual + class("ingress-nginx", "internal", "") + edge),
+		"usual label, the default class": fails(usual + class("ingress-nginx", "internal", isDefault) + edge),
+		"usual label, only classless":    fails(usual + class("ingress-nginx", "nginx", "") + serving("_")),
+	})
+}
+
 func TestLoadClientCA(t *testing.T) {
 	block := func(kind string) string { return `-----BEGIN ` + kind + `-----\nAAAA\n-----END ` + kind + `-----\n` }
 	with := func(data string) files {

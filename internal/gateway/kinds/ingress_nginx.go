@@ -31,9 +31,21 @@ var (
 // nginxChart matches the label helm.sh/chart of ingress-nginx, which nameOverride does not change.
 var nginxChart = regexp.MustCompile(`^(rke2-)?ingress-nginx-v?\d`)
 
+// HasNginxName reports whether the labels of an object name ingress-nginx, as they do by default.
+func HasNginxName(labels map[string]string) bool {
+	return labels["app.kubernetes.io/name"] == "ingress-nginx"
+}
+
+// IsOtherComponent reports whether the labels of an object name a part of an installation other than
+// its controller, such as the default backend.
+func IsOtherComponent(labels map[string]string) bool {
+	component := labels["app.kubernetes.io/component"]
+	return component != "" && component != "controller"
+}
+
 // IsNginxConfigMap reports whether the labels and keys of a ConfigMap are those of ingress-nginx.
 func IsNginxConfigMap(labels map[string]string, keys []string) bool {
-	if labels["app.kubernetes.io/name"] == "ingress-nginx" || nginxChart.MatchString(labels["helm.sh/chart"]) {
+	if HasNginxName(labels) || nginxChart.MatchString(labels["helm.sh/chart"]) && !IsOtherComponent(labels) {
 		return true
 	}
 	// An alias of the chart changes both labels.

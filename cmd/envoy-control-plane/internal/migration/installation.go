@@ -16,21 +16,14 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// A cluster can have several installations of ingress-nginx, such as a public one and an internal one
-// with an allow list. Each has a ConfigMap, and an IngressClass with the same labels.
-
-var (
-	// auxiliary matches the names of ingress-nginx's other ConfigMaps, which have the same labels.
-	auxiliary = regexp.MustCompile(`(^|-)(tcp|udp)(-services)?$|-custom-(add|proxy)-headers$`)
-	// globalRule matches the keys that restrict access to all Ingresses.
-	globalRule = regexp.MustCompile(`^((white|allow|deny)list-source-range|global-auth-url)$`)
-)
+// auxiliary matches the names of ingress-nginx's other ConfigMaps, which have the same labels.
+var auxiliary = regexp.MustCompile(`(^|-)(tcp|udp)(-services)?$|-custom-(add|proxy)-headers$`)
 
 func (in *input) addConfigMap(o *object, at manifest.Origin) error {
 	meta, keys := o.meta(), slices.Collect(maps.Keys(o.Data))
 	switch {
 	case !kinds.IsNginxConfigMap(meta.Labels, keys):
-		if slices.ContainsFunc(keys, globalRule.MatchString) {
+		if slices.ContainsFunc(keys, kinds.IsAccessKey) {
 			in.warnings = append(in.warnings, at.Position()+": the ConfigMap "+meta.Name+" has access rules, but is not read; "+
 				"if it belongs to the controller that you replace, give it the label app.kubernetes.io/name: ingress-nginx")
 		}
@@ -51,8 +44,7 @@ func (in *input) addIngressClass(o *object, _ manifest.Origin) error {
 	var spec struct{ Controller string }
 	_ = json.Unmarshal(o.Spec, &spec) // without a spec, the labels decide
 	meta := o.meta()
-	isNginx := strings.Contains(spec.Controller, "nginx") || kinds.IsNginxConfigMap(meta.Labels, nil)
-	if isNginx && meta.Labels["app.kubernetes.io/name"] != "" {
+	if manifest.IsNginxClass(spec.Controller, meta.Labels) {
 		in.ingressClasses = append(in.ingressClasses, meta)
 	}
 	return nil
@@ -60,10 +52,19 @@ func (in *input) addIngressClass(o *object, _ manifest.Origin) error {
 
 // sameInstallation reports whether nothing says that two objects are from different Helm releases.
 func sameInstallation(a, b metav1.ObjectMeta) bool {
-	agree := func(x, y map[string]string, key string) bool { return x[key] == "" || y[key] == "" || x[key] == y[key] }
-	return agree(a.Labels, b.Labels, "app.kubernetes.io/name") &&
-		agree(a.Labels, b.Labels, "app.kubernetes.io/instance") &&
-		agree(a.Annotations, b.Annotations, "meta.helm.sh/release-namespace")
+	return manifest.InstallationOf(a.Labels, a.Annotations).Matches(manifest.InstallationOf(b.Labels, b.Annotations))
+}
+
+// controllerConfigMaps returns the ConfigMaps without those of other components. Users can relabel
+// the controller's own, so those with access rules stay, and all do if none would be left.
+func (in *input) controllerConfigMaps() []*corev1.ConfigMap {
+	kept := slices.DeleteFunc(slices.Clone(in.configMaps), func(c *corev1.ConfigMap) bool {
+		return kinds.IsOtherComponent(c.Labels) && !slices.ContainsFunc(slices.Collect(maps.Keys(c.Data)), kinds.IsAccessKey)
+	})
+	if len(kept) == 0 {
+		return slices.Clone(in.configMaps)
+	}
+	return kept
 }
 
 // selectConfigMap sets the ConfigMap of the installation that serves some classes. It never guesses,
@@ -74,7 +75,7 @@ func (in *input) selectConfigMap(classes []string) error {
 			"add it, because it can have an allow list or a login for all Ingresses")
 		return nil
 	}
-	candidates := slices.Clone(in.configMaps)
+	candidates := in.controllerConfigMaps()
 	var matched []string
 	for _, class := range in.ingressClasses {
 		if slices.Contains(classes, class.Name) {
