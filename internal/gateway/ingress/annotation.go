@@ -152,14 +152,33 @@ var annotations = []annotation{
 	{"stream-snippet", Blocked, "Stream snippets are not converted. Use a TCPRoute or a UDPRoute."},
 }
 
-// classify returns the entry for a name without the prefix.
-func classify(name string) annotation {
+// lookupAnnotation returns the entry that lists a name without the prefix.
+func lookupAnnotation(name string) (annotation, bool) {
 	for _, a := range annotations {
 		for known := range strings.FieldsSeq(a.names) {
 			if known == name {
-				return a
+				return a, true
 			}
 		}
+	}
+	return annotation{}, false
+}
+
+// HasLegacyPrefix reports whether a key is an annotation of ingress-nginx with the prefix of its early
+// versions. Other controllers use that prefix too, with names of their own.
+func HasLegacyPrefix(key string) bool {
+	name, legacy := strings.CutPrefix(key, "ingress.kubernetes.io/")
+	if !legacy {
+		return false
+	}
+	_, known := lookupAnnotation(name)
+	return known
+}
+
+// classify returns the entry for a name without the prefix.
+func classify(name string) annotation {
+	if a, known := lookupAnnotation(name); known {
+		return a
 	}
 	if kinds.IsAuthOrRange(name) {
 		return annotation{effect: Blocked, text: "This unknown annotation may control access. Correct its name, or remove it."}

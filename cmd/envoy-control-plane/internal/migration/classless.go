@@ -26,13 +26,16 @@ var otherController = regexp.MustCompile(`^(` +
 	`(beta\.)?cloud\.google\.com/(backend-config|neg|app-protocols)|` +
 	`networking\.gke\.io/(managed-certificates|v1beta1\.FrontendConfig))`)
 
-// foreignAnnotation returns the first annotation of another controller, or "".
-func foreignAnnotation(annotations map[string]string, ignored []string) string {
+// foreignAnnotation returns the first annotation of another controller that is not harmless, or "".
+func foreignAnnotation(annotations map[string]string, ignored []string, harmless func(key string) bool) string {
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		domain, name, _ := strings.Cut(key, "/")
 		ours := ingress.IsSetting(key) || key == kinds.AnnotationIngressClass || strings.HasSuffix(domain, kinds.OwnGroup)
 		dropped := slices.Contains(ignored, key) || slices.Contains(ignored, name)
-		if !ours && !dropped && otherController.MatchString(key) {
+		if ours || dropped || harmless(key) {
+			continue
+		}
+		if otherController.MatchString(key) {
 			return key
 		}
 	}
@@ -43,7 +46,9 @@ func foreignAnnotation(annotations map[string]string, ignored []string) string {
 // its Services, or returns "".
 func (in *input) signOfOtherController(x *ingress.Ingress) string {
 	ignored := strings.FieldsFunc(x.Annotations[kinds.AnnotationIgnore], func(r rune) bool { return r == ',' || r == ' ' })
-	if key := foreignAnnotation(x.Annotations, ignored); key != "" {
+	// The converter blocks an Ingress for an access rule with the legacy prefix, but does not see those of a Service.
+	harmlessOnService := func(key string) bool { return ingress.HasLegacyPrefix(key) && !kinds.IsForeignAccess(key) }
+	if key := foreignAnnotation(x.Annotations, ignored, ingress.HasLegacyPrefix); key != "" {
 		return "it has the annotation " + key
 	}
 	var services []string
@@ -56,36 +61,50 @@ func (in *input) signOfOtherController(x *ingress.Ingress) string {
 		}
 	}
 	for _, name := range services {
-		if key := foreignAnnotation(in.serviceAnnotations[x.Namespace+"/"+name], ignored); key != "" {
+		if key := foreignAnnotation(in.serviceAnnotations[x.Namespace+"/"+name], ignored, harmlessOnService); key != "" {
 			return "its Service " + name + " has the annotation " + key
 		}
 	}
 	return ""
 }
 
-// checkClassless warns of the Ingresses without a class, which only the default has selected, and
-// records those that another controller seems to serve.
-func (in *input) checkClassless() {
-	var names []string
+// checkClassless warns of the Ingresses without a class, which --class has not confirmed. If only the
+// default has selected them, it also records those that another controller seems to serve. A Gateway
+// in the input may list them on purpose, so it never causes a failure.
+func (in *input) checkClassless(classes []string, byDefault bool) {
+	var contested, others []string
 	in.contested = map[*ingress.Ingress]string{}
 	for _, x := range in.Ingresses {
 		if x.Class() != kinds.NoIngressClass {
 			continue
 		}
-		names = append(names, x.Namespace+"/"+x.Name)
-		if sign := in.signOfOtherController(x); sign != "" {
+		name, sign := x.Namespace+"/"+x.Name, in.signOfOtherController(x)
+		switch {
+		case sign == "":
+			others = append(others, name)
+		case byDefault:
 			in.contested[x] = sign
+			others = append(others, name)
+		default:
+			contested = append(contested, name+" ("+sign+", so another controller may serve and protect it)")
 		}
 	}
-	if names == nil {
+	slices.Sort(contested)
+	slices.Sort(others)
+	names := slices.Concat(contested, others)
+	if len(names) == 0 {
 		return
 	}
-	slices.Sort(names)
 	if more := len(names) - maxNamed; more > 0 {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more))
 	}
-	in.warnings = append(in.warnings, "the default classes include the Ingresses without a class, which ingress-nginx ignores by default: "+
-		strings.Join(names, ", ")+"; use --class nginx to skip them, or --class nginx,_ to confirm them")
+	whose, skip := "the default classes", "use --class nginx"
+	if !byDefault {
+		whose = "the Gateway's classes"
+		skip = "remove _ from its annotation " + kinds.AnnotationIngressClasses
+	}
+	in.warnings = append(in.warnings, fmt.Sprintf("%s include the Ingresses without a class, which ingress-nginx ignores by default: "+
+		"%s; %s to skip them, or pass --class %s to confirm them", whose, strings.Join(names, ", "), skip, strings.Join(classes, ",")))
 }
 
 // blockContested blocks the Ingresses that another controller seems to serve. The error also stops a

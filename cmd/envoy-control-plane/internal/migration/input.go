@@ -252,11 +252,11 @@ func (in *input) addSecret(o *object, _ manifest.Origin) error {
 func (in *input) selectClasses(classes []string, explicit bool) error {
 	byDefault := in.Gateway == nil && !explicit
 	if in.Gateway == nil {
-		in.Gateway, explicit = ingress.DefaultGateway(), true
+		in.Gateway = ingress.DefaultGateway()
 		in.warnings = append(in.warnings, fmt.Sprintf("no Gateway in the input has the annotation %s, so the Gateway %s/%s is assumed; "+
 			"it needs the TLS Secret %s", kinds.AnnotationIngressClasses, in.Gateway.Namespace, in.Gateway.Name, ingress.DefaultCertificate))
 	}
-	if explicit {
+	if explicit || byDefault {
 		metav1.SetMetaDataAnnotation(&in.Gateway.ObjectMeta, kinds.AnnotationIngressClasses, strings.Join(classes, ","))
 	}
 	classes = kinds.IngressClasses(in.Gateway.Annotations[kinds.AnnotationIngressClasses])
@@ -273,8 +273,8 @@ func (in *input) selectClasses(classes []string, explicit bool) error {
 	if len(skipped) > 0 {
 		in.warnings = append(in.warnings, "skipped the Ingresses of these classes, which --class can select: "+strings.Join(slices.Sorted(maps.Keys(skipped)), ", "))
 	}
-	if byDefault {
-		in.checkClassless()
+	if !explicit {
+		in.checkClassless(classes, byDefault)
 	}
 	return nil
 }

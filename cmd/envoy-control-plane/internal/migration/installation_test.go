@@ -21,20 +21,34 @@ func TestInstallations(t *testing.T) {
 	office, officeClass := installation("office", "internal", "ingress-nginx", allowList)
 	aliased, _ := installation("office", "internal", "office", allowList)
 	unlabelled := "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {" + allowList + "}}\n"
+	blocking, _ := installation("office", "internal", "office", "block-cidrs: 192.0.2.0/24")
+	component := func(name, configMap string) string {
+		return strings.NewReplacer("component: controller", "component: "+name, "-controller", "-"+name).Replace(configMap)
+	}
+	errorPages := func(name, class string) string {
+		pages, _ := installation(name, class, "ingress-nginx", "'404': sorry")
+		return component("default-backend", pages)
+	}
+	usual, _ := installation("ingress-nginx", "nginx", "ingress-nginx", allowList)
 	all := public + publicClass + office + officeClass
 	for name, c := range map[string]struct {
 		input, classes string
 		fails          bool
 		want           string
 	}{
-		"the second installation": {all, "internal", false, allowList},
-		"the first installation":  {all, "nginx", false, `hsts: "false"`},
-		"only nameOverride":       {office, "internal", false, allowList},
-		"an aliased chart":        {public + publicClass + aliased + officeClass, "internal", false, allowList},
-		"no IngressClasses":       {public + office, "internal", true, "kubectl get ingressclass"},
-		"both installations":      {all, "nginx,internal", true, "one installation"},
-		"only the other one":      {public + officeClass, "internal", true, "add its ConfigMap"},
-		"no labels":               {public + unlabelled, "internal", false, "has access rules, but is not read"},
+		"the second installation":   {all, "internal", false, allowList},
+		"the first installation":    {all, "nginx", false, `hsts: "false"`},
+		"only nameOverride":         {office, "internal", false, allowList},
+		"an aliased chart":          {public + publicClass + aliased + officeClass, "internal", false, allowList},
+		"no IngressClasses":         {public + office, "internal", true, "kubectl get ingressclass"},
+		"both installations":        {all, "nginx,internal", true, "one installation"},
+		"only the other one":        {public + officeClass, "internal", true, "add its ConfigMap"},
+		"no labels":                 {public + unlabelled, "internal", false, "has access rules, but is not read"},
+		"an alias that only blocks": {public + blocking, "internal", false, "has access rules, but is not read"},
+		"error pages":               {office + officeClass + errorPages("office", "internal"), "internal", false, allowList},
+		"error pages, usual label":  {public + errorPages("ingress-nginx", "nginx"), "nginx", false, `hsts: "false"`},
+		"a relabelled component":    {component("edge", public), "nginx", false, `hsts: "false"`},
+		"a component with rules":    {public + component("edge", usual), "nginx", true, "several ConfigMaps"},
 	} {
 		stdout, stderr, failed := run(t, c.input, "convert --gateway-only --class "+c.classes)
 		if failed != c.fails || !strings.Contains(stdout+stderr, c.want) || failed && stdout != "" {
@@ -59,7 +73,10 @@ func TestIngressesWithoutAClass(t *testing.T) {
 		"Kong's plugins on a Service": {one("") + annotated("konghq.com/plugins: login"), "", refusal},
 		"confirmed":                   {one("") + iap, "--class nginx,_", ""},
 		"with a class":                {one("kubernetes.io/ingress.class: nginx") + iap, "", ""},
-		"the Gateway's classes":       {app("default/app", "/", "alb.ingress.kubernetes.io/scheme: internal") + ownGateway("", ""), "", ""},
+		"the old prefix":              {one("ingress.kubernetes.io/ssl-redirect: false"), "", warning},
+		"Google's status":             {one("ingress.kubernetes.io/backends: x"), "", refusal},
+		"Google's endpoint groups":    {one("") + annotated("cloud.google.com/neg: x"), "", refusal},
+		"a Service's allow list":      {one("") + annotated("ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/8"), "", refusal},
 	} {
 		for _, command := range []string{"check", "convert", "convert --gateway-only"} {
 			stdout, stderr, failed := run(t, c.input, command+" "+c.flags)
@@ -68,6 +85,29 @@ func TestIngressesWithoutAClass(t *testing.T) {
 			}
 			if failed && strings.Contains(stdout, "kind: Gateway") {
 				t.Errorf("%s, %s: a Gateway is printed", name, command)
+			}
+		}
+	}
+}
+
+// A Gateway that lists _ may be the unread output of --gateway-only, but it may also be a decision.
+func TestGatewayForIngressesWithoutAClass(t *testing.T) {
+	const warning = "ignores by default: "
+	plain := app("default/app", "/", "")
+	var many string
+	for i := range maxNamed {
+		many += app(fmt.Sprint("default/a", i), fmt.Sprint("/", i), "")
+	}
+	contested := app("default/app", "/", "alb.ingress.kubernetes.io/scheme: internal")
+	for name, c := range map[string]struct{ input, flags, want string }{
+		"plain":              {plain, "", warning + "default/app; remove _ from"},
+		"another controller": {many + contested, "", warning + "default/app (it has the annotation alb.ingress.kubernetes.io/scheme"},
+		"confirmed":          {contested, "--class _", ""},
+	} {
+		for _, command := range []string{"check --strict", "convert", "convert --gateway-only"} {
+			stdout, stderr, failed := run(t, c.input+ownGateway("", ""), command+" "+c.flags)
+			if failed || !strings.Contains(stderr, c.want) || strings.Contains(stderr, warning) != (c.want != "") {
+				t.Errorf("%s, %s: want %q; got:\n%s%s", name, command, c.want, stdout, stderr)
 			}
 		}
 	}
