@@ -63,15 +63,30 @@ func TestConvertedPassthroughDoesNotEscapeALogin(t *testing.T) {
 	}
 }
 
-// Anyone can put the label on a ListenerSet, and replace the Gateway's policies there.
-func TestConvertedListenerTakesNoForeignRoutes(t *testing.T) {
+// The route must keep its path on the converted host. But anyone can put the label on a ListenerSet, and
+// replace the Gateway's policies there.
+func TestConvertedListenerKeepsForeignRoutes(t *testing.T) {
 	_, converted := convertIngress(t, "", "own")
-	for namespace, want := range map[string]bool{"team": true, "other": false} {
-		route := admit(t, "{kind: HTTPRoute, metadata: {namespace: "+namespace+", name: r}, spec: {parentRefs: [{namespace: default, name: edge}], "+
-			"hostnames: [x.test], rules: [{matches: [{path: {value: /r}}]}]}}")
-		routes := strings.Join(describeIngressRoutes(t, translate(t, Input{Documents: slices.Concat(converted, route)})), "\n")
-		if strings.Contains(routes, "tcp-443/x.test HTTPRoute/"+namespace+"/r/") != want {
-			t.Errorf("with a route from %s, the routes are\n%s", namespace, routes)
+	set := converted[slices.IndexFunc(converted, func(d *document.Document) bool { return kindOf(d.ID) == "ListenerSet" })]
+	policy := func(kind, spec string) string {
+		return fmt.Sprintf("\n---\n{kind: %s, metadata: {namespace: team, name: own}, spec: {%s "+
+			"targetRefs: [{group: gateway.networking.k8s.io, kind: ListenerSet, name: %s}]}}", kind, spec, set.Object.GetName())
+	}
+	office := admit(t, fmt.Sprintf(httpsPolicy, "authorization: {defaultAction: Deny}"))
+	for _, c := range []struct{ namespace, policy, want string }{
+		{"team", "", "forward"},
+		{"default", "", "forward"},
+		{"team", policy("SecurityPolicy", ""), "forward"},
+		{"default", policy("SecurityPolicy", ""), "500"},
+		{"default", policy("ClientTrafficPolicy", "clientIPDetection: {xForwardedFor: {numTrustedHops: 1}},"), "500"},
+	} {
+		own := admit(t, "{kind: HTTPRoute, metadata: {namespace: "+c.namespace+", name: r}, spec: {parentRefs: [{namespace: default, name: edge}], "+
+			"hostnames: [x.test], rules: [{matches: [{path: {value: /r}}], backendRefs: [{name: app, port: 80}]}]}}"+c.policy)
+		r := translate(t, Input{Documents: slices.Concat(converted, own, office)})
+		routes := strings.Join(describeIngressRoutes(t, r), "\n")
+		reported := strings.Contains(fmt.Sprint(r.Problems), "responds with 500")
+		if !strings.Contains(routes, "tcp-443/x.test HTTPRoute/"+c.namespace+"/r/0/0 "+c.want) || reported != (c.want == "500") {
+			t.Errorf("%+v: the problems are %v, and the routes are\n%s", c, r.Problems, routes)
 		}
 	}
 }

@@ -69,6 +69,7 @@ func (b *builder) inheritPolicies() {
 				b.inherit(r, l, own.traffic, l.traffic)
 			}
 		}
+		b.closeOnForeignListeners(r)
 	}
 }
 
@@ -183,6 +184,9 @@ func (s *setting) excludes(other *setting) bool {
 
 // policiesOf returns the policies of a route's rule on a listener.
 func policiesOf(l *listener, r *route, rule int) (set policySet) {
+	if p := r.closedBy[l]; p != nil {
+		return policySet{p}
+	}
 	var own listenerPolicies
 	if rule < len(r.policies) {
 		own = r.policies[rule]

@@ -40,6 +40,8 @@ type route struct {
 	widened bool
 	// policies has the route's own policies for each rule. It is empty if the fleet has none.
 	policies []listenerPolicies
+	// closedBy has an invalid policy for each listener of closeOnForeignListeners.
+	closedBy map[*listener]*policy
 
 	// The generator's notes: branches are those for the listeners of table that have the policies inherited.
 	// matches are those for variant. virtualHost is the number of the last one that included the route.

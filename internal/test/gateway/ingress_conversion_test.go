@@ -60,3 +60,19 @@ target: admin
 		})
 	}
 }
+
+// A route in the Gateway's namespace must keep its protected path on the host of another namespace.
+func TestConversionKeepsForeignRoutes(t *testing.T) {
+	proxy := startEdgeProxy(t, "ingress-foreign-route", "")
+	f := newFleet(t, proxy.name, proxy.envoy)
+	objects := documentsIn(`--- HTTPRoute admin
+parentRefs: [{name: edge, sectionName: https}]
+hostnames: [x.test]
+rules: [{matches: [{path: {value: /admin}}], to: c}]
+--- SecurityPolicy admin
+target: admin
+authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.9/32]}}]}`)
+	f.migrate(t, true, "", append(objects, ingress("team/web", "", "x.test Prefix / a", "tls x.test site"))...)
+	f.eventually(t, call{url: "https://x.test/", want: "b"})
+	f.check(t, call{url: "https://x.test/admin", want: "403"}, call{url: "https://x.test/admin", from: "127.0.0.9", want: "c"})
+}
