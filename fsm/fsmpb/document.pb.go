@@ -91,7 +91,7 @@ type TranslationInputs struct {
 	OidcProviders []*TranslationInputs_OIDCProvider `protobuf:"bytes,10,rep,name=oidc_providers,json=oidcProviders,proto3" json:"oidc_providers,omitempty"`
 	KeyedSecrets  []*TranslationInputs_KeyedSecret  `protobuf:"bytes,11,rep,name=keyed_secrets,json=keyedSecrets,proto3" json:"keyed_secrets,omitempty"`
 	Certificates  []*TranslationInputs_Certificate  `protobuf:"bytes,12,rep,name=certificates,proto3" json:"certificates,omitempty"`
-	Arrivals      []*TranslationInputs_Arrival      `protobuf:"bytes,13,rep,name=arrivals,proto3" json:"arrivals,omitempty"`
+	IngressOwners []*TranslationInputs_IngressOwner `protobuf:"bytes,13,rep,name=ingress_owners,json=ingressOwners,proto3" json:"ingress_owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -196,9 +196,9 @@ func (x *TranslationInputs) GetCertificates() []*TranslationInputs_Certificate {
 	return nil
 }
 
-func (x *TranslationInputs) GetArrivals() []*TranslationInputs_Arrival {
+func (x *TranslationInputs) GetIngressOwners() []*TranslationInputs_IngressOwner {
 	if x != nil {
-		return x.Arrivals
+		return x.IngressOwners
 	}
 	return nil
 }
@@ -502,33 +502,32 @@ func (x *TranslationInputs_KeyedSecret) GetClientId() string {
 	return ""
 }
 
-// Arrival says that an Ingress has begun to use a host after others. Those without an entry have the round 0.
-type TranslationInputs_Arrival struct {
+// IngressOwner says who has a name that the Ingresses of several namespaces want.
+type TranslationInputs_IngressOwner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID of the Gateway that serves the Ingress.
-	Gateway       string `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
-	Host          string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// The ID of the Gateway that serves the Ingresses.
+	Gateway string `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	// A host, which may be followed by the path of an authentication server, or by a space and a wildcard.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Namespace     string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	Round         uint32 `protobuf:"varint,5,opt,name=round,proto3" json:"round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *TranslationInputs_Arrival) Reset() {
-	*x = TranslationInputs_Arrival{}
+func (x *TranslationInputs_IngressOwner) Reset() {
+	*x = TranslationInputs_IngressOwner{}
 	mi := &file_fsm_fsmpb_document_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *TranslationInputs_Arrival) String() string {
+func (x *TranslationInputs_IngressOwner) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*TranslationInputs_Arrival) ProtoMessage() {}
+func (*TranslationInputs_IngressOwner) ProtoMessage() {}
 
-func (x *TranslationInputs_Arrival) ProtoReflect() protoreflect.Message {
+func (x *TranslationInputs_IngressOwner) ProtoReflect() protoreflect.Message {
 	mi := &file_fsm_fsmpb_document_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -540,44 +539,30 @@ func (x *TranslationInputs_Arrival) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use TranslationInputs_Arrival.ProtoReflect.Descriptor instead.
-func (*TranslationInputs_Arrival) Descriptor() ([]byte, []int) {
+// Deprecated: Use TranslationInputs_IngressOwner.ProtoReflect.Descriptor instead.
+func (*TranslationInputs_IngressOwner) Descriptor() ([]byte, []int) {
 	return file_fsm_fsmpb_document_proto_rawDescGZIP(), []int{1, 5}
 }
 
-func (x *TranslationInputs_Arrival) GetGateway() string {
+func (x *TranslationInputs_IngressOwner) GetGateway() string {
 	if x != nil {
 		return x.Gateway
 	}
 	return ""
 }
 
-func (x *TranslationInputs_Arrival) GetHost() string {
-	if x != nil {
-		return x.Host
-	}
-	return ""
-}
-
-func (x *TranslationInputs_Arrival) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
-	}
-	return ""
-}
-
-func (x *TranslationInputs_Arrival) GetName() string {
+func (x *TranslationInputs_IngressOwner) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *TranslationInputs_Arrival) GetRound() uint32 {
+func (x *TranslationInputs_IngressOwner) GetNamespace() string {
 	if x != nil {
-		return x.Round
+		return x.Namespace
 	}
-	return 0
+	return ""
 }
 
 var File_fsm_fsmpb_document_proto protoreflect.FileDescriptor
@@ -587,7 +572,7 @@ const file_fsm_fsmpb_document_proto_rawDesc = "" +
 	"\x18fsm/fsmpb/document.proto\x12\n" +
 	"ecp.fsm.v1\"\x1e\n" +
 	"\bDocument\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xee\t\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xd9\t\n" +
 	"\x11TranslationInputs\x121\n" +
 	"\x14kubernetes_semantics\x18\x01 \x01(\bR\x13kubernetesSemantics\x12\x1e\n" +
 	"\n" +
@@ -603,8 +588,8 @@ const file_fsm_fsmpb_document_proto_rawDesc = "" +
 	"\x0eoidc_providers\x18\n" +
 	" \x03(\v2*.ecp.fsm.v1.TranslationInputs.OIDCProviderR\roidcProviders\x12N\n" +
 	"\rkeyed_secrets\x18\v \x03(\v2).ecp.fsm.v1.TranslationInputs.KeyedSecretR\fkeyedSecrets\x12M\n" +
-	"\fcertificates\x18\f \x03(\v2).ecp.fsm.v1.TranslationInputs.CertificateR\fcertificates\x12A\n" +
-	"\barrivals\x18\r \x03(\v2%.ecp.fsm.v1.TranslationInputs.ArrivalR\barrivals\x1a9\n" +
+	"\fcertificates\x18\f \x03(\v2).ecp.fsm.v1.TranslationInputs.CertificateR\fcertificates\x12Q\n" +
+	"\x0eingress_owners\x18\r \x03(\v2*.ecp.fsm.v1.TranslationInputs.IngressOwnerR\ringressOwners\x1a9\n" +
 	"\tChallenge\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x1a;\n" +
@@ -623,13 +608,11 @@ const file_fsm_fsmpb_document_proto_rawDesc = "" +
 	"\vKeyedSecret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x1b\n" +
-	"\tclient_id\x18\x03 \x01(\tR\bclientId\x1a\x7f\n" +
-	"\aArrival\x12\x18\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x1aZ\n" +
+	"\fIngressOwner\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
-	"\x04host\x18\x02 \x01(\tR\x04host\x12\x1c\n" +
-	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
-	"\x05round\x18\x05 \x01(\rR\x05roundB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
+	"\tnamespace\x18\x03 \x01(\tR\tnamespaceB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
 
 var (
 	file_fsm_fsmpb_document_proto_rawDescOnce sync.Once
@@ -652,7 +635,7 @@ var file_fsm_fsmpb_document_proto_goTypes = []any{
 	(*TranslationInputs_Filter)(nil),       // 4: ecp.fsm.v1.TranslationInputs.Filter
 	(*TranslationInputs_OIDCProvider)(nil), // 5: ecp.fsm.v1.TranslationInputs.OIDCProvider
 	(*TranslationInputs_KeyedSecret)(nil),  // 6: ecp.fsm.v1.TranslationInputs.KeyedSecret
-	(*TranslationInputs_Arrival)(nil),      // 7: ecp.fsm.v1.TranslationInputs.Arrival
+	(*TranslationInputs_IngressOwner)(nil), // 7: ecp.fsm.v1.TranslationInputs.IngressOwner
 }
 var file_fsm_fsmpb_document_proto_depIdxs = []int32{
 	2, // 0: ecp.fsm.v1.TranslationInputs.challenges:type_name -> ecp.fsm.v1.TranslationInputs.Challenge
@@ -660,7 +643,7 @@ var file_fsm_fsmpb_document_proto_depIdxs = []int32{
 	5, // 2: ecp.fsm.v1.TranslationInputs.oidc_providers:type_name -> ecp.fsm.v1.TranslationInputs.OIDCProvider
 	6, // 3: ecp.fsm.v1.TranslationInputs.keyed_secrets:type_name -> ecp.fsm.v1.TranslationInputs.KeyedSecret
 	3, // 4: ecp.fsm.v1.TranslationInputs.certificates:type_name -> ecp.fsm.v1.TranslationInputs.Certificate
-	7, // 5: ecp.fsm.v1.TranslationInputs.arrivals:type_name -> ecp.fsm.v1.TranslationInputs.Arrival
+	7, // 5: ecp.fsm.v1.TranslationInputs.ingress_owners:type_name -> ecp.fsm.v1.TranslationInputs.IngressOwner
 	6, // [6:6] is the sub-list for method output_type
 	6, // [6:6] is the sub-list for method input_type
 	6, // [6:6] is the sub-list for extension type_name

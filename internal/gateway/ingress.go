@@ -28,7 +28,7 @@ type ingressState struct {
 	expandedBytes, expandedRules int
 	// ingresses has the status of each Ingress by its ID. Its findings may belong to the cache.
 	ingresses map[string]*ingress.Status
-	// earlier is [Input.IngressHistory], and history has the claims of this translation.
+	// earlier is [Input.IngressHistory], and history has the owners of this translation.
 	earlier, history IngressHistory
 }
 
@@ -118,7 +118,7 @@ func (b *builder) expandIngresses() error {
 	b.expanded = make(map[string]*expandedDocument, len(b.ingresses))
 	added := map[string][]*document.Document{}
 	for _, x := range all {
-		maps.Copy(b.history.claimsOf(x.gatewayID), x.claims) // no two groups have the same name
+		maps.Copy(b.history.ownersOn(x.gatewayID), x.owners) // no two groups have the same name
 		for id, findings := range x.findings {
 			b.ingresses[id].Findings = findings
 		}

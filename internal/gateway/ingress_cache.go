@@ -29,14 +29,17 @@ type ingressCache struct {
 
 // expansion is the immutable result for one group of [ingress.Partition].
 type expansion struct {
-	// The first five fields are everything that the others depend on.
+	// The first group of fields is everything that the others depend on.
 	gateway  *gatewayv1.Gateway
 	members  []*ingress.Ingress
 	services map[target]*corev1.ServiceSpec
 	secrets  map[secretUse]*ingress.Secret
-	claims   ingress.Claims
+	// earlierOwners has the answers of the history, and replay is [ingress.History.Replay].
+	earlierOwners map[string]string
+	replay        bool
 
 	gatewayID string
+	owners    map[string]ingress.Owner
 	documents []*expandedDocument
 	rules     int
 	// findings has those of each member that has any, by its ID.
@@ -98,7 +101,7 @@ func (c *ingressCache) expand(b *builder) (all []*expansion, err error) {
 
 // isCurrent repeats the lookups of an expansion, and records them if it is still valid.
 func (x *expansion) isCurrent(b *builder, g *gateway, members []*ingress.Ingress) bool {
-	if x.gateway != g.ingresses.object || !slices.Equal(x.members, members) || !x.hasSameRounds(b, g) {
+	if x.gateway != g.ingresses.object || !slices.Equal(x.members, members) || !x.keepsOwners(b.earlier) {
 		return false
 	}
 	for to, was := range x.services {
@@ -185,7 +188,7 @@ func (b *builder) expandGroup(g *gateway, members []*ingress.Ingress, known map[
 		gateway: g.ingresses.object, gatewayID: g.id, members: members,
 		services: map[target]*corev1.ServiceSpec{}, secrets: map[secretUse]*ingress.Secret{},
 	}
-	in := ingress.Input{Gateway: x.gateway, Ingresses: members, History: b.earlier.of(g), Stored: true, Rejected: map[*ingress.Ingress][]string{}}
+	in := ingress.Input{Gateway: x.gateway, Ingresses: members, History: x.consult(b.earlier), Stored: true, Rejected: map[*ingress.Ingress][]string{}}
 	in.Service = func(namespace, name string) *corev1.ServiceSpec {
 		to := target{kind: "Service", namespace: namespace, name: name}
 		x.services[to] = b.serviceSpec(to)
@@ -201,7 +204,7 @@ func (b *builder) expandGroup(g *gateway, members []*ingress.Ingress, known map[
 		if err != nil {
 			return nil, err
 		}
-		x.claims = result.Claims
+		x.owners = result.Owners
 		rejected, err := b.admitExpansion(x, result, known)
 		if err != nil {
 			return nil, err

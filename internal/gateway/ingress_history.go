@@ -1,24 +1,19 @@
 package gateway
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 )
 
-// IngressHistory says in which order Ingresses have begun to use their hosts. The zero value is that of
-// a new fleet. It is immutable.
+// IngressHistory says which namespaces own the hosts of Ingresses. The zero value is that of a new
+// fleet. It is immutable.
 //
-// A revision records only the rounds above 0. One from a release without them is therefore repeated in
-// order of age, as that release has served it.
+// A revision records only the names that namespaces share. Repeating its translation finds the others.
 type IngressHistory struct {
-	// claims is keyed by the ID of a Gateway.
-	claims map[string]ingress.Claims
-	// final is [ingress.History.Final].
-	final bool
+	// owners is keyed by the ID of a Gateway, and then by name.
+	owners map[string]map[string]ingress.Owner
+	// replay is [ingress.History.Replay].
+	replay bool
 }
 
 // IngressHistory returns the history for the translation of the next revision. The result may be nil.
@@ -29,52 +24,59 @@ func (r *Result) IngressHistory() IngressHistory {
 	return r.history
 }
 
-func (h IngressHistory) of(g *gateway) ingress.History {
-	return ingress.History{Claims: h.claims[g.id], Final: h.final}
+// ownersOn returns the owners on a Gateway, for a history that is still being built.
+func (h *IngressHistory) ownersOn(gatewayID string) map[string]ingress.Owner {
+	if h.owners == nil {
+		h.owners = map[string]map[string]ingress.Owner{}
+	}
+	if h.owners[gatewayID] == nil {
+		h.owners[gatewayID] = map[string]ingress.Owner{}
+	}
+	return h.owners[gatewayID]
 }
 
-// claimsOf returns the claims on a Gateway, for a history that is still being built.
-func (h *IngressHistory) claimsOf(gatewayID string) ingress.Claims {
-	if h.claims == nil {
-		h.claims = map[string]ingress.Claims{}
-	}
-	if h.claims[gatewayID] == nil {
-		h.claims[gatewayID] = ingress.Claims{}
-	}
-	return h.claims[gatewayID]
-}
-
-// arrivals returns the stored form.
-func (h IngressHistory) arrivals() (all []*fsmpb.TranslationInputs_Arrival) {
-	for gateway, claims := range h.claims {
-		for host, list := range claims {
-			for _, c := range list {
-				if c.Round > 0 {
-					all = append(all, &fsmpb.TranslationInputs_Arrival{
-						Gateway: gateway, Host: host, Namespace: c.Namespace, Name: c.Name, Round: c.Round,
-					})
-				}
+// stored returns the form that a revision records.
+func (h IngressHistory) stored() (all []*fsmpb.TranslationInputs_IngressOwner) {
+	for _, gatewayID := range sortedKeys(h.owners) {
+		shared := map[string]string{}
+		for name, owner := range h.owners[gatewayID] {
+			if owner.Shared {
+				shared[name] = owner.Namespace
 			}
 		}
+		for _, name := range sortedKeys(shared) {
+			all = append(all, &fsmpb.TranslationInputs_IngressOwner{Gateway: gatewayID, Name: name, Namespace: shared[name]})
+		}
 	}
-	slices.SortFunc(all, func(x, y *fsmpb.TranslationInputs_Arrival) int {
-		return cmp.Or(cmp.Compare(x.Gateway, y.Gateway), cmp.Compare(x.Host, y.Host),
-			cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Name, y.Name))
-	})
 	return all
 }
 
-// replayArrivals returns the history with which a stored translation is repeated.
-func replayArrivals(recorded []*fsmpb.TranslationInputs_Arrival) IngressHistory {
-	h := IngressHistory{final: true}
-	for _, a := range recorded {
-		claims := h.claimsOf(a.GetGateway())
-		claims[a.GetHost()] = append(claims[a.GetHost()], ingress.Claim{Namespace: a.GetNamespace(), Name: a.GetName(), Round: a.GetRound()})
+// replayOwners returns the history with which a stored translation is repeated.
+func replayOwners(recorded []*fsmpb.TranslationInputs_IngressOwner) IngressHistory {
+	h := IngressHistory{replay: true}
+	for _, o := range recorded {
+		h.ownersOn(o.GetGateway())[o.GetName()] = ingress.Owner{Namespace: o.GetNamespace(), Shared: true}
 	}
 	return h
 }
 
-// hasSameRounds reports whether the history of a builder ranks the Ingresses of an expansion as before.
-func (x *expansion) hasSameRounds(b *builder, g *gateway) bool {
-	return len(x.members) == 1 || maps.EqualFunc(b.earlier.of(g).Rank(x.claims), x.claims, slices.Equal)
+// consult returns the history for the conversion of an expansion, which remembers the answers.
+func (x *expansion) consult(h IngressHistory) ingress.History {
+	x.earlierOwners, x.replay = map[string]string{}, h.replay
+	return ingress.History{Replay: h.replay, Owner: func(name string) string {
+		x.earlierOwners[name] = h.owners[x.gatewayID][name].Namespace
+		return x.earlierOwners[name]
+	}}
+}
+
+// keepsOwners reports whether a history leads to the owners that an expansion has. It does if it gives
+// the same answers as before, or if it has those owners already.
+func (x *expansion) keepsOwners(h IngressHistory) bool {
+	sameAnswers, sameOwners := h.replay == x.replay, true
+	for name, was := range x.earlierOwners {
+		now := h.owners[x.gatewayID][name].Namespace
+		sameAnswers = sameAnswers && now == was
+		sameOwners = sameOwners && now == x.owners[name].Namespace
+	}
+	return sameAnswers || sameOwners
 }

@@ -22,15 +22,19 @@ func TestIngressHistory(t *testing.T) {
 	guest := func(name, annotations, path string) string {
 		return ingressYAML("default/"+name, 0, annotations, "x.test", path, "-")
 	}
+	const regex, login = `~use-regex: "true"`, `~auth-url: "https://$host/oauth2/auth"`
+	team := func(name string, age int, annotations, path string) string {
+		return ingressYAML("team/"+name, age, annotations, "x.test", path, "-")
+	}
 	for name, c := range map[string]struct {
 		// changes has the Ingresses that each revision adds or updates.
 		changes [][]string
-		// blocked has the names of the blocked Ingresses. A route that starts with "!" must not exist.
+		// blocked has the names of the blocked Ingresses. A route or finding that starts with "!" must not exist.
 		blocked string
 		routes  []string
 	}{
 		"an edit adds the host": {
-			[][]string{{app, elsewhere}, {old("", "x.test", "/", "other")}}, "", []string{"x.test Ingress/team/app/0/0 forward", "!default/old"},
+			[][]string{{app, elsewhere}, {old("", "x.test", "/", "other")}}, "", []string{"x.test Ingress/team/app/0/0 forward", "!Ingress/default/old"},
 		},
 		"an edit adds a protected copy of a path": {
 			[][]string{{app, elsewhere}, {old(allowList, "x.test", "/", "-")}}, "old", []string{"Ingress/team/app/0/0 forward"},
@@ -62,6 +66,51 @@ func TestIngressHistory(t *testing.T) {
 		"the age decides within a namespace": {
 			[][]string{{guest("new", "", "/"), elsewhere}, {old("", "x.test", "/", "-")}}, "", []string{"Ingress/default/old/0/0 forward"},
 		},
+		"a guest's edit does not close the owner's host": {
+			[][]string{
+				{team("web", 2, regex, "/")},
+				{old("", "x.test", "/oauth2", "-")},
+				{team("admin", 1, allowList+", "+regex, "/admin(/|$)(.*)")},
+				{old("", "x.test", "/admin/x", "-")},
+			},
+			"",
+			[]string{"team/web/0/0 forward", "team/admin/0/0 forward"},
+		},
+		"a guest's edit does not take a later path of the owner": {
+			[][]string{{app}, {old("", "x.test", "/oauth2", "-")}, {team("shop", 0, "", "/shop")}, {old("", "x.test", "/shop", "-")}},
+			"",
+			[]string{"team/shop/0/0 forward", "!Ingress/default/old"},
+		},
+		"the owner takes a guest's protected path": {
+			[][]string{{team("web", 2, regex, "/")}, {old(allowList, "x.test", "/a", "-")}, {team("all", 1, regex, "/(a|b)")}},
+			"old",
+			[]string{"team/web/0/0 forward", "team/all/0/0 forward"},
+		},
+		"the owner does not become the authentication server": {
+			[][]string{
+				{app},
+				{ingressYAML("auth/server", 0, "", "x.test", "/oauth2", "-"), guest("b", login, "/b")},
+				{team("same", 1, "~backend-protocol: HTTPS", "/oauth2"), team("longer", 1, "~backend-protocol: HTTPS", "/oauth2/auth")},
+			},
+			"",
+			[]string{"default/b/0/0 forward", "the server is the Service server"},
+		},
+		"a guest does not become the authentication server": {
+			[][]string{{team("web", 1, login, "/"), team("server", 1, "", "/oauth2"), elsewhere}, {old("", "x.test", "/oauth2/auth", "-")}},
+			"",
+			[]string{"the server is the Service server"},
+		},
+		"the oldest has the only certificate": {
+			[][]string{{old("", "x.test", "/oauth2", "other"), team("web", 1, "", "/")}}, "", []string{"x.test Ingress/team/web/0/0 forward"},
+		},
+		"the oldest has the only regular expression": {
+			[][]string{{old("~rewrite-target: /$2", "x.test", "/api(/|$)(.*)", "-"), team("web", 1, "", "/")}}, "", []string{"default/old/0/0 forward"},
+		},
+		"both have regular expressions, and no timestamps": {
+			[][]string{{undated(ingressYAML("default/a", 1, regex, "x.test", "/v1/(.*)", "-")), undated(team("b", 1, regex, "/(css|images)/(.*)"))}},
+			"",
+			[]string{"default/a/0/0 forward", "team/b/0/0 forward"},
+		},
 		"a guest's denial": {
 			[][]string{{app, guest("a", hidden, "/a"), guest("b", "", "/metrics")}}, "a b", []string{"team/app/0/0 forward", "!default/b/0/0 forward"},
 		},
@@ -92,15 +141,18 @@ func TestIngressHistory(t *testing.T) {
 				r = translate(t, replay)
 			}
 			var blocked []string
+			var findings ingress.Findings
 			for _, doc := range docs {
-				if status, _ := r.Status(doc.ID).(ingress.Status); status.Verdict == string(ingress.Blocked) {
+				status, _ := r.Status(doc.ID).(ingress.Status)
+				findings = append(findings, status.Findings...)
+				if status.Verdict == string(ingress.Blocked) {
 					blocked = append(blocked, doc.Object.GetName())
 				}
 			}
 			if got := strings.Join(blocked, " "); got != c.blocked {
 				t.Errorf("%q are blocked, want %q: %v", got, c.blocked, r.Problems)
 			}
-			routes := strings.Join(describeIngressRoutes(t, r), "\n")
+			routes := strings.Join(describeIngressRoutes(t, r), "\n") + "\n" + fmt.Sprint(findings)
 			for _, want := range c.routes {
 				if text, absent := strings.CutPrefix(want, "!"); strings.Contains(routes, text) == absent {
 					t.Errorf("want %q in the routes:\n%s", want, routes)
@@ -110,16 +162,36 @@ func TestIngressHistory(t *testing.T) {
 	}
 }
 
-// An earlier release has recorded no arrivals. Another owner would remove the certificate that it serves.
-func TestUpgradeKeepsTheOwnerOfAHost(t *testing.T) {
-	docs := admit(t, strings.Join([]string{
-		ingressGatewayYAML("", "All", "All"),
-		ingressYAML("default/api", 9, "", "x.test", "/api", "own"), ingressYAML("team/web", 1, "", "x.test", "/", "-"),
-	}, "\n---\n"))
-	replay := Replay(docs, nil)
-	replay.Validator = validator()
-	r := translate(t, Input{Documents: docs, IngressHistory: translate(t, replay).IngressHistory(), Validator: validator()})
-	if status := fmt.Sprint(r.Status("Ingress/default/api")); !strings.Contains(status, ingress.Ready) || r.Inputs.Arrivals != nil {
-		t.Errorf("the status is %s, and the arrivals are %v", status, r.Inputs.Arrivals)
+// An earlier release has recorded no owners, and has given each host to its oldest Ingress.
+func TestOwnerOfAHostAfterAnUpgrade(t *testing.T) {
+	const allowList, remedy = "~whitelist-source-range: 10.0.0.0/8", "remove it from all Ingresses in the namespace default"
+	oldest := func(annotations, secret string) string {
+		return ingressYAML("default/api", 9, annotations, "x.test", "/api", secret)
+	}
+	web := func(annotations, secret string) string {
+		return ingressYAML("team/web", 1, annotations, "x.test", "/", secret)
+	}
+	for name, c := range map[string]struct {
+		ingresses []string
+		// want is a part of the status of team/web.
+		want string
+	}{
+		"a plain site":              {[]string{oldest("", "own"), web("", "-")}, ingress.Ready},
+		"a blocked certificate":     {[]string{oldest(allowList, "-"), web("", "own")}, ingress.Ready},
+		"a served certificate":      {[]string{oldest("", "own"), web("~app-root: /a", "other")}, remedy},
+		"a served denial":           {[]string{oldest("~server-snippet: 'location /a { deny all; }'", "-"), web("", "own")}, remedy},
+		"a served protected path":   {[]string{oldest(allowList, "-"), web("", "own"), ingressYAML("team/copy", 1, "", "x.test", "/api", "-")}, remedy},
+		"a setting that closes all": {[]string{oldest("", "-"), web("~server-snippet: x", "own")}, remedy},
+	} {
+		docs := admit(t, strings.Join(append(c.ingresses, ingressGatewayYAML("", "All", "All")), "\n---\n"))
+		replay := Replay(docs, nil)
+		replay.Validator = validator()
+		upgraded := translate(t, replay)
+		for _, r := range []*Result{upgraded, translate(t, Input{Documents: docs, IngressHistory: upgraded.IngressHistory(), Validator: validator()})} {
+			api, web := fmt.Sprint(r.Status("Ingress/default/api")), fmt.Sprint(r.Status("Ingress/team/web"))
+			if !strings.Contains(api, ingress.Ready) || !strings.Contains(web, c.want) {
+				t.Errorf("%s: the statuses are %s and %s", name, api, web)
+			}
+		}
 	}
 }

@@ -188,7 +188,7 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	b.reportIngresses()
 	slices.SortStableFunc(b.problems, func(x, y Problem) int { return cmp.Compare(x.Document, y.Document) })
 	inputs := b.env.inputs(in)
-	inputs.Arrivals = b.history.arrivals()
+	inputs.IngressOwners = b.history.stored()
 	return &Result{
 		Resources: g.resources, Inputs: inputs, history: b.history, Problems: b.problems, Newer: b.newer,
 		Endpoints: b.endpoints, Certificates: b.certificateUses(), status: b.status, sources: g.sources,

@@ -47,7 +47,7 @@ func isForwardAuth(name string) bool {
 
 // protected reports whether the Ingress refuses some clients.
 func (s *source) protected() bool {
-	return s.addresses != nil || s.passwords != nil || s.authURL != nil || s.blocked
+	return s.controlsAccess() || s.blocked
 }
 
 // accessLabel returns the value of [kinds.LabelIngressAccess] for the routes of a host.
@@ -239,7 +239,7 @@ func (s *source) parseCORS() {
 }
 
 // resolveAuthServer returns the location that serves an authentication URL with $host, or nil.
-func (h *host) resolveAuthServer(s *source) *location {
+func (c *converter) resolveAuthServer(h *host, s *source) *location {
 	if !strings.Contains(s.authURL.url.String()+s.authURL.suffix+s.authURL.signIn+s.authURL.redirect, ownHost) {
 		return nil
 	}
@@ -250,9 +250,8 @@ func (h *host) resolveAuthServer(s *source) *location {
 	if s.authURL.url.Host != ownHost {
 		return nil
 	}
-	l := h.locate(s.authURL.url.EscapedPath())
-	// A catch-all path is probably the application's, which may respond with 200 to anything.
-	if l == nil || l.backend == nil || len(l.pattern.start) <= len("/") || l.source.protected() || l.rewrites() || l.source.redirect != nil {
+	l := c.findAuthServer(h, s.authURL.url.EscapedPath())
+	if l == nil {
 		s.report(Blocked, "auth-url", "On %s, no Ingress forwards this path unchanged, without access control and with a path other than /. "+
 			"Add the one for the authentication server, or use the URL of its Service.", h.name)
 		return nil

@@ -144,8 +144,8 @@ type Result struct {
 	Documents []Document
 	// Reports are ordered by namespace and name.
 	Reports []*Report
-	// Claims are the [History] for the next conversion.
-	Claims Claims
+	// Owners are the [History] for the next conversion, by name.
+	Owners map[string]Owner
 	// Settings are the findings about the ConfigMap, whose fields start with "data", and the Gateway.
 	Settings Findings
 	// ExternalHosts are the sorted hosts that the documents reach by name or address.
@@ -170,6 +170,14 @@ type converter struct {
 	// http and https are the Gateway's listeners without a hostname.
 	http, https gatewayv1.Listener
 
+	// transfers has the hosts without history that do not go to the oldest namespace, with their owners.
+	transfers map[string]string
+	// owners has the owner of each name. settled has the hosts for which the history has decided.
+	owners  map[string]Owner
+	settled map[string]bool
+
+	// sources are ordered by age.
+	sources       []*source
 	hosts         map[string]*host
 	documents     []Document
 	emitted       map[string]bool
@@ -186,23 +194,51 @@ func Convert(in Input) (*Result, error) {
 	if in.Secret == nil {
 		in.Secret = func(string, string, Use) *Secret { return nil }
 	}
-	c := &converter{
-		Input: in, hosts: map[string]*host{},
+	if in.History.Owner == nil {
+		in.History.Owner = func(string) string { return "" }
+	}
+	// Only a conversion shows which settings the oldest namespace of a host blocks.
+	byAge := newConverter(in, nil)
+	result, err := byAge.convert()
+	if err != nil {
+		return nil, err
+	}
+	transfers := byAge.findTransfers()
+	for len(transfers) > 0 {
+		c := newConverter(in, transfers)
+		transferred, err := c.convert()
+		if err != nil || !in.History.Replay {
+			return transferred, err
+		}
+		// An upgrade must not take away what proxies serve.
+		transfers = c.harmlessTransfers(byAge)
+		if len(transfers) == len(c.transfers) {
+			return transferred, nil
+		}
+	}
+	return result, nil
+}
+
+func newConverter(in Input, transfers map[string]string) *converter {
+	return &converter{
+		Input: in, transfers: transfers, owners: map[string]Owner{}, settled: map[string]bool{}, hosts: map[string]*host{},
 		emitted: map[string]bool{}, externalHosts: map[string]bool{}, probes: map[string]bool{},
 	}
+}
+
+func (c *converter) convert() (*Result, error) {
 	if err := c.findListeners(); err != nil {
 		return nil, err
 	}
 	result := &Result{Settings: c.readSettings(), HTTP: c.http.Name, HTTPS: c.https.Name, Clients: c.settings.clients}
-	if !in.Stored {
+	if !c.Stored {
 		result.ServingGateway = c.servingGateway()
 		c.emitGateway()
 	}
 
-	sources, reports := c.readSources()
-	result.Reports = reports
-	result.Claims = c.rankSources(sources)
-	hosts := c.mergeHosts(sources)
+	c.sources, result.Reports = c.readSources()
+	c.chooseHostOwners(c.sources)
+	hosts := c.mergeHosts(c.sources)
 	// Any host can block an Ingress, which closes its paths on all hosts.
 	for _, h := range hosts {
 		c.resolveHost(h)
@@ -211,7 +247,7 @@ func Convert(in Input) (*Result, error) {
 	for _, h := range hosts {
 		c.emitHost(h)
 	}
-	result.Documents = c.documents
+	result.Documents, result.Owners = c.documents, c.owners
 	result.ExternalHosts, result.Probes = slices.Sorted(maps.Keys(c.externalHosts)), slices.Sorted(maps.Keys(c.probes))
 	return result, nil
 }

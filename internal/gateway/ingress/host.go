@@ -3,7 +3,6 @@ package ingress
 import (
 	"cmp"
 	"maps"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,7 +21,13 @@ type host struct {
 	// name is empty for the requests that match no other host.
 	name    string
 	aliases []string
-	// sources are the Ingresses without canaries, in order of arrival. The first one's namespace owns the host.
+	// owner is the namespace that may change the whole host. The Ingresses of any other are guests.
+	owner string
+	// refused has the namespaces of the guests that have tried to change it. canMove means that the
+	// owner is remembered, and can be replaced by a sequence of changes.
+	refused map[string]bool
+	canMove bool
+	// sources are the Ingresses without canaries: the owner's, and then the guests, each ordered by age.
 	sources []*source
 	// paths are those that the Ingresses declare, and claims has the winner of each.
 	paths  []*location
@@ -57,14 +62,18 @@ func (h *host) String() string { return cmp.Or(h.name, "the default host") }
 
 // mergeHosts returns the hosts of some Ingresses, which are ordered by age.
 func (c *converter) mergeHosts(sources []*source) []*host {
-	// steps has the work for each name of each Ingress, by the round of its arrival.
-	steps, reserved := map[uint32][]func(){}, otherNames{}
+	// The work for each name is done for its owner first. A canary needs the paths of its main Ingress.
+	var ofOwners, ofGuests, ofCanaries []func()
+	reserved := otherNames{}
 	schedule := func(s *source, name string, step func()) {
-		round := s.rounds[name]
-		if s.canary != nil { // it needs the paths of its main Ingress
-			round = math.MaxUint32
+		switch {
+		case s.canary != nil:
+			ofCanaries = append(ofCanaries, step)
+		case s.isIn(c.owners[name].Namespace):
+			ofOwners = append(ofOwners, step)
+		default:
+			ofGuests = append(ofGuests, step)
 		}
-		steps[round] = append(steps[round], step)
 	}
 	for _, s := range sources {
 		spec := s.Ingress.Spec
@@ -82,10 +91,8 @@ func (c *converter) mergeHosts(sources []*source) []*host {
 			schedule(s, name, func() { reserved.reserve(s, name, c.hosts) })
 		}
 	}
-	for _, round := range slices.Sorted(maps.Keys(steps)) {
-		for _, step := range steps[round] {
-			step()
-		}
+	for _, step := range slices.Concat(ofOwners, ofGuests, ofCanaries) {
+		step()
 	}
 	return c.addOtherNames(reserved, slices.SortedFunc(maps.Values(c.hosts), func(a, b *host) int { return cmp.Compare(a.name, b.name) }))
 }
@@ -96,7 +103,7 @@ func (c *converter) addRule(s *source, field string, r Rule, reserved otherNames
 		s.add(Blocked, field+".host", "The host must be a DNS name in lower case, without a port, and may start with *.")
 		return
 	}
-	if c.hosts[r.Host] == nil && !reserved.allow(s, r.Host, field+".host") { // an alias never replaces a host
+	if c.hosts[r.Host] == nil && !c.mayUseName(reserved, s, r.Host, field+".host") { // an alias never replaces a host
 		return
 	}
 	if s.canary == nil {
@@ -114,7 +121,10 @@ func (c *converter) addRule(s *source, field string, r Rule, reserved otherNames
 func (c *converter) join(name string, s *source) *host {
 	h := c.hosts[name]
 	if h == nil {
-		h = &host{name: name, claims: map[claim]*location{}, authServers: map[*source]*location{}, unprotected: map[string]*source{}}
+		h = &host{
+			name: name, owner: s.Ingress.Namespace, refused: map[string]bool{}, canMove: c.Stored,
+			claims: map[claim]*location{}, authServers: map[*source]*location{}, unprotected: map[string]*source{},
+		}
 		c.hosts[name] = h
 	}
 	if len(h.sources) == 0 || h.sources[len(h.sources)-1] != s {
@@ -136,7 +146,7 @@ func (c *converter) addOtherNames(reserved otherNames, hosts []*host) []*host {
 					return false
 				}
 				field := s.values[annotation].field
-				return reserved.allow(s, name, field) && h.mayChange(s, field)
+				return c.mayUseName(reserved, s, name, field) && h.mayChange(s, field)
 			}
 			for _, alias := range s.aliases {
 				if (len(h.aliases)+1)*max(1, owned) > maxAliasPaths {
@@ -159,9 +169,13 @@ func (c *converter) addOtherNames(reserved otherNames, hosts []*host) []*host {
 
 // addPath adds a path unless an earlier Ingress has it.
 func (h *host) addPath(l *location) {
-	switch winner := h.claims[l.claim()]; {
-	case winner == nil:
+	winner := h.claims[l.claim()]
+	if winner == nil {
 		h.claims[l.claim()], h.paths = l, append(h.paths, l)
+		return
+	}
+	winner.losers = append(winner.losers, l)
+	switch {
 	case winner.pathType != l.pathType && winner.source != l.source && l.source.protected():
 		l.source.add(Blocked, l.field, "The Ingress %s has the same path with another type, so the path could lose its protection. "+
 			"Remove one of them.", winner.source.id())
@@ -186,7 +200,7 @@ func (c *converter) resolveHost(h *host) {
 	h.locations = slices.Concat(h.serverLocations(), h.pathLocations(), last)
 	for _, s := range h.sources {
 		if s.authURL != nil {
-			h.authServers[s] = h.resolveAuthServer(s)
+			h.authServers[s] = c.resolveAuthServer(h, s)
 		}
 	}
 	c.findPassthrough(h)

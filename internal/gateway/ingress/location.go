@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
@@ -36,6 +37,8 @@ type location struct {
 	redirect object
 	backend  *backend
 	canary   *location
+	// losers are the locations with the same path, which get no requests.
+	losers []*location
 }
 
 // claim identifies the paths that conflict with each other.
@@ -68,14 +71,14 @@ func (l *location) closeHost(reason any) {
 }
 
 func (l *location) loseTo(winner *location) {
-	const overtaken = "The Ingress %s has the same path, and takes its requests, because it has had the host first or owns it. " +
+	const overtaken = "The Ingress %s has the same path, and takes its requests, because its namespace owns the host. " +
 		"ingress-nginx prefers this older one, so remove one of them."
 	switch s, age := l.source, compareAges(l.source, winner.source); {
 	case s != winner.source && s.protected() && age == 0:
 		s.add(Blocked, l.field, "The Ingress %s has the same path, and no timestamp says which is older, "+
 			"so the path could lose its protection. Remove one of them.", winner.source.id())
-	case age < 0 && s.protected():
-		s.add(Blocked, l.field, overtaken, winner.source.id())
+	case age < 0 && s.protected(): // its other paths are as safe as before, and stay in service
+		s.record(Finding{l.field, Blocked, fmt.Sprintf(overtaken, winner.source.id())})
 	case age < 0:
 		s.add(Partial, l.field, overtaken, winner.source.id())
 	default:
@@ -95,7 +98,7 @@ func (l *location) needsRegex() bool { return l.source.useRegex || l.rewrites() 
 func (h *host) pathLocations() []*location {
 	var cause *source
 	for _, l := range h.paths {
-		if cause == nil && l.needsRegex() && l.source.Ingress.Namespace == h.sources[0].Ingress.Namespace {
+		if cause == nil && l.needsRegex() && l.source.isIn(h.owner) {
 			cause = l.source
 		}
 	}
@@ -120,6 +123,7 @@ func (h *host) pathLocations() []*location {
 		if winner := seen[text]; winner != nil {
 			if !l.fallback && text == l.declared {
 				l.loseTo(winner)
+				winner.losers = append(winner.losers, l)
 			}
 			return true
 		}
@@ -175,7 +179,11 @@ func (h *host) literalLocations() []*location {
 func (h *host) isInProtectedPrefix(l *location) bool {
 	for i := 1; i < len(l.declared); i++ {
 		outer := h.claims[claim{l.declared[:i], false}]
-		if outer == nil || outer.source == l.source || !outer.source.protected() || h.intrudes(outer.source, l.source) {
+		if outer == nil || outer.source == l.source || !outer.source.protected() {
+			continue
+		}
+		// An older guest keeps its protection, even against the owner.
+		if h.intrudes(outer.source, l.source) && outer.source.isNewerThan(l.source) {
 			continue
 		}
 		if outer.pathType == stringPrefix || l.declared[i-1] == '/' || l.declared[i] == '/' {
@@ -202,17 +210,57 @@ func (h *host) slashRedirects() (redirects []*location) {
 	return redirects
 }
 
-// locate returns the location that serves a path, or nil. It skips one that has taken the path from an
-// earlier location in another namespace, unless that is a catch-all.
-func (h *host) locate(path string) (found *location) {
-	for _, l := range h.locations {
-		if start := l.pattern.start; len(start) <= len(path) && strings.EqualFold(start, path[:len(start)]) {
-			if l.pattern.matches(path) && (found == nil || len(start) > len("/") && h.intrudes(found.source, l.source)) {
-				found = l
+// findAuthServer returns the location of the authentication server for a path, or nil. Whoever serves
+// that path decides who is admitted, so it stays with its namespace, even against the host's owner.
+func (c *converter) findAuthServer(h *host, path string) *location {
+	var oldest *location
+	var servers []*location
+	for _, serving := range h.locations {
+		if !hasPrefixFold(path, serving.pattern.start) || !serving.pattern.matches(path) {
+			continue
+		}
+		// A catch-all path is probably the application's, which may respond with 200 to anything.
+		isCatchAll := len(serving.pattern.start) <= len("/")
+		for _, l := range append([]*location{serving}, serving.losers...) {
+			if l != serving && l.source.isIn(serving.source.Ingress.Namespace) {
+				continue
+			}
+			if oldest == nil || !isCatchAll && oldest.source.isNewerThan(l.source) {
+				oldest = l
+			}
+			if !isCatchAll && l.forwardsUnchanged() {
+				servers = append(servers, l)
 			}
 		}
 	}
-	return found
+	// Without history, the oldest decides, even if it is no server.
+	candidates := []string{""}
+	if slices.Contains(servers, oldest) {
+		candidates[0] = oldest.source.Ingress.Namespace
+	}
+	for _, l := range servers {
+		candidates = append(candidates, l.source.Ingress.Namespace)
+	}
+	namespace, _ := c.chooseOwner(h.name+path, candidates...)
+	switch {
+	case namespace == "":
+		return nil
+	case namespace == candidates[0]:
+		return oldest
+	case oldest.source.isIn(namespace): // the server's own namespace has replaced it
+		delete(c.owners, h.name+path)
+		return nil
+	}
+	return servers[slices.IndexFunc(servers, func(l *location) bool { return l.source.isIn(namespace) })]
+}
+
+// forwardsUnchanged reports whether a location sends all its requests to a backend as they are.
+func (l *location) forwardsUnchanged() bool {
+	return l.backend != nil && !l.source.protected() && !l.rewrites() && l.source.redirect == nil
+}
+
+func hasPrefixFold(text, prefix string) bool {
+	return len(prefix) <= len(text) && strings.EqualFold(prefix, text[:len(prefix)])
 }
 
 func (p pattern) matches(path string) bool {

@@ -1,50 +1,51 @@
 package ingress
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 )
 
-// In ingress-nginx, any Ingress can change how the others match. Here, a newcomer from another
-// namespace may only add unclaimed paths and hosts. [History] says who the newcomer is.
+// In ingress-nginx, any Ingress can change how the others match. Here, one namespace owns a host, and
+// the guests from other namespaces may only add unclaimed paths. [History] says who the owner is.
 
-// arrival is an Ingress's use of one name.
-type arrival struct {
-	*source
+func (s *source) isIn(namespace string) bool { return s.Ingress.Namespace == namespace }
 
-	round uint32
+// isNewerThan reports whether an Ingress is newer than one in another namespace.
+func (s *source) isNewerThan(other *source) bool {
+	return !s.isIn(other.Ingress.Namespace) && compareAges(s, other) > 0
 }
 
-func (s *source) arrivalAt(name string) arrival { return arrival{s, s.rounds[name]} }
-
-// compareArrivals puts the earliest first.
-func compareArrivals(a, b arrival) int {
-	return cmp.Or(cmp.Compare(a.round, b.round), compareAges(a.source, b.source))
+// outranks reports whether an Ingress precedes another one on a name. All of the owner's Ingresses
+// precede the guests; otherwise, the age decides.
+func (s *source) outranks(other *source, owner string) bool {
+	if s.isIn(owner) != other.isIn(owner) {
+		return s.isIn(owner)
+	}
+	return compareAges(s, other) < 0
 }
 
-// intrudes reports whether an Ingress has arrived after another one, and is in another namespace.
-func (a arrival) intrudes(on arrival) bool {
-	return a.Ingress.Namespace != on.Ingress.Namespace && compareArrivals(a, on) > 0
-}
-
-// intrudes is [arrival.intrudes] for two Ingresses of the host.
+// intrudes reports whether an Ingress must yield to one in another namespace. The owner never does.
 func (h *host) intrudes(s, on *source) bool {
-	return s.arrivalAt(h.name).intrudes(on.arrivalAt(h.name))
+	return !s.isIn(on.Ingress.Namespace) && on.outranks(s, h.owner)
 }
 
 // mayChange reports whether an Ingress may change the whole host, and blocks it otherwise.
 func (h *host) mayChange(s *source, field string) bool {
-	owner := h.sources[0]
-	if s.Ingress.Namespace == owner.Ingress.Namespace {
+	if s.isIn(h.owner) {
 		return true
 	}
-	reason := "belongs to the older Ingress %s in another namespace"
-	if compareAges(s, owner) <= 0 {
-		reason = "belongs to the Ingress %s in another namespace, because that one has had the host first, or serves its path /"
+	h.refused[s.Ingress.Namespace] = true
+	owner := "the Ingress " + h.sources[0].id()
+	if s.isNewerThan(h.sources[0]) {
+		owner = "the older Ingress " + h.sources[0].id()
 	}
-	s.add(Blocked, field, "This would change all paths of %s, which "+reason+". Move the setting or this Ingress there.", h, owner.id())
+	remedy := "Move the setting or this Ingress there."
+	if h.canMove {
+		remedy += fmt.Sprintf(" To give the host to this namespace instead, remove it from all Ingresses in the namespace %s, "+
+			"and add it to them again in a later change.", h.owner)
+	}
+	s.add(Blocked, field, "This would change all paths of %s, which belongs to %s in another namespace. %s", h, owner, remedy)
 	return false
 }
 
@@ -75,7 +76,7 @@ func (h *host) closeUnprotected() {
 		}
 		l.closed = true
 		s.record(Finding{"spec.rules", Blocked, fmt.Sprintf(
-			"Its paths on %s are closed, because the protection of the Ingress %s cannot apply there.", h, cause.id())})
+			"Its paths on %s are closed, because the protection of the Ingress %s cannot apply there. Its findings say what to do.", h, cause.id())})
 	}
 }
 
@@ -98,10 +99,10 @@ func (n otherNames) reserve(s *source, name string, hosts map[string]*host) {
 	}
 }
 
-// allow reports whether an Ingress may use a name, and blocks it otherwise.
-func (n otherNames) allow(s *source, name, field string) bool {
-	owner := n[name]
-	if owner == nil || !s.arrivalAt(name).intrudes(owner.arrivalAt(name)) {
+// mayUseName reports whether an Ingress may use a name, and blocks it otherwise.
+func (c *converter) mayUseName(reserved otherNames, s *source, name, field string) bool {
+	owner := reserved[name]
+	if owner == nil || s.isIn(owner.Ingress.Namespace) || !owner.outranks(s, c.owners[name].Namespace) {
 		return true
 	}
 	s.add(Blocked, field, "The host %s is another name of the earlier Ingress %s in another namespace.", name, owner.id())
@@ -127,7 +128,7 @@ func (c *converter) limitWildcardCertificates(hosts []*host) {
 					continue
 				}
 				s := wildcard.certificate.source
-				if !s.arrivalAt(wildcard.name).intrudes(h.sources[0].arrivalAt(h.name)) {
+				if c.wildcardApplies(wildcard, h) {
 					break
 				}
 				wildcard.certificate = nil
@@ -138,26 +139,53 @@ func (c *converter) limitWildcardCertificates(hosts []*host) {
 	}
 }
 
-// dropIntruders removes and blocks each prefix or regular expression that precedes an earlier path of another
-// namespace, and may take all of its requests.
+// wildcardApplies reports whether the certificate of a wildcard may apply to a host, because the host
+// is in the same namespace or has not been there earlier.
+func (c *converter) wildcardApplies(wildcard, h *host) bool {
+	if wildcard.owner == h.owner {
+		return true
+	}
+	hostIsFirst := wildcard.certificate.source.isNewerThan(h.sources[0])
+	if !c.History.Replay {
+		hadHost := c.History.Owner(h.name) == h.owner
+		hadWildcard := c.History.Owner(wildcard.name) == wildcard.owner
+		if hadHost != hadWildcard {
+			hostIsFirst = hadHost
+		}
+	}
+	candidates := []string{wildcard.owner, h.owner}
+	if hostIsFirst {
+		slices.Reverse(candidates)
+	}
+	first, _ := c.chooseOwner(h.name+" "+wildcard.name, candidates...)
+	return first == wildcard.owner
+}
+
+// dropIntruders removes and blocks each prefix or regular expression of a guest that precedes a path
+// with a higher rank, and may take all of its requests. One of the owner stays.
 func (h *host) dropIntruders(locations []*location) []*location {
-	earliest := map[string]*location{} // of the later locations, by each prefix of their literal start
-	var kept []*location
+	highest := map[string]*location{} // of the later locations, by each prefix of their literal start
+	var kept, ofGuests []*location
 	for _, l := range slices.Backward(locations) {
 		start := strings.ToLower(l.pattern.start)
-		if victim := earliest[start]; victim != nil && h.intrudes(l.source, victim.source) {
+		if victim := h.findVictim(l, highest[start], kept); victim != nil {
 			l.source.add(Blocked, l.field, "The path could take all requests from one of the earlier Ingress %s in another namespace. "+
 				"Start it with a literal prefix of its own.", victim.source.id())
-			if s := l.source; s.addresses != nil || s.passwords != nil || s.authURL != nil { // a shorter path would get its requests
-				h.loseProtection(s)
+			if l.source.controlsAccess() { // a shorter path would get its requests
+				h.loseProtection(l.source)
 			}
 			continue
 		}
 		kept = append(kept, l)
+		if l.source.isIn(h.owner) {
+			l.reportShadowed(ofGuests)
+		} else {
+			ofGuests = append(ofGuests, l)
+		}
 		for i := 0; !l.fallback && i <= len(start); i++ {
-			other := earliest[start[:i]]
-			if other == nil || compareArrivals(l.source.arrivalAt(h.name), other.source.arrivalAt(h.name)) < 0 {
-				earliest[start[:i]] = l
+			other := highest[start[:i]]
+			if other == nil || l.source.outranks(other.source, h.owner) {
+				highest[start[:i]] = l
 			}
 		}
 	}
@@ -165,10 +193,59 @@ func (h *host) dropIntruders(locations []*location) []*location {
 	return kept
 }
 
+// findVictim returns the later location on which one intrudes, or nil. Of those that begin with its
+// literal start, highest has the highest rank; it may be nil.
+func (h *host) findVictim(l, highest *location, later []*location) *location {
+	if highest == nil || !h.intrudes(l.source, highest.source) {
+		return nil
+	}
+	if compareAges(l.source, highest.source) != 0 {
+		return highest
+	}
+	// Files without timestamps often split a host between namespaces, so a mere possibility is not enough.
+	for _, other := range later {
+		if other.source.isIn(h.owner) && !other.fallback && l.takesStartOf(other) {
+			return other
+		}
+	}
+	return nil
+}
+
+// takesStartOf reports whether a location matches the literal start of another one.
+func (l *location) takesStartOf(other *location) bool {
+	return hasPrefixFold(other.pattern.start, l.pattern.start) && l.pattern.matches(other.pattern.start)
+}
+
+// reportShadowed tells the guests whose later paths may lose all their requests to one of the owner.
+// Their other paths stay in service.
+func (l *location) reportShadowed(ofGuests []*location) {
+	const shadowed = "The Ingress %s, whose namespace owns the host, has a longer regular expression that could take the requests of this path"
+	const unprotected = shadowed + ", without its access control. Start that one with a literal prefix of its own."
+	for _, guest := range ofGuests {
+		if !hasPrefixFold(guest.pattern.start, l.pattern.start) {
+			continue
+		}
+		s := guest.source
+		wasFirst := l.source.isNewerThan(s)
+		switch {
+		case s.controlsAccess() && wasFirst:
+			s.record(Finding{guest.field, Blocked, fmt.Sprintf(unprotected, l.source.id())})
+		case s.controlsAccess() && l.takesStartOf(guest):
+			s.add(Partial, guest.field, unprotected, l.source.id())
+		case wasFirst:
+			s.add(Partial, guest.field, shadowed+".", l.source.id())
+		}
+	}
+}
+
+func (s *source) controlsAccess() bool {
+	return s.addresses != nil || s.passwords != nil || s.authURL != nil
+}
+
 // ownedPaths counts the paths from the namespace that owns the host.
 func (h *host) ownedPaths() (n int) {
 	for _, l := range h.paths {
-		if l.source.Ingress.Namespace == h.sources[0].Ingress.Namespace {
+		if l.source.isIn(h.owner) {
 			n++
 		}
 	}
@@ -179,7 +256,7 @@ func (h *host) ownedPaths() (n int) {
 func (h *host) limitOtherPaths() {
 	size := 0
 	h.paths = slices.DeleteFunc(h.paths, func(l *location) bool {
-		if l.source.Ingress.Namespace == h.sources[0].Ingress.Namespace {
+		if l.source.isIn(h.owner) {
 			return false
 		}
 		if size += len(h.aliases); size > maxAliasPaths {

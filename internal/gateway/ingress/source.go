@@ -22,8 +22,6 @@ type source struct {
 	blocked  bool
 	// closesHost is the field of a blocking finding that concerns the other paths of its hosts too.
 	closesHost string
-	// rounds has the [Claim.Round] for each of its names.
-	rounds map[string]uint32
 
 	useRegex, sslRedirect, forceSSLRedirect, wwwRedirect bool
 	rewriteTarget, forwardedPrefix, vhost                string

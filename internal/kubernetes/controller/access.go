@@ -107,10 +107,9 @@ func (f *fleet) policiesFirst(group []string, isDone func(id string) bool) []str
 	isTarget := func(id string) bool {
 		return f.plan.view.targets[id] != nil || kindOf(id) == kindIngress && !controlsAccess(f.plan.postponed[id])
 	}
-	isGuest := func(id string) bool { return f.plan.guestOrder(id) > 0 }
-	hasGuests := slices.ContainsFunc(group, isGuest)
+	hasGuests := slices.ContainsFunc(group, f.plan.isGuest)
 	waiting := slices.DeleteFunc(f.plan.changes(), func(id string) bool {
-		if isGuest(id) && !hasGuests { // it must follow the owner of its host
+		if f.plan.isGuest(id) && !hasGuests { // it must follow the owner of its host
 			return true
 		}
 		// An Ingress is idle before its Gateway, which would then get the blame for it.

@@ -65,13 +65,13 @@ func (v *view) ingressVersions(previous documents) (all []*object) {
 	return all
 }
 
-// guestOrder returns 1 for a new Ingress that uses the host of a new one in another namespace, and
-// otherwise 0. The first namespace that the nodes see owns a host, so a guest must not be written earlier.
-func (s *selection) guestOrder(id string) int {
+// isGuest reports whether an Ingress is new, and uses the host of a new one in another namespace. The
+// first namespace that the nodes see owns a host, so a guest must not be written earlier.
+func (s *selection) isGuest(id string) bool {
 	if s.guests != nil {
 		return s.guests[id]
 	}
-	s.guests = map[string]int{}
+	s.guests = map[string]bool{}
 	var added []*ingress.Ingress
 	for id, o := range s.postponed {
 		if o.kind == kindIngress && s.previous[id] == nil {
@@ -80,7 +80,7 @@ func (s *selection) guestOrder(id string) int {
 	}
 	if gateway := typed[*gatewayv1.Gateway](s.view.ingressGateway); gateway != nil && len(added) > 1 {
 		for in := range ingress.Guests(gateway, added) {
-			s.guests[idOf(kindIngress, in.Namespace, in.Name)] = 1
+			s.guests[idOf(kindIngress, in.Namespace, in.Name)] = true
 		}
 	}
 	return s.guests[id]

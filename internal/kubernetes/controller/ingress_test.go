@@ -239,7 +239,7 @@ func TestOwnerOfAHostIsWrittenFirst(t *testing.T) {
 	const guest, owner = "Ingress/auth/login", "Ingress/shop/web"
 	f := policyFleet(t, edgeFor(fromAll, ""))
 	put(t, f.objects, ingressAt(guest, "/oauth2", allowOffice))
-	put(t, f.objects, ingressAt(owner, "/", ""))
+	put(t, f.objects, ingressAt(owner, "/", "~use-regex: 'true'"))
 	if got := strings.Join(f.replan().changes(), " "); got != owner+" "+guest {
 		t.Errorf("the changes are %s", got)
 	}

@@ -180,8 +180,8 @@ type selection struct {
 	accept   func(id string) bool
 	// revokes means that a ReferenceGrant in previous has been changed or deleted.
 	revokes bool
-	// guests caches the result of [selection.guestOrder].
-	guests map[string]int
+	// guests caches the result of [selection.isGuest].
+	guests map[string]bool
 }
 
 // selectDocuments collects a Gateway, which may be nil, with everything that attaches to it and
@@ -267,7 +267,12 @@ func (s *selection) addDependencies(o *object) {
 func (s *selection) changes() []string {
 	lastFirst := slices.Concat([]string{kindService, kindPolicy, kindListenerSet, kindGateway}, policyKinds,
 		[]string{policyapi.KindHTTPRouteFilter, policyapi.KindBackend, kindConfigMap, kindGrant})
-	rank := func(id string) int { return -slices.Index(lastFirst, kindOf(id)) } // routes are not listed
+	rank := func(id string) int {
+		if s.isGuest(id) {
+			return len(lastFirst) // after all others
+		}
+		return -slices.Index(lastFirst, kindOf(id)) // routes are not listed
+	}
 	policies := func(id string) int {
 		if ingressOf(s.postponed[id]).Protected {
 			return 1
@@ -275,8 +280,7 @@ func (s *selection) changes() []string {
 		return len(s.view.byTarget[id])
 	}
 	return slices.SortedFunc(maps.Keys(s.postponed), func(a, b string) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(s.guestOrder(a), s.guestOrder(b)),
-			cmp.Compare(policies(b), policies(a)), strings.Compare(a, b))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(policies(b), policies(a)), strings.Compare(a, b))
 	})
 }
 

@@ -71,6 +71,21 @@ func TestIngressOwnership(t *testing.T) {
 		f.eventually(t, ownedByWeb[0])
 		f.check(t, ownedByWeb...)
 	})
+	t.Run("without history, the oldest keeps a host that works", func(t *testing.T) {
+		f := start(t, createdIn(2020, ingress("api", "auth-tls-secret: ca", "x.test Prefix /api c", "tls x.test second")),
+			createdIn(2024, ingress("team/web", "", "x.test Prefix / a")))
+		f.eventually(t, call{url: "https://x.test/", cert: "client", want: "b", serverCert: "second"})
+		f.check(t, call{url: "https://x.test/api", cert: "client", want: "c"}, call{url: "https://x.test/", want: "refused"})
+	})
+	t.Run("a guest's edit takes no later path of the owner", func(t *testing.T) {
+		f := start(t, createdIn(2022, ingress("web", "use-regex: true", "x.test Prefix / a")))
+		f.store(t, login("", "x.test Prefix /oauth2 a"))
+		f.store(t, createdIn(2023, ingress("admin", "use-regex: true\nwhitelist-source-range: 10.0.0.0/8", "x.test Prefix /admin(/|$)(.*) c")),
+			createdIn(2023, ingress("shop", "", "x.test Prefix /shop c")))
+		f.store(t, login("", "x.test Prefix /oauth2 a", "x.test Prefix /admin/x a", "x.test Prefix /shop a", "x.test Prefix /new a"))
+		f.eventually(t, call{url: "http://x.test/new", want: "b"})
+		f.check(t, call{url: "http://x.test/", want: "a"}, call{url: "http://x.test/admin/x", want: "403"}, call{url: "http://x.test/shop", want: "c"})
+	})
 	t.Run("a protection that cannot apply closes its namespace", func(t *testing.T) {
 		f := start(t, login("", "x.test Prefix /oauth2 a"))
 		f.store(t, mutual, web)
