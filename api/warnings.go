@@ -9,8 +9,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // unusedQuery asks for the unused resources of a revision. Revision 0 is the latest.
@@ -56,7 +56,7 @@ func revertedAccessRules(st *fsm.State, tenant, fleet string, r *fsmpb.Result) (
 	rules := func(revision uint64, id string) string {
 		rev, _ := st.Revision(tenant, fleet, revision)
 		res, _ := rev.Resource(fsm.TypeDocument, id)
-		return routepolicy.StoredAccessRules(res.GetBody())
+		return generated.StoredAccessRules(res.GetBody())
 	}
 	for _, c := range r.GetChanged() {
 		id := c.GetName()

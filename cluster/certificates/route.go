@@ -11,7 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 const (
@@ -241,7 +241,7 @@ func (n headcount) mostlySynced() bool { return 2*n.synced > n.connected }
 // hasPlainListener reports whether a revision's documents serve HTTP without TLS.
 func hasPlainListener(rev *fsm.Revision) bool {
 	for res := range rev.Resources(fsm.TypeRoute) {
-		if rev.IsGenerated(res.GetName()) && routepolicy.IsPlainRoutes(res.GetName()) {
+		if rev.IsGenerated(res.GetName()) && generated.IsPlainRoutes(res.GetName()) {
 			return true
 		}
 	}

@@ -12,13 +12,13 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // challengeFilter answers ACME HTTP-01 challenges. One Lua filter per port serves all hostnames. The
 // alternative, a formatted direct response, needs Envoy 1.37 and makes Envoy compile a CEL expression
 // for each hostname on every route change.
-const challengeFilter = routepolicy.ChallengeFilter
+const challengeFilter = generated.ChallengeFilter
 
 // challengeScript returns the token from the path, followed by the account's thumbprint. Anyone can
 // choose the path, so the script repeats only the characters that a token can have.
@@ -38,7 +38,7 @@ end
 func (g *generator) challengeRoute() *routev3.Route {
 	thumbprint := challengeMetadata(g.env.Thumbprint())
 	return &routev3.Route{
-		Name: routepolicy.ChallengeRoute, Match: prefixMatch("/.well-known/acme-challenge/"), Action: respond(http.StatusOK),
+		Name: generated.ChallengeRoute, Match: prefixMatch("/.well-known/acme-challenge/"), Action: respond(http.StatusOK),
 		Metadata:             &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{challengeFilter: thumbprint}},
 		TypedPerFilterConfig: map[string]*anypb.Any{challengeFilter: g.enableFilter()},
 	}

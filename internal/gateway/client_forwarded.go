@@ -16,7 +16,7 @@ import (
 	networkinputsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // If Envoy cannot read the client's address in a header, it silently uses the connection's, so that a
@@ -89,14 +89,14 @@ func (g *generator) guardClientAddress(m *hcmv3.HttpConnectionManager, l *listen
 	}
 	if h.name != "host" { // Envoy would reject the listener
 		m.EarlyHeaderMutationExtensions = append(m.EarlyHeaderMutationExtensions, &corev3.TypedExtensionConfig{
-			Name: routepolicy.AddressMutation, TypedConfig: g.pack(&earlymutationv3.HeaderMutation{Mutations: h.mutations()}),
+			Name: generated.AddressMutation, TypedConfig: g.pack(&earlymutationv3.HeaderMutation{Mutations: h.mutations()}),
 		})
 	}
 	if routes.policyFilters {
 		deny := g.onMatch("action", &rbacv3.Action{Name: "unreadable-client-address", Action: rbacv3.RBAC_DENY})
 		matcher := firstMatch(&matcherCase{Predicate: g.isUnreadable(h), OnMatch: deny})
 		matcher.OnNoMatch = g.onMatch("action", &rbacv3.Action{Name: "default"})
-		filter := g.disabledFilter(routepolicy.UnreadableAddressFilter, &rbacfilterv3.RBAC{Matcher: matcher})
+		filter := g.disabledFilter(generated.UnreadableAddressFilter, &rbacfilterv3.RBAC{Matcher: matcher})
 		m.HttpFilters = slices.Insert(m.HttpFilters, 0, filter)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	earlymutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/early_header_mutation/header_mutation/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // percentSign finds the only format command that header values may have, and all other percent signs.
@@ -84,7 +84,7 @@ func (g *generator) setClientHeaders(m *hcmv3.HttpConnectionManager, l *listener
 	if request := l.nginxHeaders(); late != nil || request != nil {
 		config := g.pack(&headermutationv3.HeaderMutation{Mutations: &headermutationv3.Mutations{RequestMutations: request, ResponseMutations: late}})
 		m.HttpFilters = slices.Insert(m.HttpFilters, 0, &hcmv3.HttpFilter{
-			Name: routepolicy.LateHeadersFilter, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: config},
+			Name: generated.LateHeadersFilter, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: config},
 		})
 	}
 }

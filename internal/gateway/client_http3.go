@@ -17,8 +17,8 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // servesHTTP3 is false for a listener that validates client certificates, which Envoy's QUIC would skip.
@@ -66,7 +66,7 @@ func (g *generator) groupForQUIC(groups quicGroups, t *routeTable) {
 
 func (t *routeTable) limitsRates() bool {
 	for _, rp := range t.policies {
-		if rp.filters[routepolicy.RateLimitFilter] != nil || rp.filters[routepolicy.ClientLimitFilter] != nil {
+		if rp.filters[generated.RateLimitFilter] != nil || rp.filters[generated.ClientLimitFilter] != nil {
 			return true
 		}
 	}
@@ -88,7 +88,7 @@ func (g *generator) addQUICListener(groups quicGroups, p *port, tcp *listenerv3.
 		slices.SortFunc(listeners, func(x, y *listener) int { return cmp.Compare(x.hostname, y.hostname) })
 		routes := groups[key][0]
 		if len(listeners) > 1 {
-			routes = g.addHTTPSRoutes(routepolicy.HTTPSRoutesName(name, key), nested, listeners...)
+			routes = g.addHTTPSRoutes(generated.HTTPSRoutesName(name, key), nested, listeners...)
 		}
 		for _, l := range listeners {
 			if g.err != nil {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 const (
@@ -88,9 +88,9 @@ func (g *generator) cluster(be *backend, l *listener, uses *usage, rp *routePoli
 
 func (be *backend) clusterName(protocol string) string {
 	if be.service.isBackend() {
-		return routepolicy.BackendCluster(be.service.namespace, be.service.name, protocol)
+		return generated.BackendCluster(be.service.namespace, be.service.name, protocol)
 	}
-	return routepolicy.ServiceCluster(be.service.namespace, be.service.name, int(be.port), protocol)
+	return generated.ServiceCluster(be.service.namespace, be.service.name, int(be.port), protocol)
 }
 
 func (g *generator) addCluster(name string, be *backend, policy *tlsPolicy, gw *gateway, rp *routePolicies) {

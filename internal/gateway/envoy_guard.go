@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // A connection keeps the filters that its chain had when it was opened, but always gets the latest
@@ -59,7 +59,7 @@ func (g *generator) guardFilters(t *routeTable) []*listenerv3.Filter {
 	if config.OnNewConnection == nil {
 		return nil
 	}
-	return []*listenerv3.Filter{{Name: routepolicy.GuardFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)}}}
+	return []*listenerv3.Filter{{Name: generated.GuardFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)}}}
 }
 
 // guard restricts routes to the connections that have their filters, and adds the twins. rp may be nil.

@@ -17,8 +17,8 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // Limits for untrusted clients, from Envoy's guide for edge proxies.
@@ -88,7 +88,7 @@ func (g *generator) filterChains(p *port, uses *usage, quic quicGroups) (chains 
 		switch {
 		case g.err != nil:
 		case l.Protocol == gatewayv1.HTTPSProtocolType:
-			routes := g.addHTTPSRoutes(routepolicy.HTTPSRoutesName(p.resourceName(), l.hostname+l.tableSuffix()), nested, l.withGuests()...)
+			routes := g.addHTTPSRoutes(generated.HTTPSRoutesName(p.resourceName(), l.hostname+l.tableSuffix()), nested, l.withGuests()...)
 			chains = append(chains, g.httpChain(l, routes, uses))
 			g.groupForQUIC(quic, routes)
 		case l.Protocol == gatewayv1.TLSProtocolType:

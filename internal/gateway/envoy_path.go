@@ -9,8 +9,8 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
@@ -105,7 +105,7 @@ func (g *generator) refuse(match *routev3.RouteMatch) []byte {
 }
 
 func refuseAmbiguous(match *routev3.RouteMatch) *routev3.Route {
-	return &routev3.Route{Name: routepolicy.AmbiguousPathRoute, Match: match, Action: respond(http.StatusBadRequest)}
+	return &routev3.Route{Name: generated.AmbiguousPathRoute, Match: match, Action: respond(http.StatusBadRequest)}
 }
 
 func pathRegex(pattern *matcherv3.RegexMatcher) *routev3.RouteMatch {

@@ -22,31 +22,31 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // metadataCredentials is the key in a route's metadata that selects its entry in the credentials filter.
 const metadataCredentials = "credentials"
 
 // credentialsFilter returns the name of the filter that checks the passwords, keys and tokens of a table.
-func (t *routeTable) credentialsFilter() string { return t.name + routepolicy.CredentialsSuffix }
+func (t *routeTable) credentialsFilter() string { return t.name + generated.CredentialsSuffix }
 
 // policyFilters returns the filters of a chain that can enforce policies. The list must not depend
 // on the policies, because changing it drains the chain; digestFilters is the one exception.
 func (g *generator) policyFilters(t *routeTable, uses *usage) (filters []*hcmv3.HttpFilter) {
 	// Error pages come first, so that they also replace the responses of other filters.
-	filters = append(filters, g.disabledFilter(routepolicy.ErrorPagesFilter, &customresponsev3.CustomResponse{}))
+	filters = append(filters, g.disabledFilter(generated.ErrorPagesFilter, &customresponsev3.CustomResponse{}))
 
 	// Preflight requests carry no credentials.
 	filters = append(filters, g.corsFilter())
 
 	// A client with the wrong address, or with too many requests, must not get to test a password.
-	filters = append(filters, g.disabledFilter(routepolicy.AddressFilter, &rbacfilterv3.RBAC{}),
-		g.disabledFilter(routepolicy.ClientLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
+	filters = append(filters, g.disabledFilter(generated.AddressFilter, &rbacfilterv3.RBAC{}),
+		g.disabledFilter(generated.ClientLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
 
 	// Logins that another server checks.
-	filters = append(filters, g.disabledFilter(routepolicy.StripHeadersFilter, &headermutationv3.HeaderMutation{}), g.extAuthSlot(), g.oidcSlot(uses))
+	filters = append(filters, g.disabledFilter(generated.StripHeadersFilter, &headermutationv3.HeaderMutation{}), g.extAuthSlot(), g.oidcSlot(uses))
 
 	// Credentials that Envoy checks.
 	filters = append(filters, g.credentialsFilters(t, uses)...)
@@ -55,11 +55,11 @@ func (g *generator) policyFilters(t *routeTable, uses *usage) (filters []*hcmv3.
 	filters = append(filters, g.bodyLimitFilters()...)
 
 	// Rules can refer to the claims of a token.
-	filters = append(filters, g.disabledFilter(routepolicy.AuthorizationFilter, &rbacfilterv3.RBAC{}))
+	filters = append(filters, g.disabledFilter(generated.AuthorizationFilter, &rbacfilterv3.RBAC{}))
 
 	// Only admitted requests count towards the other rate limits.
 	filters = append(filters, g.digestFilters(t)...)
-	filters = append(filters, g.disabledFilter(routepolicy.RateLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
+	filters = append(filters, g.disabledFilter(generated.RateLimitFilter, &localratelimitv3.LocalRateLimit{StatPrefix: "gateway"}))
 
 	filters = append(filters, g.stickyFilter())
 
@@ -158,18 +158,18 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 			}
 		}
 		if s.checksAddress && t.listener.addressHeader().name != "" {
-			rp.filters[routepolicy.UnreadableAddressFilter] = g.enableFilter()
+			rp.filters[generated.UnreadableAddressFilter] = g.enableFilter()
 		}
 		if s.credentials != nil {
 			t.credentials[s.policy.id], fields[metadataCredentials] = s, structpb.NewStringValue(s.policy.id)
-			rp.filters[routepolicy.SelectorFilter], rp.filters[t.credentialsFilter()] = g.enableFilter(), g.enableFilter()
+			rp.filters[generated.SelectorFilter], rp.filters[t.credentialsFilter()] = g.enableFilter(), g.enableFilter()
 		}
 	}
 	g.handleBrokenSessions(t, rp)
 	// Clients must not be able to send the headers that a login sets.
 	rp.strip = strip
 	if rp.controlsAccess() {
-		rp.filters[routepolicy.StripHeadersFilter] = g.pack(stripHeaders(strip))
+		rp.filters[generated.StripHeadersFilter] = g.pack(stripHeaders(strip))
 	}
 
 	if len(features) > 0 {
@@ -178,7 +178,7 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 	if rp.invalid != "" {
 		fields[policyapi.MetadataInvalid] = structpb.NewStringValue(rp.invalid)
 	}
-	t.digests = t.digests || rp.filters[routepolicy.DigestFilter] != nil
+	t.digests = t.digests || rp.filters[generated.DigestFilter] != nil
 	for name := range rp.filters {
 		t.policyFilters = t.policyFilters || name != corsFilter // every chain has that one
 	}

@@ -20,8 +20,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // defaultLogFields are those of Envoy's default line, and the ones that explain a failure. The path
@@ -123,7 +123,7 @@ func (g *generator) tracing(gw *gateway, uses *usage) *hcmv3.HttpConnectionManag
 
 // collector returns a Gateway's OTLP service, and generates its cluster if necessary.
 func (g *generator) collector(gw *gateway, uses *usage) *corev3.GrpcService {
-	name := routepolicy.CollectorCluster(gw.namespace, gw.name)
+	name := generated.CollectorCluster(gw.namespace, gw.name)
 	uses.refer(fsmpb.Reference_CLUSTER, name)
 	if !g.has(fsm.TypeCluster, name) {
 		options := httpOptions(protocolHTTP2)

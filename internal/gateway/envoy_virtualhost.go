@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // maxListedListeners is the number of listeners on a TLS port up to which each HTTPS listener knows
@@ -118,8 +119,8 @@ func (g *generator) addHTTPSRoutes(name string, nested map[string][]string, list
 	slices.Sort(others)
 	others = slices.DeleteFunc(slices.Compact(others), func(hostname string) bool { return own[hostname] })
 	if len(others) > 0 {
-		misdirected := &routev3.VirtualHost{Name: fsm.GeneratedPrefix + "misdirected", Domains: others, Routes: []*routev3.Route{{
-			Name: "misdirected", Match: prefixMatch("/"), Action: respond(http.StatusMisdirectedRequest),
+		misdirected := &routev3.VirtualHost{Name: generated.MisdirectedHost, Domains: others, Routes: []*routev3.Route{{
+			Name: generated.MisdirectedRoute, Match: prefixMatch("/"), Action: respond(http.StatusMisdirectedRequest),
 		}}}
 		t.body = appendField(t.body, fieldVirtualHosts, g.marshal(misdirected))
 		g.chargeMessage(misdirected)

@@ -17,9 +17,9 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // ingressGatewayYAML returns a Gateway for the Ingresses without a class, from the namespaces All or Same.
@@ -61,7 +61,7 @@ func describeIngressRoutes(t *testing.T, r *Result) (lines []string) {
 				} else if e.GetDirectResponse() != nil {
 					action = fmt.Sprint(e.GetDirectResponse().GetStatus())
 				}
-				lines = append(lines, fmt.Sprint(strings.TrimPrefix(res.Name, fsm.GeneratedPrefix), " ", e.Name, " ", action, " ", routepolicy.Of(e.Metadata).Policies))
+				lines = append(lines, fmt.Sprint(strings.TrimPrefix(res.Name, fsm.GeneratedPrefix), " ", e.Name, " ", action, " ", generated.PoliciesOf(e.Metadata).Policies))
 			}
 		}
 	}

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // tokenNamespace is the dynamic metadata in which each JWT provider stores a payload under its name.
@@ -62,13 +62,13 @@ func (b *builder) authorization(p *policy, spec *policyapi.SecurityPolicySpec) *
 		name: policyapi.FeatureAuthorization, summary: describeAuthorization(a),
 		onlyTokens: len(a.Rules) > 0 && !checksAddress, checksAddress: checksAddress,
 		filters: func(g *generator, _ *routeTable) map[string]proto.Message {
-			return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(p, a, true)}
+			return map[string]proto.Message{generated.AuthorizationFilter: g.routeAuthorization(p, a, true)}
 		},
 		// The later filter still has all rules, since older connections may lack the earlier one.
 		withLogin: func(g *generator, _ *routeTable) map[string]proto.Message {
 			return map[string]proto.Message{
-				routepolicy.AddressFilter:       g.routeAuthorization(p, addressRules(a), false),
-				routepolicy.AuthorizationFilter: g.routeAuthorization(p, a, true),
+				generated.AddressFilter:       g.routeAuthorization(p, addressRules(a), false),
+				generated.AuthorizationFilter: g.routeAuthorization(p, a, true),
 			}
 		},
 	}
@@ -170,7 +170,7 @@ func (g *generator) streamAuthorization(rp *routePolicies, statPrefix string) (f
 		if s.name == policyapi.FeatureAuthorization {
 			config := &networkrbacv3.RBAC{StatPrefix: statPrefix, Matcher: g.authorizationMatcher(s.policy, s.policy.securitySpec().Authorization, false)}
 			filters = append(filters, &listenerv3.Filter{
-				Name: routepolicy.AuthorizationFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)},
+				Name: generated.AuthorizationFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)},
 			})
 		}
 	}

@@ -21,8 +21,8 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // bufferChunkedMark is the key in the metadata of a cluster whose chunked HTTP/1.1 requests are buffered.
@@ -49,7 +49,7 @@ func (b *builder) streamingLimit(p *policy, spec *policyapi.BackendTrafficPolicy
 	return &setting{
 		name: policyapi.FeatureBodyLimit, summary: fmt.Sprintf("a request body of at most %d bytes", limit),
 		filters: func(*generator, *routeTable) map[string]proto.Message {
-			return map[string]proto.Message{routepolicy.DeclaredSizeFilter: refuseLongerThan(limit), routepolicy.BodyLimitFilter: bufferUpTo(limit)}
+			return map[string]proto.Message{generated.DeclaredSizeFilter: refuseLongerThan(limit), generated.BodyLimitFilter: bufferUpTo(limit)}
 		},
 		withLogin: func(*generator, *routeTable) map[string]proto.Message { return limitAfterLogin(limit) },
 		cluster: func(g *generator, c *clusterv3.Cluster, _ *backend) {
@@ -64,7 +64,7 @@ func (b *builder) streamingLimit(p *policy, spec *policyapi.BackendTrafficPolicy
 func exemptFromCounting(g *generator, routes []*routev3.Route) (out []*routev3.Route) {
 	for _, e := range routes {
 		if e.GetRoute() == nil { // Envoy responds without reading the body
-			delete(e.TypedPerFilterConfig, routepolicy.BodyLimitFilter)
+			delete(e.TypedPerFilterConfig, generated.BodyLimitFilter)
 			out = append(out, e)
 			continue
 		}
@@ -73,7 +73,7 @@ func exemptFromCounting(g *generator, routes []*routev3.Route) (out []*routev3.R
 		e.TypedPerFilterConfig = nil
 		upgrade := proto.CloneOf(e)
 		e.TypedPerFilterConfig, upgrade.TypedPerFilterConfig = filters, maps.Clone(filters)
-		upgrade.TypedPerFilterConfig[routepolicy.StreamedSizeFilter] = g.pack(&routev3.FilterConfig{Disabled: true, IsOptional: true})
+		upgrade.TypedPerFilterConfig[generated.StreamedSizeFilter] = g.pack(&routev3.FilterConfig{Disabled: true, IsOptional: true})
 		upgrade.Match.Headers = append(upgrade.Match.Headers, &routev3.HeaderMatcher{Name: "upgrade"}, headerMatcher(":method", exactString("GET")))
 		out = append(out, upgrade, e)
 	}
@@ -89,13 +89,13 @@ func (g *generator) countBodies(c *clusterv3.Cluster, limit uint64, bufferChunke
 			Value:   &structpb.Struct{Fields: map[string]*structpb.Value{"max_request_bytes": structpb.NewStringValue(strconv.FormatUint(limit, 10))}},
 		})
 		options.HttpFilters = []*hcmv3.HttpFilter{
-			{Name: routepolicy.StreamedSizeFilter, IsOptional: true, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: counter}},
+			{Name: generated.StreamedSizeFilter, IsOptional: true, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: counter}},
 			{Name: "envoy.filters.http.upstream_codec", ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: g.pack(&codecv3.UpstreamCodec{})}},
 		}
 		// A matcher cannot read Envoy's version. So the mark is a message that every Envoy knows, with a
 		// field that was released together with the filter. It limits no rate.
 		mark := g.pack(&localratelimitv3.LocalRateLimit{StatPrefix: "version_probe", EnableRetryAfterHeader: true})
-		c.Metadata = &corev3.Metadata{TypedFilterMetadata: map[string]*anypb.Any{routepolicy.StreamedSizeFilter: mark}}
+		c.Metadata = &corev3.Metadata{TypedFilterMetadata: map[string]*anypb.Any{generated.StreamedSizeFilter: mark}}
 		if bufferChunked {
 			c.Metadata.FilterMetadata = map[string]*structpb.Struct{bufferChunkedMark: {}}
 		}
@@ -122,9 +122,9 @@ func (g *generator) limitedWithoutBuffer() *predicate {
 		return &expr.Expr{ExprKind: &expr.Expr_ConstExpr{ConstExpr: constant}}
 	}
 	has := func(table *expr.Expr, key string) *expr.Expr { return call("@in", text(key), table) }
-	marked := has(attribute("xds", "cluster_metadata", "typed_filter_metadata"), routepolicy.StreamedSizeFilter)
+	marked := has(attribute("xds", "cluster_metadata", "typed_filter_metadata"), generated.StreamedSizeFilter)
 	declared := has(attribute("request", "headers"), "content-length")
-	counts := attribute("xds", "cluster_metadata", "typed_filter_metadata", routepolicy.StreamedSizeFilter, "enable_retry_after_header")
+	counts := attribute("xds", "cluster_metadata", "typed_filter_metadata", generated.StreamedSizeFilter, "enable_retry_after_header")
 	http1 := call("_==_", attribute("request", "protocol"), text("HTTP/1.1"))
 	needsLength := call("_&&_", http1, has(attribute("xds", "cluster_metadata", "filter_metadata"), bufferChunkedMark))
 	streams := call("_&&_", counts, call("!_", needsLength))

@@ -15,8 +15,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // compression handles both compressor and compression, which exclude each other.
@@ -41,7 +41,7 @@ func (b *builder) compression(p *policy, spec *policyapi.BackendTrafficPolicySpe
 		}
 		if len(enabled) > 1 {
 			delete(enabled, first)
-			enabled[routepolicy.FirstEncodingFilter] = &compressorv3.CompressorPerRoute{Override: &compressorv3.CompressorPerRoute_Overrides{
+			enabled[generated.FirstEncodingFilter] = &compressorv3.CompressorPerRoute{Override: &compressorv3.CompressorPerRoute_Overrides{
 				Overrides: &compressorv3.CompressorOverrides{CompressorLibrary: g.compressorLibrary(first)},
 			}}
 		}
@@ -53,9 +53,9 @@ func (b *builder) compression(p *policy, spec *policyapi.BackendTrafficPolicySpe
 // compressionFilters returns a disabled filter for each encoding, and one that wins when a client
 // accepts several equally. Each route gives that one the library of its first encoding.
 func (g *generator) compressionFilters() (filters []*hcmv3.HttpFilter) {
-	for _, name := range []string{routepolicy.ZstdFilter, routepolicy.BrotliFilter, routepolicy.GzipFilter, routepolicy.FirstEncodingFilter} {
+	for _, name := range []string{generated.ZstdFilter, generated.BrotliFilter, generated.GzipFilter, generated.FirstEncodingFilter} {
 		filters = append(filters, g.disabledFilter(name, &compressorv3.Compressor{
-			CompressorLibrary: g.compressorLibrary(name), ChooseFirst: name == routepolicy.FirstEncodingFilter,
+			CompressorLibrary: g.compressorLibrary(name), ChooseFirst: name == generated.FirstEncodingFilter,
 			ResponseDirectionConfig: &compressorv3.Compressor_ResponseDirectionConfig{
 				UncompressibleResponseCodes: []uint32{http.StatusPartialContent}, // Content-Range counts the original bytes
 				WeakenEtagOnCompress:        true,
@@ -68,9 +68,9 @@ func (g *generator) compressionFilters() (filters []*hcmv3.HttpFilter) {
 func (g *generator) compressorLibrary(filter string) *corev3.TypedExtensionConfig {
 	var library proto.Message = &gzipv3.Gzip{}
 	switch filter {
-	case routepolicy.ZstdFilter:
+	case generated.ZstdFilter:
 		library = &zstdv3.Zstd{}
-	case routepolicy.BrotliFilter:
+	case generated.BrotliFilter:
 		library = &brotliv3.Brotli{}
 	}
 	return &corev3.TypedExtensionConfig{Name: strings.TrimPrefix(filter, fsm.GeneratedPrefix), TypedConfig: g.pack(library)}

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // cors works like a CORS filter on each rule that has none.
@@ -64,7 +64,7 @@ func (g *generator) sendWildcardOrigin(e *routev3.Route) {
 		AppendAction: corev3.HeaderValueOption_OVERWRITE_IF_EXISTS,
 	}}}
 	// Only this filter sees a response after the CORS filter.
-	e.TypedPerFilterConfig[routepolicy.LateHeadersFilter] = g.pack(&headermutationv3.HeaderMutationPerRoute{
+	e.TypedPerFilterConfig[generated.LateHeadersFilter] = g.pack(&headermutationv3.HeaderMutationPerRoute{
 		Mutations: &headermutationv3.Mutations{ResponseMutations: []*mutationv3.HeaderMutation{wildcard}},
 	})
 	// A converted route may be attached to a listener that lacks the filter.

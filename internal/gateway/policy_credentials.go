@@ -18,8 +18,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // Passwords, API keys and tokens are checked by one ECDS resource per route table, a composite filter
@@ -39,7 +39,7 @@ func (g *generator) credentialsFilters(t *routeTable, uses *usage) []*hcmv3.Http
 		Value: &statev3.FilterStateValue_FormatString{FormatString: id},
 	}}}
 	return []*hcmv3.HttpFilter{
-		g.disabledFilter(routepolicy.SelectorFilter, selector),
+		g.disabledFilter(generated.SelectorFilter, selector),
 		g.discoveredFilter(t.credentialsFilter(), uses, fsm.TypePrefix+string(proto.MessageName(&matchingv3.ExtensionWithMatcher{}))),
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // loginTimeout is how long Envoy waits for an authorization server or an OIDC provider by default.
@@ -26,7 +26,7 @@ const loginTimeout = 10 * time.Second
 // extAuthSlot returns an empty composite filter. Each route supplies a whole ext_authz filter for
 // it, since the per-route configuration of ext_authz cannot express a policy on Envoy 1.36.
 func (g *generator) extAuthSlot() *hcmv3.HttpFilter {
-	return g.disabledFilter(routepolicy.ExtAuthFilter, &matchingv3.ExtensionWithMatcher{
+	return g.disabledFilter(generated.ExtAuthFilter, &matchingv3.ExtensionWithMatcher{
 		ExtensionConfig: &corev3.TypedExtensionConfig{Name: "composite", TypedConfig: g.pack(&compositev3.Composite{})},
 	})
 }
@@ -85,7 +85,7 @@ func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *settin
 			useAuthURL(config, urlSettings)
 		}
 		matcher := g.extAuthMatcher(auth, config)
-		return map[string]proto.Message{routepolicy.ExtAuthFilter: &matchingv3.ExtensionWithMatcherPerRoute{XdsMatcher: matcher}}
+		return map[string]proto.Message{generated.ExtAuthFilter: &matchingv3.ExtensionWithMatcherPerRoute{XdsMatcher: matcher}}
 	}
 	return s
 }

@@ -25,8 +25,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 const defaultRedirectURL = "%REQ(x-forwarded-proto)%://%REQ(:authority)%/oauth2/callback"
@@ -43,16 +43,16 @@ var redirectURLPattern = regexp.MustCompile(
 // request the secrets.
 func (g *generator) oidcSlot(uses *usage) *hcmv3.HttpFilter {
 	oauth2, unavailable := g.pack(&oauth2v3.OAuth2{}), g.pack(unavailableFilter())
-	if !g.has(fsm.TypeExtension, routepolicy.OIDCFilter) {
-		resource, sources := &corev3.TypedExtensionConfig{Name: routepolicy.OIDCFilter, TypedConfig: unavailable}, newUsage()
+	if !g.has(fsm.TypeExtension, generated.OIDCFilter) {
+		resource, sources := &corev3.TypedExtensionConfig{Name: generated.OIDCFilter, TypedConfig: unavailable}, newUsage()
 		for _, p := range g.policies {
 			if p.invalid == "" && len(p.routes) > 0 && p.setting(policyapi.FeatureOIDC) != nil {
 				resource.TypedConfig, sources.documents = oauth2, append(sources.documents, p.id)
 			}
 		}
-		g.add(fsm.TypeExtension, routepolicy.OIDCFilter, g.marshal(resource), sources)
+		g.add(fsm.TypeExtension, generated.OIDCFilter, g.marshal(resource), sources)
 	}
-	return g.discoveredFilter(routepolicy.OIDCFilter, uses, oauth2.TypeUrl, unavailable.TypeUrl)
+	return g.discoveredFilter(generated.OIDCFilter, uses, oauth2.TypeUrl, unavailable.TypeUrl)
 }
 
 func (b *builder) oidc(p *policy, spec *policyapi.SecurityPolicySpec) *setting {
@@ -94,7 +94,7 @@ func (b *builder) oidc(p *policy, spec *policyapi.SecurityPolicySpec) *setting {
 		t.uses.refer(fsmpb.Reference_SECRET, config.Credentials.GetTokenSecret().GetName())
 		t.uses.refer(fsmpb.Reference_SECRET, config.Credentials.GetHmacSecret().GetName())
 		config.TokenEndpoint = clusterURI(endpoints.TokenEndpoint, g.serverCluster(tokenServer, t.uses), durationpb.New(loginTimeout))
-		return map[string]proto.Message{routepolicy.OIDCFilter: &oauth2v3.OAuth2PerRoute{Config: config}}
+		return map[string]proto.Message{generated.OIDCFilter: &oauth2v3.OAuth2PerRoute{Config: config}}
 	}
 	return s
 }

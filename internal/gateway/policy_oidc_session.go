@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // browserCookieBytes is the size of the largest name and value that browsers store as a cookie.
@@ -38,11 +38,11 @@ func backgroundRequests() []*routev3.HeaderMatcher {
 // handleBrokenSessions replaces the responses that would leave a browser with an unusable OIDC session. It
 // admits nobody. It uses the filter for error pages, since a script would cost 100 KiB per route and worker.
 func (g *generator) handleBrokenSessions(t *routeTable, rp *routePolicies) {
-	if rp.filters[routepolicy.OIDCFilter] == nil {
+	if rp.filters[generated.OIDCFilter] == nil {
 		return
 	}
 	login := &oauth2v3.OAuth2PerRoute{}
-	g.err = cmp.Or(g.err, rp.filters[routepolicy.OIDCFilter].UnmarshalTo(login))
+	g.err = cmp.Or(g.err, rp.filters[generated.OIDCFilter].UnmarshalTo(login))
 	session, jwt := login.GetConfig().GetCredentials(), &policyapi.JWT{}
 	for _, s := range rp.settings {
 		jwt = cmp.Or(s.policy.securitySpec().JWT, jwt)
@@ -76,11 +76,11 @@ func (g *generator) handleBrokenSessions(t *routeTable, rp *routePolicies) {
 		replace(http.StatusFound, "The session has ended.", restart, g.tokenIsMissing(jwt))
 	}
 	pages := &customresponsev3.CustomResponse{}
-	if own := rp.filters[routepolicy.ErrorPagesFilter]; own != nil {
+	if own := rp.filters[generated.ErrorPagesFilter]; own != nil {
 		g.err = cmp.Or(g.err, own.UnmarshalTo(pages))
 	}
 	pages.CustomResponseMatcher = firstMatch(append(cases, pages.GetCustomResponseMatcher().GetMatcherList().GetMatchers()...)...)
-	rp.filters[routepolicy.ErrorPagesFilter] = g.pack(pages)
+	rp.filters[generated.ErrorPagesFilter] = g.pack(pages)
 }
 
 // tokenIsMissing matches the JWT filter's response to a request without a token, but no 401 from another source.

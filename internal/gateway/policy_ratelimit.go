@@ -22,8 +22,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // maxRateLimitClients is the number of distinct addresses or header values whose requests one rule of
@@ -71,13 +71,13 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 	config.TokenBucket = cmp.Or(config.TokenBucket, early.TokenBucket)
 	filters := map[string]proto.Message{}
 	if len(early.Descriptors) > 0 {
-		filters[routepolicy.ClientLimitFilter] = early
+		filters[generated.ClientLimitFilter] = early
 	}
 	if len(early.Descriptors) < len(spec.RateLimit.Local.Rules) { // only one filter may report its count
-		filters[routepolicy.RateLimitFilter], early.EnableXRatelimitHeaders = config, ratelimitv3.XRateLimitHeadersRFCVersion_OFF
+		filters[generated.RateLimitFilter], early.EnableXRatelimitHeaders = config, ratelimitv3.XRateLimitHeadersRFCVersion_OFF
 	}
 	if distinct != nil {
-		filters[routepolicy.DigestFilter] = digestHeaders(distinct)
+		filters[generated.DigestFilter] = digestHeaders(distinct)
 	}
 	s := &setting{
 		name: policyapi.FeatureRateLimit, summary: strings.Join(summaries, "; "),
@@ -87,7 +87,7 @@ func (b *builder) rateLimit(p *policy, spec *policyapi.BackendTrafficPolicySpec)
 	if p.belongsToSite() && len(early.Descriptors) > 0 {
 		s.withOnlyPassword = func(*generator, *routeTable) map[string]proto.Message {
 			exempting := maps.Clone(filters)
-			exempting[routepolicy.ClientLimitFilter] = exemptChallenges(early)
+			exempting[generated.ClientLimitFilter] = exemptChallenges(early)
 			return exempting
 		}
 	}

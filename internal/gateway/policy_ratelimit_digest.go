@@ -7,7 +7,7 @@ import (
 	metadatav3 "github.com/envoyproxy/go-control-plane/envoy/type/metadata/v3"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // Envoy keeps each value that a rate limit counts, and a header can have 60 KiB. So limits count the
@@ -66,7 +66,7 @@ func (g *generator) digestFilters(t *routeTable) []*hcmv3.HttpFilter {
 	if t.listener.usesTLS() && t.listener.hostname[0] != '*' && !t.digests {
 		return nil
 	}
-	return []*hcmv3.HttpFilter{g.disabledFilter(routepolicy.DigestFilter, &luav3.Lua{DefaultSourceCode: inline(digestScript)})}
+	return []*hcmv3.HttpFilter{g.disabledFilter(generated.DigestFilter, &luav3.Lua{DefaultSourceCode: inline(digestScript)})}
 }
 
 // digestHeaders returns a route's configuration of the script.

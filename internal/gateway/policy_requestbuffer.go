@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 func (b *builder) requestBuffer(p *policy, spec *policyapi.BackendTrafficPolicySpec) *setting {
@@ -31,7 +31,7 @@ func (b *builder) requestBuffer(p *policy, spec *policyapi.BackendTrafficPolicyS
 	}
 	return &setting{
 		name: policyapi.FeatureBodyLimit, summary: fmt.Sprintf("a request body of at most %d bytes", limit.Value),
-		filters:   fixedFilter(routepolicy.BodyLimitFilter, bufferUpTo(int64(limit.Value))),
+		filters:   fixedFilter(generated.BodyLimitFilter, bufferUpTo(int64(limit.Value))),
 		withLogin: func(*generator, *routeTable) map[string]proto.Message { return limitAfterLogin(int64(limit.Value)) },
 	}
 }
@@ -49,7 +49,7 @@ func limitAfterLogin(limit int64) map[string]proto.Message {
 	const held = 2 * (retryBufferBytes + clientStreamWindow) // with a margin
 	refuse := refuseLongerThan(limit)
 	return map[string]proto.Message{
-		routepolicy.DeclaredSizeFilter: refuse, routepolicy.BodyLimitFilter: bufferUpTo(2 * max(limit, held)), routepolicy.BufferedSizeFilter: refuse,
+		generated.DeclaredSizeFilter: refuse, generated.BodyLimitFilter: bufferUpTo(2 * max(limit, held)), generated.BufferedSizeFilter: refuse,
 	}
 }
 
@@ -82,9 +82,9 @@ func (g *generator) replyFilter(code uint32, expression string) *logFilter {
 
 func (g *generator) bodyLimitFilters() []*hcmv3.HttpFilter {
 	return []*hcmv3.HttpFilter{
-		g.disabledFilter(routepolicy.DeclaredSizeFilter, &faultv3.HTTPFault{}),
-		g.disabledFilter(routepolicy.BodyLimitFilter, g.bodyLimit()),
-		g.disabledFilter(routepolicy.BufferedSizeFilter, &faultv3.HTTPFault{}),
+		g.disabledFilter(generated.DeclaredSizeFilter, &faultv3.HTTPFault{}),
+		g.disabledFilter(generated.BodyLimitFilter, g.bodyLimit()),
+		g.disabledFilter(generated.BufferedSizeFilter, &faultv3.HTTPFault{}),
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	"k8s.io/utils/ptr"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // Envoy keeps the client's host and path in these headers when a route rewrites them.
@@ -65,7 +65,7 @@ func (b *builder) responseOverride(p *policy, spec *policyapi.BackendTrafficPoli
 			}
 			cases = append(cases, &matcherCase{Predicate: conditions[i], OnMatch: g.onMatch("action", response)})
 		}
-		return map[string]proto.Message{routepolicy.ErrorPagesFilter: &customresponsev3.CustomResponse{CustomResponseMatcher: firstMatch(cases...)}}
+		return map[string]proto.Message{generated.ErrorPagesFilter: &customresponsev3.CustomResponse{CustomResponseMatcher: firstMatch(cases...)}}
 	}
 	return s
 }

@@ -8,8 +8,8 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // checkSkipLogin requires a spec that closes the targets wherever the annotation is ignored. It must name
@@ -57,7 +57,7 @@ func withoutLogins(settings []*setting) (kept []*setting, strip []string) {
 			addresses := *s
 			addresses.summary = describeAuthorization(a)
 			addresses.filters = func(g *generator, _ *routeTable) map[string]proto.Message {
-				return map[string]proto.Message{routepolicy.AuthorizationFilter: g.routeAuthorization(s.policy, a, false)}
+				return map[string]proto.Message{generated.AuthorizationFilter: g.routeAuthorization(s.policy, a, false)}
 			}
 			kept = append(kept, &addresses)
 		default:

@@ -12,7 +12,7 @@ import (
 	cookiev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/stateful_session/cookie/v3"
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/type/http/v3"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // stickyEndpoint keeps a client on the endpoint whose address is in its cookie. Clients can forge the
@@ -21,7 +21,7 @@ func stickyEndpoint(p *policy) *setting {
 	if !p.extended.traffic.StickyEndpoint {
 		return nil
 	}
-	s := &setting{name: "sticky_endpoint", summary: "the endpoint that the client's cookie names", filters: fixedFilter(routepolicy.StickyFilter, nil)}
+	s := &setting{name: "sticky_endpoint", summary: "the endpoint that the client's cookie names", filters: fixedFilter(generated.StickyFilter, nil)}
 	s.route = func(g *generator, e *routev3.Route, x *rule) {
 		if e.GetRoute() == nil {
 			return
@@ -30,7 +30,7 @@ func stickyEndpoint(p *policy) *setting {
 		session := &sessionv3.StatefulSession{SessionState: &corev3.TypedExtensionConfig{
 			Name: "envoy.http.stateful_session.cookie", TypedConfig: g.pack(cookie), // Envoy looks it up by name
 		}}
-		e.TypedPerFilterConfig[routepolicy.StickyFilter] = g.pack(&sessionv3.StatefulSessionPerRoute{
+		e.TypedPerFilterConfig[generated.StickyFilter] = g.pack(&sessionv3.StatefulSessionPerRoute{
 			Override: &sessionv3.StatefulSessionPerRoute_StatefulSession{StatefulSession: session},
 		})
 	}
@@ -53,5 +53,5 @@ func (x *rule) stickyCookie() string {
 }
 
 func (g *generator) stickyFilter() *hcmv3.HttpFilter {
-	return g.disabledFilter(routepolicy.StickyFilter, &sessionv3.StatefulSession{})
+	return g.disabledFilter(generated.StickyFilter, &sessionv3.StatefulSession{})
 }

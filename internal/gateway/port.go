@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // portKey identifies a port in a fleet.
@@ -26,7 +26,7 @@ func portOf(l *listener) portKey {
 
 // resourceName returns the name of the port's Envoy listener.
 func (k portKey) resourceName() string {
-	return routepolicy.ListenerName(k.transport, k.number)
+	return generated.ListenerName(k.transport, k.number)
 }
 
 // port is an Envoy listener. It belongs to one Gateway: merging an internal Gateway with a public

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // protection summarizes the filters of a rule and its backends.
@@ -80,7 +80,7 @@ func (p *protection) with(rp *routePolicies) *protection {
 	both := *p
 	both.public = rp.set[skipLoginSlot] != nil
 	both.policies, both.guarded = rp.digest, rp.guarded || rp.invalid != ""
-	both.limited = rp.filters[routepolicy.RateLimitFilter] != nil || rp.filters[routepolicy.ClientLimitFilter] != nil
+	both.limited = rp.filters[generated.RateLimitFilter] != nil || rp.filters[generated.ClientLimitFilter] != nil
 	both.access = rp.invalid
 	if rp.invalid != "" {
 		both.denies = true

@@ -6,7 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -47,9 +47,9 @@ func (s *sites) explainIntended(e *trafficpb.Request, old effect) effect {
 	case featureOf(e.Cause) != "" && old.has(isClientError) && e.Status != http.StatusNotFound: // that is a wrong auth URL
 	case e.Cause != wire.CauseOther, e.Details != "direct_response" && e.Details != "": // an error page clears the details
 		return old
-	case e.Route == routepolicy.MisdirectedRoute:
+	case e.Route == generated.MisdirectedRoute:
 		e.Reason = "the connection was opened for another hostname, so the client must open a new one"
-	case e.Route == routepolicy.AmbiguousPathRoute:
+	case e.Route == generated.AmbiguousPathRoute:
 		e.Reason = "the path is ambiguous, so it could bypass an access policy"
 	case old.has(isClientError) && e.Details != "", slices.ContainsFunc(s.fixed()[e.Site], has):
 		e.Reason = "the route is configured to send this fixed response"

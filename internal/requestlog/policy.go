@@ -7,8 +7,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -17,7 +17,7 @@ type routeKey struct{ site, route string }
 
 // routePolicies describes a route that has policies or a guard.
 type routePolicies struct {
-	routepolicy.Description
+	generated.RoutePolicies
 
 	// respond503 is set if the route itself responds with 503, as a maintenance page does.
 	respond503 bool
@@ -26,7 +26,7 @@ type routePolicies struct {
 // readPolicies reads the policies of all routes that have any.
 func readPolicies(hosts []revision.Host) map[routeKey]routePolicies {
 	out := map[routeKey]routePolicies{}
-	decoded := map[string]routepolicy.Description{} // most routes have the same metadata as others
+	decoded := map[string]generated.RoutePolicies{} // most routes have the same metadata as others
 	for _, host := range hosts {
 		if !bytes.Contains(host.Body, []byte(policyapi.MetadataNamespace)) {
 			continue
@@ -52,10 +52,10 @@ func readPolicies(hosts []revision.Host) map[routeKey]routePolicies {
 
 // addPolicies records a route, whose direct response has the given status. If several routes of a site
 // have the same name, as on different listeners, it keeps the description with the most features.
-func addPolicies(all map[routeKey]routePolicies, key routeKey, d routepolicy.Description, status uint32) {
+func addPolicies(all map[routeKey]routePolicies, key routeKey, d generated.RoutePolicies, status uint32) {
 	p, seen := all[key]
 	if !seen || len(d.Features) > len(p.Features) {
-		p = routePolicies{Description: d, respond503: status == http.StatusServiceUnavailable && !d.Unavailable}
+		p = routePolicies{RoutePolicies: d, respond503: status == http.StatusServiceUnavailable && !d.Unavailable}
 	}
 	p.Unavailable = p.Unavailable || d.Unavailable
 	all[key] = p

@@ -17,9 +17,9 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
@@ -78,7 +78,7 @@ func hasNewAccessRules(r, fallback *fsm.Revision) bool {
 	for _, kind := range []string{kinds.Ingress + "/", "Gateway/"} {
 		for doc, old := range pairs(r, fallback, fsm.TypeDocument, kind) {
 			hasPolicies = hasPolicies || kind != "Gateway/"
-			if differ(doc, old) && routepolicy.StoredAccessRules(doc.GetBody()) != "" {
+			if differ(doc, old) && generated.StoredAccessRules(doc.GetBody()) != "" {
 				return true
 			}
 		}
@@ -143,7 +143,7 @@ func protectedHosts(body []byte) digests {
 		}
 		text := fmt.Appendf(nil, "%q", host.GetDomains())
 		for _, route := range host.GetRoutes() {
-			d := routepolicy.Of(route.GetMetadata())
+			d := generated.PoliciesOf(route.GetMetadata())
 			ids := slices.DeleteFunc(d.Policies, func(id string) bool { return strings.HasPrefix(id, trafficPolicies) })
 			text = fmt.Appendf(text, "%q %q %q", encoded.Marshal(route.GetMatch()), ids, d.Invalid)
 		}
@@ -154,7 +154,7 @@ func protectedHosts(body []byte) digests {
 
 func isProtected(route *routev3.Route) bool {
 	isGuard := func(m *matcherv3.FilterStateMatcher) bool { return m.GetKey() == policyapi.PolicyFiltersState }
-	return slices.ContainsFunc(route.GetMatch().GetFilterState(), isGuard) || routepolicy.Of(route.GetMetadata()).Invalid != ""
+	return slices.ContainsFunc(route.GetMatch().GetFilterState(), isGuard) || generated.PoliciesOf(route.GetMetadata()).Invalid != ""
 }
 
 // protectedChains identifies the filter chains for TCP and TLS that have address rules, or that have no
@@ -165,7 +165,7 @@ func protectedChains(body []byte) digests {
 	out := digests{}
 	for _, chain := range listener.GetFilterChains() {
 		first := chain.GetFilters()[:min(len(chain.GetFilters()), 1)]
-		if len(first) == 0 || first[0].GetName() == routepolicy.AuthorizationFilter {
+		if len(first) == 0 || first[0].GetName() == generated.AuthorizationFilter {
 			protection := &listenerv3.FilterChain{FilterChainMatch: chain.GetFilterChainMatch(), Filters: first}
 			out[sha256.Sum256(encoded.Marshal(protection))] = true
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
@@ -70,7 +70,7 @@ func (h Host) Clusters() (names [][]byte) {
 // IsRepetition reports whether the host only repeats hostnames that another entrance serves. An HTTPS
 // listener of a Gateway either rejects the names of the others, or serves them for clients without SNI.
 func (h Host) IsRepetition() bool {
-	if string(encoded.Last(h.Body, encoded.HostName)) == routepolicy.MisdirectedHost {
+	if string(encoded.Last(h.Body, encoded.HostName)) == generated.MisdirectedHost {
 		return true
 	}
 	if h.entrance == nil || len(h.entrance.otherNames) == 0 {
@@ -91,7 +91,7 @@ func (h Host) IsSite() bool {
 		return true
 	}
 	for name := range encoded.Values(h.Body, encoded.HostRoutes, encoded.RouteName) {
-		if string(name) != routepolicy.ChallengeRoute {
+		if string(name) != generated.ChallengeRoute {
 			return true
 		}
 	}
@@ -105,7 +105,7 @@ func (h Host) PathChecks() (routes []byte) {
 		return nil
 	}
 	for route := range encoded.Values(h.Body, encoded.HostRoutes) {
-		if string(encoded.Last(route, encoded.RouteName)) == routepolicy.AmbiguousPathRoute {
+		if string(encoded.Last(route, encoded.RouteName)) == generated.AmbiguousPathRoute {
 			routes = encoded.Append(routes, encoded.HostRoutes, route)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
@@ -40,11 +40,11 @@ func respond(name, prefix string, status uint32) *routev3.Route {
 }
 
 func TestRules(t *testing.T) {
-	pathCheck := respond(routepolicy.AmbiguousPathRoute, "/;", 400)
+	pathCheck := respond(generated.AmbiguousPathRoute, "/;", 400)
 	respelled := forward("admin", "", "staff")
 	respelled.Match.PathSpecifier = &routev3.RouteMatch_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: "/admin;.*"}}
 	routes := []*routev3.Route{
-		respond(routepolicy.ChallengeRoute, "/.well-known/", 200),
+		respond(generated.ChallengeRoute, "/.well-known/", 200),
 		pathCheck,
 		forward("admin", "/admin", "staff"),
 		pathCheck, // it does not split the rule
@@ -57,9 +57,9 @@ func TestRules(t *testing.T) {
 	}
 	body := encoded.Marshal(&routev3.VirtualHost{Name: "shop", Routes: routes})
 
-	generated := Host{Body: body, Generated: true}
+	generatedHost := Host{Body: body, Generated: true}
 	var got []string
-	for rule := range NewReader(nil, nil).Rules(generated) {
+	for rule := range NewReader(nil, nil).Rules(generatedHost) {
 		got = append(got, fmt.Sprintln(rule.LogName, rule.Match.GetPrefix(), rule.Kind, rule.Backends, len(rule.Routes), rule.StatName))
 	}
 	want := []string{
@@ -71,7 +71,7 @@ func TestRules(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if checks := encoded.All(generated.PathChecks(), encoded.HostRoutes); len(checks) != 3 {
+	if checks := encoded.All(generatedHost.PathChecks(), encoded.HostRoutes); len(checks) != 3 {
 		t.Errorf("%d path checks, want 3", len(checks))
 	}
 

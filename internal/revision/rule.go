@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
@@ -98,22 +98,22 @@ func (r *Reader) Rules(h Host) iter.Seq[*Rule] {
 // belongsToNoRule reports whether an encoded route is one that the translator adds for a whole host.
 func belongsToNoRule(route []byte) bool {
 	switch string(encoded.Last(route, encoded.RouteName)) {
-	case routepolicy.ChallengeRoute, routepolicy.AmbiguousPathRoute:
+	case generated.ChallengeRoute, generated.AmbiguousPathRoute:
 		return true
 	}
 	return false
 }
 
-func newRule(hostName string, routes []*routev3.Route, generated bool) *Rule {
+func newRule(hostName string, routes []*routev3.Route, isGenerated bool) *Rule {
 	rule := &Rule{LogName: routes[0].GetName()}
 	hasLiteralPath := slices.ContainsFunc(routes, func(r *routev3.Route) bool { return r.GetMatch().GetSafeRegex() == nil })
 	for _, config := range routes {
-		if generated && isDerived(config, hasLiteralPath) {
+		if isGenerated && isDerived(config, hasLiteralPath) {
 			continue
 		}
-		route := Route{Route: config, Kind: kindOf(config, generated)}
-		if generated && config.Match != nil {
-			policies := routepolicy.Of(config.GetMetadata())
+		route := Route{Route: config, Kind: kindOf(config, isGenerated)}
+		if isGenerated && config.Match != nil {
+			policies := generated.PoliciesOf(config.GetMetadata())
 			rule.Policies = policies.Policies
 			route.InvalidPolicy = policies.Invalid
 			route.Share = config.Match.RuntimeFraction
@@ -144,24 +144,24 @@ func isDerived(route *routev3.Route, hasLiteralPath bool) bool {
 // IsTwin reports whether a generated route repeats the match of a neighbour for a special case: for
 // connections that are older than its filters, or to exempt upgrades from a body limit.
 func IsTwin(route *routev3.Route) bool {
-	return routepolicy.IsUnavailable(route.GetMetadata()) || routepolicy.IsUpgradeCopy(route)
+	return generated.IsUnavailable(route.GetMetadata()) || generated.IsUpgradeCopy(route)
 }
 
-func kindOf(route *routev3.Route, generated bool) Kind {
+func kindOf(route *routev3.Route, isGenerated bool) Kind {
 	switch action := route.GetAction().(type) {
 	case *routev3.Route_Route:
 		return Forward
 	case *routev3.Route_Redirect:
 		return Redirect
 	case *routev3.Route_DirectResponse:
-		return responseKind(action.DirectResponse.GetStatus(), action.DirectResponse.GetBody() != nil, generated)
+		return responseKind(action.DirectResponse.GetStatus(), action.DirectResponse.GetBody() != nil, isGenerated)
 	}
 	return Filtered
 }
 
 // responseKind returns the kind of a direct response.
-func responseKind(status uint32, hasBody, generated bool) Kind {
-	if generated && routepolicy.IsRuleFailure(status, hasBody) {
+func responseKind(status uint32, hasBody, isGenerated bool) Kind {
+	if isGenerated && generated.IsRuleFailure(status, hasBody) {
 		return Invalid
 	}
 	return FixedResponse

@@ -9,7 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
@@ -24,9 +24,9 @@ func HostTypes() []string {
 
 // StoredHosts returns the virtual hosts within a resource, whether or not a listener reaches them.
 func StoredHosts(res *fsmpb.Resource) (hosts []Host) {
-	addTable := func(table []byte, generated bool) {
+	addTable := func(table []byte, isGenerated bool) {
 		for body := range encoded.Values(table, encoded.TableHosts) {
-			hosts = append(hosts, Host{Body: body, Generated: generated})
+			hosts = append(hosts, Host{Body: body, Generated: isGenerated})
 		}
 	}
 	addFilter := func(config []byte) {
@@ -93,8 +93,8 @@ func (h Host) Summaries() iter.Seq[RouteSummary] {
 }
 
 // PoliciesIn decodes the Metadata of a [RouteSummary].
-func PoliciesIn(body []byte) routepolicy.Description {
+func PoliciesIn(body []byte) generated.RoutePolicies {
 	var metadata corev3.Metadata
 	_ = proto.Unmarshal(body, &metadata) // stored resources are valid
-	return routepolicy.Of(&metadata)
+	return generated.PoliciesOf(&metadata)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // Shares of failed requests or connections at which health changes. The margin absorbs float32 error.
@@ -237,7 +237,7 @@ func (f *Fleet) Summarize() wire.TrafficSummary {
 		}
 	}
 	for _, c := range f.Clusters {
-		if routepolicy.IsCollector(c.Name) { // no client waits for it
+		if generated.IsCollector(c.Name) { // no client waits for it
 			if severity(c.Health) > severity(wire.TrafficHealthy) {
 				remark = "logs or traces may not reach the OTLP collector " + c.Name + ": " + c.Reason
 			}

@@ -7,7 +7,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
@@ -75,7 +75,7 @@ func (l *Live) backendFault(clusters []string) fault {
 
 // backendName shortens the name of a generated cluster to that of its Service or Backend.
 func backendName(cluster string) string {
-	if namespace, name, ok := routepolicy.ParseCluster(cluster); ok {
+	if namespace, name, ok := generated.ParseCluster(cluster); ok {
 		return wire.ScopedName(namespace, name)
 	}
 	return cluster

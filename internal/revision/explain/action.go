@@ -16,7 +16,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // act does the work of the router filter.
@@ -61,12 +61,12 @@ func (x *exchange) act() error {
 
 // whyDirect returns the reason for a direct response.
 func (x *exchange) whyDirect(response *routev3.DirectResponseAction) string {
-	switch status, invalid := response.GetStatus(), routepolicy.Of(x.route.GetMetadata()).Invalid; {
+	switch status, invalid := response.GetStatus(), generated.PoliciesOf(x.route.GetMetadata()).Invalid; {
 	case invalid != "":
 		return invalid
 	case x.out.Document != "" && isRuleFailure(response):
 		return `the rule has no valid backend, or an invalid filter; "ecpctl get documents" shows its conditions`
-	case x.route.GetName() == routepolicy.AmbiguousPathRoute:
+	case x.route.GetName() == generated.AmbiguousPathRoute:
 		return "the host has filters on only some paths, or an authorization server, and a server could take this path for another"
 	case status == http.StatusMisdirectedRequest && x.req.isTLS() && x.out.Document == "":
 		return "the host is not served on a connection for this TLS server name"
@@ -75,7 +75,7 @@ func (x *exchange) whyDirect(response *routev3.DirectResponseAction) string {
 }
 
 func isRuleFailure(response *routev3.DirectResponseAction) bool {
-	return routepolicy.IsRuleFailure(response.GetStatus(), response.GetBody() != nil)
+	return generated.IsRuleFailure(response.GetStatus(), response.GetBody() != nil)
 }
 
 // domainAdvice completes the message for a host that no virtual host matches.

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
@@ -30,7 +30,7 @@ const passiveFilters = `alternate_protocols_cache bandwidth_limit buffer compres
 // runFilters evaluates the HTTP filters that it can, and names the other active ones.
 func (x *exchange) runFilters() error {
 	for _, f := range x.filters {
-		if routepolicy.IsFilter(f.GetName()) {
+		if generated.IsFilter(f.GetName()) {
 			continue
 		}
 		if err := understood(f); err != nil {
@@ -153,11 +153,11 @@ func (x *exchange) answerChallenge(filter string, overrides []*anypb.Any) bool {
 	var lua luav3.LuaPerRoute
 	_ = cmp.Or(overrides...).UnmarshalTo(&lua) // without a script, it is not ours
 	script := lua.GetSourceCode().GetInlineString()
-	generated := filter == routepolicy.ChallengeFilter && x.route.GetName() == routepolicy.ChallengeRoute
+	isGenerated := filter == generated.ChallengeFilter && x.route.GetName() == generated.ChallengeRoute
 	switch {
-	case generated && !challengePath.MatchString(x.headers[":path"]):
+	case isGenerated && !challengePath.MatchString(x.headers[":path"]):
 		x.respond(http.StatusNotFound, "the path has no valid ACME challenge token")
-	case generated, filter == "answers-to-authorities" && strings.Contains(script, `:respond({[":status"] = "200"`):
+	case isGenerated, filter == "answers-to-authorities" && strings.Contains(script, `:respond({[":status"] = "200"`):
 		x.respond(http.StatusOK, "the route answers ACME HTTP-01 challenges")
 	}
 	return x.concluded()

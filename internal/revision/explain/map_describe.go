@@ -15,7 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
@@ -75,7 +75,7 @@ func streamRoute(e *evaluation, err error) wire.MappedRoute {
 }
 
 // describeRoute describes the route with index i. previous is nil for the first.
-func (m *mapper) describeRoute(previous, route *routev3.Route, i int, policies routepolicy.Description) wire.MappedRoute {
+func (m *mapper) describeRoute(previous, route *routev3.Route, i int, policies generated.RoutePolicies) wire.MappedRoute {
 	e := m.evaluation()
 	e.setRoute(routeName(route, i))
 	out := wire.MappedRoute{

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
@@ -304,7 +304,7 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, source revisio
 	var routes []wire.MappedRoute
 	var previous *routev3.Route
 	for i, route := range m.routes(v) {
-		routes, previous = append(routes, m.describeRoute(previous, route, i, routepolicy.Of(route.GetMetadata()))), route
+		routes, previous = append(routes, m.describeRoute(previous, route, i, generated.PoliciesOf(route.GetMetadata()))), route
 		routes[i].Metrics = routeMetrics(v, route)
 	}
 	switch {

@@ -11,7 +11,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/early_header_mutation/header_mutation/v3"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // mutateEarlyHeaders evaluates the early header mutations of a pass-through Gateway or a
@@ -22,7 +22,7 @@ func (x *exchange) mutateEarlyHeaders() error {
 		if err := unpack(extension.GetTypedConfig(), &config); err != nil {
 			return err
 		}
-		if extension.GetName() == routepolicy.AddressMutation {
+		if extension.GetName() == generated.AddressMutation {
 			for _, m := range config.GetMutations() {
 				x.removeClientPort(m.GetAppend().GetHeader().GetKey())
 			}
@@ -58,7 +58,7 @@ func (x *exchange) mutateEarlyHeaders() error {
 	return nil
 }
 
-// removeClientPort has the effect of [routepolicy.AddressMutation] on a header with one address. Lists
+// removeClientPort has the effect of [generated.AddressMutation] on a header with one address. Lists
 // do not matter, because no route can be evaluated that depends on X-Forwarded-For.
 func (x *exchange) removeClientPort(header string) {
 	if client, err := netip.ParseAddrPort(x.headers[header]); err == nil {

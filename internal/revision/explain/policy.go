@@ -9,14 +9,14 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // isGuard reports whether a network filter only records which HTTP filters a connection has.
 func isGuard(f *listenerv3.Filter) bool {
-	return f.GetName() == routepolicy.GuardFilter && extensionName(f.GetTypedConfig(), "network") == "set_filter_state"
+	return f.GetName() == generated.GuardFilter && extensionName(f.GetTypedConfig(), "network") == "set_filter_state"
 }
 
 // assumeNewConnection removes the conditions that fail only on a connection that is older than the
@@ -31,7 +31,7 @@ func assumeNewConnection(route *routev3.Route) bool {
 }
 
 // describePolicies adds the policies of the route that matches, with their features in the order of their names.
-func (e *evaluation) describePolicies(p routepolicy.Description) {
+func (e *evaluation) describePolicies(p generated.RoutePolicies) {
 	e.out.Policies, e.out.PolicyFeatures = p.Policies, nil
 	for _, name := range slices.Sorted(maps.Keys(p.Features)) {
 		f := p.Features[name]
@@ -45,7 +45,7 @@ func (e *evaluation) describePolicies(p routepolicy.Description) {
 }
 
 // addPolicyProtection adds the protection that a route's policies give.
-func addPolicyProtection(found []string, p routepolicy.Description) []string {
+func addPolicyProtection(found []string, p generated.RoutePolicies) []string {
 	for name, feature := range p.Features {
 		switch name {
 		case policyapi.FeatureAuthorization:

@@ -18,7 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // maxSkipped is the number of skipped routes that an explanation lists. The rest are only counted.
@@ -120,7 +120,7 @@ func (x *exchange) matchRoutes() (skipped []skip, err error) {
 		x.out.Match = describePath(route.GetMatch())
 		x.out.RouteMapIDs = append(x.out.RouteMapIDs, routeID(x.out.RouteMapIDs[0], i))
 		x.setRoute(s.Route)
-		x.describePolicies(routepolicy.Of(route.GetMetadata()))
+		x.describePolicies(generated.PoliciesOf(route.GetMetadata()))
 		if err := understood(route); err != nil || covered == 100 {
 			return skipped, err
 		}

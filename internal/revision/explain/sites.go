@@ -12,8 +12,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 )
 
 // Approximate memory, without strings, of a site with its settings, of a rule, and of a rule's backend.
@@ -88,7 +88,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 }
 
 // addSites adds a virtual host to the site of each of its domains.
-func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, generated bool) {
+func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGenerated bool) {
 	protection := map[*gate][]string{}
 	for _, domain := range v.GetDomains() {
 		if g := in.gateOf(names.Site(domain)); g != nil {
@@ -102,7 +102,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, gener
 	cost := siteBytes + 64*len(in.listener.GetAdditionalAddresses())
 	for i, route := range m.routes(v) {
 		x.route = route
-		described := routepolicy.Of(route.GetMetadata())
+		described := generated.PoliciesOf(route.GetMetadata())
 		for g, found := range protection {
 			if m.charge(1+len(g.filters)) != nil {
 				return
@@ -133,7 +133,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, gener
 			site = &Site{Host: host, Logged: true}
 			m.sites[host] = site
 		}
-		site.Generated = site.Generated || generated
+		site.Generated = site.Generated || isGenerated
 		site.Rules, site.Policies = append(site.Rules, rules...), slices.AppendSeq(site.Policies, maps.Keys(policies))
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
 		if g := in.gateOf(host); g != nil {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
@@ -88,7 +88,7 @@ func (m *mapper) newGate(settings revision.ChainSettings) *gate {
 	}
 	x := &exchange{evaluation: m.evaluation()}
 	for _, f := range settings.Manager.GetHttpFilters() {
-		if routepolicy.IsFilter(f.GetName()) {
+		if generated.IsFilter(f.GetName()) {
 			continue
 		}
 		config, _ := x.filterConfig(f) // a filter that cannot be read is not claimed as protection

@@ -13,7 +13,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -28,7 +28,7 @@ type decodedChain struct {
 	optional map[string]string
 }
 
-func (x *index) decodeChain(ch *revision.Chain, generated bool) *decodedChain {
+func (x *index) decodeChain(ch *revision.Chain, isGenerated bool) *decodedChain {
 	if known := x.decodedChains[ch]; known != nil {
 		return known
 	}
@@ -43,16 +43,16 @@ func (x *index) decodeChain(ch *revision.Chain, generated bool) *decodedChain {
 		}
 		config.Filters = config.Filters[:last]
 	}
-	if generated { // these accompany the optional filters
+	if isGenerated { // these accompany the optional filters
 		manager.LocalReplyConfig = nil
-		config.Filters = slices.DeleteFunc(config.Filters, func(f *listenerv3.Filter) bool { return f.GetName() == routepolicy.GuardFilter })
+		config.Filters = slices.DeleteFunc(config.Filters, func(f *listenerv3.Filter) bool { return f.GetName() == generated.GuardFilter })
 	}
 	for _, f := range config.Filters {
 		d.traits.addFilter(f.GetName(), f.GetTypedConfig().GetTypeUrl(), x.digest(encode(f))+x.extension(f.GetName(), ""))
 	}
 	manager.HttpFilters = slices.DeleteFunc(manager.HttpFilters, func(f *hcmv3.HttpFilter) bool {
 		value := x.digest(encode(f)) + x.extension(f.GetName(), "")
-		if generated && f.GetDisabled() {
+		if isGenerated && f.GetDisabled() {
 			d.optional[f.GetName()] = value
 			return true
 		}
@@ -106,13 +106,13 @@ func (x *index) digest(config string) string {
 
 // compareChains returns the differences for all routes of a chain. It returns nil, rather than an empty
 // map, if the filters of single routes cannot differ either.
-func (c *comparison) compareChains(old, now *revision.Chain, generated bool) differences {
+func (c *comparison) compareChains(old, now *revision.Chain, isGenerated bool) differences {
 	d, known := c.chains[[2]*revision.Chain{old, now}]
 	if known {
 		return d
 	}
 	if !bytes.Equal(old.Body, now.Body) || c.called != nil || c.changesExtensionOf(old) {
-		a, b := c.before.decodeChain(old, generated), c.after.decodeChain(now, generated)
+		a, b := c.before.decodeChain(old, isGenerated), c.after.decodeChain(now, isGenerated)
 		d = differences{}
 		d.compare(a.traits, b.traits)
 		if len(d) == 0 && a.common != b.common {

@@ -11,7 +11,7 @@ import (
 	upstreamhttpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -60,8 +60,8 @@ func (x *index) cluster(name string) *cluster {
 			continue
 		}
 		// A body limit is not part of the protocol. The second filter is always the codec.
-		if f := options.HttpFilters; len(f) == 2 && f[0].Name == routepolicy.StreamedSizeFilter {
-			t.addFilter(routepolicy.BodyLimitFilter, "", encode(f[0])+encode(c.Metadata))
+		if f := options.HttpFilters; len(f) == 2 && f[0].Name == generated.StreamedSizeFilter {
+			t.addFilter(generated.BodyLimitFilter, "", encode(f[0])+encode(c.Metadata))
 			options.HttpFilters, c.Metadata = nil, nil
 		}
 		if options.HttpFilters == nil && options.HeaderValidationConfig == nil {

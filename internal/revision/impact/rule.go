@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -75,7 +75,7 @@ func (x *index) decodeHost(h *host) (out decodedHost) {
 func (x *index) filterTraits(h *host, configs map[string]*anypb.Any, policy string) traits {
 	t := traits{}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		if name == routepolicy.StripHeadersFilter && hasOnlyAddressRules(configs) {
+		if name == generated.StripHeadersFilter && hasOnlyAddressRules(configs) {
 			continue // it follows from them, and is no login
 		}
 		optional := x.decodeChain(h.chain(), h.listener.Generated).optional[name]
@@ -89,8 +89,8 @@ func hasOnlyAddressRules(configs map[string]*anypb.Any) bool {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return configs[name] != nil })
 	}
-	return has(routepolicy.AuthorizationFilter, routepolicy.ClientLimitFilter, routepolicy.RateLimitFilter) &&
-		!has(routepolicy.ExtAuthFilter, routepolicy.OIDCFilter, routepolicy.SelectorFilter)
+	return has(generated.AuthorizationFilter, generated.ClientLimitFilter, generated.RateLimitFilter) &&
+		!has(generated.ExtAuthFilter, generated.OIDCFilter, generated.SelectorFilter)
 }
 
 // newRule consumes a rule.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
@@ -53,19 +53,19 @@ func fieldTrait(name string) trait {
 // filterTrait classifies a filter. No change of a filter is safe, so this only chooses the words.
 func filterTrait(name, typeURL string) trait {
 	switch name {
-	case routepolicy.ExtAuthFilter, routepolicy.OIDCFilter, routepolicy.SelectorFilter, routepolicy.StripHeadersFilter:
+	case generated.ExtAuthFilter, generated.OIDCFilter, generated.SelectorFilter, generated.StripHeadersFilter:
 		return trait{Protection, "login"}
-	case routepolicy.UnreadableAddressFilter:
+	case generated.UnreadableAddressFilter:
 		return trait{Protection, "client address check"}
-	case routepolicy.DeclaredSizeFilter, routepolicy.BodyLimitFilter, routepolicy.BufferedSizeFilter:
+	case generated.DeclaredSizeFilter, generated.BodyLimitFilter, generated.BufferedSizeFilter:
 		return trait{Protection, "body limit"}
-	case routepolicy.ZstdFilter, routepolicy.BrotliFilter, routepolicy.GzipFilter, routepolicy.FirstEncodingFilter:
+	case generated.ZstdFilter, generated.BrotliFilter, generated.GzipFilter, generated.FirstEncodingFilter:
 		return trait{Other, "compression"}
 	}
 	switch {
 	case strings.Contains(typeURL, ".rbac."):
 		return trait{Protection, "allow list"}
-	case strings.Contains(typeURL, "ratelimit."), name == routepolicy.DigestFilter:
+	case strings.Contains(typeURL, "ratelimit."), name == generated.DigestFilter:
 		return trait{Protection, "rate limit"}
 	case strings.Contains(typeURL, "auth"), isCredentials(name):
 		return trait{Protection, "login"}
@@ -74,7 +74,7 @@ func filterTrait(name, typeURL string) trait {
 }
 
 func isCredentials(name string) bool {
-	return routepolicy.IsFilter(name) && strings.HasSuffix(name, routepolicy.CredentialsSuffix)
+	return generated.IsFilter(name) && strings.HasSuffix(name, generated.CredentialsSuffix)
 }
 
 // addFilter adds the digest of a filter. Several filters can share a trait.

@@ -10,8 +10,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/gateway/routepolicy"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -141,7 +141,7 @@ func (c *comparison) checkResources(changes []*fsmpb.Change) {
 func (c *comparison) isAccountedFor(change *fsmpb.Change) bool {
 	url, name := change.GetTypeUrl(), change.GetName()
 	added := change.GetOp() == fsmpb.Change_ADDED
-	generated := c.after.revision.IsGenerated(name)
+	isGenerated := c.after.revision.IsGenerated(name)
 	id := resourceID{url, name}
 	followedInBoth := change.GetOp() == fsmpb.Change_UPDATED && c.before.followed[id] && c.after.followed[id]
 	unchanged := func(part func(body []byte) []byte) bool {
@@ -152,19 +152,19 @@ func (c *comparison) isAccountedFor(change *fsmpb.Change) bool {
 	case fsm.TypeListener:
 		return true // see checkListeners
 	case fsm.TypeRoute:
-		return c.after.followed[id] && (added && generated || unchanged(revision.TableSettings))
+		return c.after.followed[id] && (added && isGenerated || unchanged(revision.TableSettings))
 	case fsm.TypeScopedRoute:
 		return followedInBoth && unchanged(revision.ScopeSettings)
 	case fsm.TypeVirtualHost:
 		return followedInBoth
 	case fsm.TypeCluster: // a bootstrap may use a cluster that no route does
 		if added {
-			return generated || c.after.backends[name]
+			return isGenerated || c.after.backends[name]
 		}
 		return c.before.backends[name] && (c.after.backends[name] || change.GetOp() == fsmpb.Change_REMOVED)
 	case fsm.TypeExtension:
 		// checkChains has compared a connection manager, and the rules have compared their credentials.
-		return followedInBoth || generated && (added || isCredentials(name))
+		return followedInBoth || isGenerated && (added || isCredentials(name))
 	}
 	return !fsm.IsServed(url)
 }
@@ -190,7 +190,7 @@ func isSafeDocument(change *fsmpb.Change, applied bool) bool {
 func (c *comparison) changesIngressAccess(id string) bool {
 	rules := func(rev *fsm.Revision) string {
 		res, _ := rev.Resource(fsm.TypeDocument, id)
-		return routepolicy.StoredAccessRules(res.GetBody())
+		return generated.StoredAccessRules(res.GetBody())
 	}
 	return kinds.IsIngressID(id) && rules(c.before.revision) != rules(c.after.revision)
 }

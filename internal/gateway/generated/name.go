@@ -1,4 +1,4 @@
-package routepolicy
+package generated
 
 import (
 	"net/http"

@@ -1,7 +1,7 @@
-// Package routepolicy has the conventions that the translator shares with the readers of its output: the
+// Package generated has the conventions that the translator shares with the readers of its output: the
 // names of generated resources, routes and filters, and the metadata in which a route describes its
 // policies. The function that builds a name is beside the one that parses it.
-package routepolicy
+package generated
 
 import (
 	"slices"
@@ -12,8 +12,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// Description is the zero value for a route without policies.
-type Description struct {
+// RoutePolicies is the zero value for a route without policies.
+type RoutePolicies struct {
 	// Policies are document IDs.
 	Policies []string
 	// Features are keyed by their names, such as [policyapi.FeatureJWT].
@@ -33,7 +33,7 @@ type Feature struct {
 	OnlyTokens bool
 }
 
-// IsUnavailable is a cheaper way to get [Description.Unavailable].
+// IsUnavailable is a cheaper way to get [RoutePolicies.Unavailable].
 func IsUnavailable(metadata *corev3.Metadata) bool {
 	return metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()[policyapi.MetadataUnavailable].GetBoolValue()
 }
@@ -49,13 +49,13 @@ func IsUpgradeCopy(route *routev3.Route) bool {
 	return route.GetTypedPerFilterConfig()[StreamedSizeFilter] != nil
 }
 
-// Of reads a route's metadata, which may be nil.
-func Of(metadata *corev3.Metadata) Description {
+// PoliciesOf reads a route's metadata, which may be nil.
+func PoliciesOf(metadata *corev3.Metadata) RoutePolicies {
 	fields := metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()
 	if fields == nil {
-		return Description{}
+		return RoutePolicies{}
 	}
-	d := Description{
+	d := RoutePolicies{
 		Features:    map[string]Feature{},
 		Unavailable: IsUnavailable(metadata),
 		Invalid:     fields[policyapi.MetadataInvalid].GetStringValue(),
