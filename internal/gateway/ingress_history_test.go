@@ -86,6 +86,16 @@ func TestIngressHistory(t *testing.T) {
 			"old",
 			[]string{"team/web/0/0 forward", "team/all/0/0 forward"},
 		},
+		"without history, a protected path stays with an older guest": {
+			[][]string{{team("web", 10, "", "/"), old(allowList, "x.test", "/a", "-"), team("copy", 1, "", "/a")}},
+			"",
+			[]string{"default/old/0/0 forward", "!team/copy/0/0"},
+		},
+		"without history, a regular expression does not open an older guest's path": {
+			[][]string{{team("web", 10, regex, "/"), old(allowList, "x.test", "/a", "-"), team("all", 1, regex, "/(a|b)")}},
+			"all",
+			[]string{"team/web/0/0 forward", "default/old/0/0 forward", "!team/all/0/0"},
+		},
 		"the owner does not become the authentication server": {
 			[][]string{
 				{app},
@@ -180,7 +190,7 @@ func TestOwnerOfAHostAfterAnUpgrade(t *testing.T) {
 		"a blocked certificate":     {[]string{oldest(allowList, "-"), web("", "own")}, ingress.Ready},
 		"a served certificate":      {[]string{oldest("", "own"), web("~app-root: /a", "other")}, remedy},
 		"a served denial":           {[]string{oldest("~server-snippet: 'location /a { deny all; }'", "-"), web("", "own")}, remedy},
-		"a served protected path":   {[]string{oldest(allowList, "-"), web("", "own"), ingressYAML("team/copy", 1, "", "x.test", "/api", "-")}, remedy},
+		"a served protected path":   {[]string{oldest(allowList, "-"), web("", "own"), ingressYAML("team/copy", 1, "", "x.test", "/api", "-")}, ingress.Ready},
 		"a setting that closes all": {[]string{oldest("", "-"), web("~server-snippet: x", "own")}, remedy},
 	} {
 		docs := admit(t, strings.Join(append(c.ingresses, ingressGatewayYAML("", "All", "All")), "\n---\n"))

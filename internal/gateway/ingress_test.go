@@ -432,7 +432,8 @@ func TestIngressCache(t *testing.T) {
 	for step := range 40 {
 		n := random.IntN(6)
 		changed := admit(t, ingressYAML(fmt.Sprintf("%s/i%d", []string{"default", "team"}[n%2], n), n,
-			pick("", "", `~use-regex: "true"`, "~server-alias: b.test", `~from-to-www-redirect: "true"`, "~auth-type: basic, ~auth-secret: users", "~server-snippet: x"),
+			pick("", "", `~use-regex: "true"`, "~server-alias: b.test", `~from-to-www-redirect: "true"`, "~auth-type: basic, ~auth-secret: users", "~server-snippet: x",
+				"~whitelist-source-range: 10.0.0.0/8", `~auth-url: "https://$host/a"`),
 			pick("x.test", "www.x.test", "b.test", "c.x.test", "*.x.test", "d.other"), pick("/", "/a"), pick("-", "one", "two")))[0]
 		docs = slices.DeleteFunc(docs, func(d *document.Document) bool { return d.ID == changed.ID })
 		switch random.IntN(10) {

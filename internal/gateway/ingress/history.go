@@ -14,6 +14,7 @@ import (
 //
 //   - a host, an alias or the host of a redirect: "x.test";
 //   - the path of an authentication server on a host: "x.test/oauth2/auth";
+//   - a protected path of a guest that the owner of the host has too: "x.test Prefix /admin";
 //   - the choice of a certificate for a host below another namespace's wildcard: "x.test *.test".
 
 // Owner is the namespace that has a name.

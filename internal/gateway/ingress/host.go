@@ -111,7 +111,7 @@ func (c *converter) addRule(s *source, field string, r Rule, reserved otherNames
 	}
 	for i, p := range r.HTTP.Paths {
 		if l := c.newLocation(s, itemAt(field+".http.paths", i), p); s.canary == nil {
-			c.hosts[r.Host].addPath(l)
+			c.addPath(c.hosts[r.Host], l)
 		} else {
 			c.hosts[r.Host].attachCanary(l)
 		}
@@ -168,11 +168,16 @@ func (c *converter) addOtherNames(reserved otherNames, hosts []*host) []*host {
 }
 
 // addPath adds a path unless an earlier Ingress has it.
-func (h *host) addPath(l *location) {
+func (c *converter) addPath(h *host, l *location) {
 	winner := h.claims[l.claim()]
 	if winner == nil {
 		h.claims[l.claim()], h.paths = l, append(h.paths, l)
 		return
+	}
+	if c.guestKeeps(h, l, winner) {
+		h.claims[l.claim()] = l
+		h.paths[slices.Index(h.paths, winner)] = l
+		winner, l = l, winner
 	}
 	winner.losers = append(winner.losers, l)
 	switch {
@@ -197,7 +202,7 @@ func (c *converter) resolveHost(h *host) {
 	}
 	c.findValidator(h)
 	last := c.addFallback(h)
-	h.locations = slices.Concat(h.serverLocations(), h.pathLocations(), last)
+	h.locations = slices.Concat(h.serverLocations(), c.pathLocations(h), last)
 	for _, s := range h.sources {
 		if s.authURL != nil {
 			h.authServers[s] = c.resolveAuthServer(h, s)

@@ -95,7 +95,7 @@ func (l *location) isChallenge() bool {
 func (l *location) needsRegex() bool { return l.source.useRegex || l.rewrites() }
 
 // pathLocations returns the locations for the host's paths in nginx's order, with their patterns.
-func (h *host) pathLocations() []*location {
+func (c *converter) pathLocations(h *host) []*location {
 	var cause *source
 	for _, l := range h.paths {
 		if cause == nil && l.needsRegex() && l.source.isIn(h.owner) {
@@ -103,7 +103,7 @@ func (h *host) pathLocations() []*location {
 		}
 	}
 	if cause == nil {
-		return h.literalLocations()
+		return c.literalLocations(h)
 	}
 	locations := slices.Clone(h.paths)
 	slices.SortStableFunc(locations, func(a, b *location) int {
@@ -135,12 +135,12 @@ func (h *host) pathLocations() []*location {
 		seen[text] = l
 		return false
 	})
-	return h.dropIntruders(locations)
+	return c.dropIntruders(h, locations)
 }
 
 // literalLocations is pathLocations for a host without regular expressions: exact paths come first,
 // and then the longest prefix.
-func (h *host) literalLocations() []*location {
+func (c *converter) literalLocations(h *host) []*location {
 	var exacts, prefixes []*location
 	for _, l := range h.paths {
 		switch path := l.declared; {
@@ -171,7 +171,7 @@ func (h *host) literalLocations() []*location {
 		return lost
 	})
 	slices.SortStableFunc(prefixes, func(a, b *location) int { return cmp.Compare(len(b.declared), len(a.declared)) })
-	return slices.Concat(exacts, h.slashRedirects(), h.dropIntruders(prefixes))
+	return slices.Concat(exacts, h.slashRedirects(), c.dropIntruders(h, prefixes))
 }
 
 // isInProtectedPrefix reports whether a shorter path of a protected Ingress covers an ImplementationSpecific

@@ -162,16 +162,23 @@ func (c *converter) wildcardApplies(wildcard, h *host) bool {
 }
 
 // dropIntruders removes and blocks each prefix or regular expression of a guest that precedes a path
-// with a higher rank, and may take all of its requests. One of the owner stays.
-func (h *host) dropIntruders(locations []*location) []*location {
+// with a higher rank, and may take all of its requests. For the owner, see [converter.guestKeeps].
+func (c *converter) dropIntruders(h *host, locations []*location) []*location {
 	highest := map[string]*location{} // of the later locations, by each prefix of their literal start
 	var kept, ofGuests []*location
 	for _, l := range slices.Backward(locations) {
 		start := strings.ToLower(l.pattern.start)
-		if victim := h.findVictim(l, highest[start], kept); victim != nil {
+		victim := h.findVictim(l, highest[start], kept)
+		isOpen := !l.source.controlsAccess()
+		for _, guest := range ofGuests {
+			if isOpen && hasPrefixFold(guest.pattern.start, start) && c.guestKeeps(h, guest, l) {
+				victim = guest
+			}
+		}
+		if victim != nil {
 			l.source.add(Blocked, l.field, "The path could take all requests from one of the earlier Ingress %s in another namespace. "+
 				"Start it with a literal prefix of its own.", victim.source.id())
-			if l.source.controlsAccess() { // a shorter path would get its requests
+			if !isOpen { // a shorter path would get its requests
 				h.loseProtection(l.source)
 			}
 			continue
@@ -191,6 +198,21 @@ func (h *host) dropIntruders(locations []*location) []*location {
 	}
 	slices.Reverse(kept)
 	return kept
+}
+
+// guestKeeps reports whether a guest's protected path outranks a newer one of the owner. It does only if
+// they have met without history: the guest may have been there first, and an earlier release has served it.
+func (c *converter) guestKeeps(h *host, guest, l *location) bool {
+	isContested := l.source.isIn(h.owner) && l.source.isNewerThan(guest.source)
+	if !isContested || !guest.source.controlsAccess() {
+		return false
+	}
+	candidates := []string{guest.source.Ingress.Namespace, h.owner}
+	if c.settled[h.name] {
+		slices.Reverse(candidates)
+	}
+	namespace, _ := c.chooseOwner(h.name+" "+guest.pathType+" "+guest.declared, candidates...)
+	return namespace != h.owner
 }
 
 // findVictim returns the later location on which one intrudes, or nil. Of those that begin with its
