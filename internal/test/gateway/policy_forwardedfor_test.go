@@ -169,7 +169,10 @@ func compareForwardedAddresses(t *testing.T, f *fleet) {
 	ask := func(lines []string) string {
 		request := must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+nginx, nil))
 		request.Host, request.Header[xff] = "h0.test", lines
-		response := must(transport.RoundTrip(request))
+		response, err := transport.RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
 		defer response.Body.Close()
 		return netip.MustParseAddr(string(must(io.ReadAll(response.Body)))).Unmap().String()
 	}
