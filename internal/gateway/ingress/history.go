@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 //   - a host, an alias or the host of a redirect: "x.test";
 //   - the path of an authentication server on a host: "x.test/oauth2/auth";
 //   - a protected path of a guest that the owner of the host has too: "x.test Prefix /admin";
+//   - any path of a guest, or its protection, which may take requests from the owner: see [host.guestName];
 //   - the choice of a certificate for a host below another namespace's wildcard: "x.test *.test".
 
 // Owner is the namespace that has a name.
@@ -76,6 +78,56 @@ func (c *converter) chooseHostOwners(sources []*source) {
 		_, known := c.chooseOwner(name, append([]string{preferred}, namespaces[name]...)...)
 		c.settled[name] = known
 	}
+}
+
+// guestPart is a part of a guest's location that has a history of its own.
+type guestPart string
+
+// An edit can add a protection to a path that the guest has had for long.
+const guestPath, guestProtection guestPart = "path", "protection"
+
+// guestName returns a name such as `x.test path team Exact "/login"`. Its owner is the guest's
+// namespace, unless that has had to yield to the owner of the host.
+func (h *host) guestName(l *location, part guestPart) string {
+	return fmt.Sprintf("%s %s %s %s %q", h.name, part, l.source.Ingress.Namespace, l.pathType, l.declared)
+}
+
+// rememberGuests records the guests' paths that have no conflict with the owner so far, so that
+// [converter.arrivedLate] can tell them from new ones in the next conversion.
+func (c *converter) rememberGuests(h *host) {
+	remember := func(l *location, part guestPart) {
+		if name := h.guestName(l, part); !c.owners[name].Shared {
+			c.chooseOwner(name, l.source.Ingress.Namespace)
+		}
+	}
+	for _, l := range h.paths {
+		if l.source.isIn(h.owner) {
+			continue
+		}
+		remember(l, guestPath)
+		if l.source.protected() {
+			remember(l, guestProtection)
+		}
+	}
+}
+
+// forgetGuest undoes [converter.rememberGuests] for a path that is not served after all.
+func (c *converter) forgetGuest(h *host, l *location) {
+	if name := h.guestName(l, guestPath); !c.owners[name].Shared {
+		delete(c.owners, name)
+	}
+}
+
+// arrivedLate decides a conflict between a guest's location and a path of the owner. It reports whether
+// the guest has caused it by a change to a host that already had its owner, and so must yield. A replay
+// without a record is of a revision that has served the guest.
+func (c *converter) arrivedLate(h *host, guest *location, part guestPart) bool {
+	candidates := []string{guest.source.Ingress.Namespace, h.owner}
+	if c.settled[h.name] && !c.History.Replay {
+		slices.Reverse(candidates)
+	}
+	namespace, _ := c.chooseOwner(h.guestName(guest, part), candidates...)
+	return namespace == h.owner
 }
 
 // names returns the hosts of an Ingress, and its other names.

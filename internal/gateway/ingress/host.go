@@ -170,6 +170,10 @@ func (c *converter) addOtherNames(reserved otherNames, hosts []*host) []*host {
 // addPath adds a path unless an earlier Ingress has it.
 func (c *converter) addPath(h *host, l *location) {
 	winner := h.claims[l.claim()]
+	ownerHasIt := winner != nil && winner.source.isIn(h.owner)
+	if !ownerHasIt && c.yieldsToPrefix(h, l) {
+		return
+	}
 	if winner == nil {
 		h.claims[l.claim()], h.paths = l, append(h.paths, l)
 		return
@@ -201,6 +205,7 @@ func (c *converter) resolveHost(h *host) {
 		return
 	}
 	c.findValidator(h)
+	c.rememberGuests(h)
 	last := c.addFallback(h)
 	h.locations = slices.Concat(h.serverLocations(), c.pathLocations(h), last)
 	for _, s := range h.sources {

@@ -150,7 +150,7 @@ func (c *converter) literalLocations(h *host) []*location {
 		case l.pathType == exact:
 			l.pattern, exacts = literalPattern(path, ""), append(exacts, l)
 			continue
-		case strings.HasSuffix(path, "/") || l.pathType == stringPrefix && !h.isInProtectedPrefix(l):
+		case strings.HasSuffix(path, "/") || l.pathType == stringPrefix && !c.isInProtectedPrefix(h, l):
 			l.pattern = literalPattern(path, anyRest)
 		default:
 			l.pattern = literalPattern(path, anySubpath)
@@ -176,20 +176,26 @@ func (c *converter) literalLocations(h *host) []*location {
 
 // isInProtectedPrefix reports whether a shorter path of a protected Ingress covers an ImplementationSpecific
 // path. Whether /api then takes /apix from it is up to the implementation, so the protection wins.
-func (h *host) isInProtectedPrefix(l *location) bool {
+func (c *converter) isInProtectedPrefix(h *host, l *location) bool {
 	for i := 1; i < len(l.declared); i++ {
 		outer := h.claims[claim{l.declared[:i], false}]
 		if outer == nil || outer.source == l.source || !outer.source.protected() {
 			continue
 		}
-		// An older guest keeps its protection, even against the owner.
 		if h.intrudes(outer.source, l.source) && outer.source.isNewerThan(l.source) {
 			continue
 		}
-		if outer.pathType == stringPrefix || l.declared[i-1] == '/' || l.declared[i] == '/' {
-			l.source.add(Note, l.field, "The path matches only whole segments, so that it takes no others from the protected Ingress %s.", outer.source.id())
-			return true
+		covers := outer.pathType == stringPrefix || l.declared[i-1] == '/' || l.declared[i] == '/'
+		if !covers {
+			continue
 		}
+		// An older guest keeps its protection, even against the owner, but cannot add one later.
+		isContested := l.source.isIn(h.owner) && !outer.source.isIn(h.owner)
+		if isContested && c.arrivedLate(h, outer, guestProtection) {
+			continue
+		}
+		l.source.add(Note, l.field, "The path matches only whole segments, so that it takes no others from the protected Ingress %s.", outer.source.id())
+		return true
 	}
 	return false
 }

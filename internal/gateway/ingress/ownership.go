@@ -168,7 +168,7 @@ func (c *converter) dropIntruders(h *host, locations []*location) []*location {
 	var kept, ofGuests []*location
 	for _, l := range slices.Backward(locations) {
 		start := strings.ToLower(l.pattern.start)
-		victim := h.findVictim(l, highest[start], kept)
+		victim := c.findVictim(h, l, highest[start], kept)
 		isOpen := !l.source.controlsAccess()
 		for _, guest := range ofGuests {
 			if isOpen && hasPrefixFold(guest.pattern.start, start) && c.guestKeeps(h, guest, l) {
@@ -178,6 +178,7 @@ func (c *converter) dropIntruders(h *host, locations []*location) []*location {
 		if victim != nil {
 			l.source.add(Blocked, l.field, "The path could take all requests from one of the earlier Ingress %s in another namespace. "+
 				"Start it with a literal prefix of its own.", victim.source.id())
+			c.forgetGuest(h, l)
 			if !isOpen { // a shorter path would get its requests
 				h.loseProtection(l.source)
 			}
@@ -217,7 +218,7 @@ func (c *converter) guestKeeps(h *host, guest, l *location) bool {
 
 // findVictim returns the later location on which one intrudes, or nil. Of those that begin with its
 // literal start, highest has the highest rank; it may be nil.
-func (h *host) findVictim(l, highest *location, later []*location) *location {
+func (c *converter) findVictim(h *host, l, highest *location, later []*location) *location {
 	if highest == nil || !h.intrudes(l.source, highest.source) {
 		return nil
 	}
@@ -230,7 +231,32 @@ func (h *host) findVictim(l, highest *location, later []*location) *location {
 			return other
 		}
 	}
+	// It is enough if the history says which came first. A literal path has no other possibilities.
+	isLiteral := strings.EqualFold(l.pattern.start, l.declared)
+	if !isLiteral && c.arrivedLate(h, l, guestPath) {
+		return highest
+	}
 	return nil
+}
+
+// yieldsToPrefix reports whether a location is a guest's Exact path that loses to the same path of the
+// owner, and adds the finding.
+func (c *converter) yieldsToPrefix(h *host, l *location) bool {
+	if l.pathType != exact || l.source.isIn(h.owner) {
+		return false
+	}
+	winner := h.claims[claim{l.declared, false}]
+	if winner == nil || !winner.source.isIn(h.owner) || !c.arrivedLate(h, l, guestPath) {
+		return false
+	}
+	effect := Partial
+	if l.source.protected() { // its other paths are as safe as before, and stay in service
+		effect = Blocked
+	}
+	l.source.record(Finding{l.field, effect, fmt.Sprintf(
+		"The path gets no requests, because the Ingress %s, whose namespace owns the host, has it as a prefix. "+
+			"Remove this path, or move it to that namespace.", winner.source.id())})
+	return true
 }
 
 // takesStartOf reports whether a location matches the literal start of another one.
