@@ -80,6 +80,7 @@ func TestLateGuestPaths(t *testing.T) {
 	t.Run("unclaimed paths", func(t *testing.T) {
 		for _, pair := range [][2]string{
 			{path("default/app", undated, regex, loose, "/(.*)"), path("team/guest", undated, regex, loose, "/shop/(.+)")},
+			{path("default/app", undated, regex, loose, "/v1/(.*)"), path("team/guest", undated, regex, loose, "/(css|images)/(.*)")},
 			{path("default/app", undated, "", "Prefix", "/login"), path("team/guest", undated, "", "Exact", "/login/help")},
 			{path("default/app", undated, "", "Prefix", "/API"), path("team/guest", undated, "", "Prefix", "/api")},
 			{path("default/app", undated, "", "Prefix", "/api"), path("team/guest", undated, "", "Prefix", "/API")},

@@ -231,10 +231,14 @@ func (c *converter) findVictim(h *host, l, highest *location, later []*location)
 			return other
 		}
 	}
-	// It is enough if the history says which came first. A literal path has no other possibilities.
+	// A path that the history knows to be new must not take the usual requests after that start either.
 	isLiteral := strings.EqualFold(l.pattern.start, l.declared)
-	if !isLiteral && c.arrivedLate(h, l, guestPath) {
-		return highest
+	for _, other := range later {
+		isDeclaredByOwner := other.source.isIn(h.owner) && !other.fallback
+		takesRest := !isLiteral && isDeclaredByOwner && l.takesRestOf(other)
+		if takesRest && c.arrivedLate(h, l, guestPath) {
+			return other
+		}
 	}
 	return nil
 }
@@ -262,6 +266,13 @@ func (c *converter) yieldsToPrefix(h *host, l *location) bool {
 // takesStartOf reports whether a location matches the literal start of another one.
 func (l *location) takesStartOf(other *location) bool {
 	return hasPrefixFold(other.pattern.start, l.pattern.start) && l.pattern.matches(other.pattern.start)
+}
+
+// takesRestOf reports whether a location matches an arbitrary name after the literal start of another
+// one, as /(.+) does and /(css|images)/(.*) does not.
+func (l *location) takesRestOf(other *location) bool {
+	start := other.pattern.start
+	return hasPrefixFold(start, l.pattern.start) && (l.pattern.matches(start+"x") || l.pattern.matches(start+"/x"))
 }
 
 // reportShadowed tells the guests whose later paths may lose all their requests to one of the owner.
