@@ -17,6 +17,7 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // If Envoy cannot read the client's address in a header, it silently uses the connection's, so that a
@@ -79,6 +80,16 @@ func (l *listener) addressHeader() addressHeader {
 }
 
 func (h addressHeader) isList() bool { return h.hops > 0 || len(h.trusted) > 0 }
+
+// mustBeReadable reports whether a setting refuses a request whose header is unreadable. If every address
+// is trusted, as by default for Ingresses, the client is the first entry, which some visitors' own proxies
+// set to "unknown". Any visitor can choose that entry anyway, so only address rules refuse then.
+func (h addressHeader) mustBeReadable(s *setting) bool {
+	if h.name == "" || !s.checksAddress {
+		return false
+	}
+	return s.name == policyapi.FeatureAuthorization || !slices.Contains(h.trusted, "0.0.0.0/0")
+}
 
 // guardClientAddress adds both defenses to a complete connection manager. The mutation comes last, since
 // a policy's own may set the header. The filter comes first, since that for nginx's headers overwrites it.

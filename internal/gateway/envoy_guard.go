@@ -24,6 +24,8 @@ import (
 const (
 	policyFiltersState = policyapi.PolicyFiltersState
 	// policyFiltersVersion must change when policyFilters gains a filter that keeps clients out.
+	// The check for unreadable addresses is exempt: a new version would fail all requests of a load
+	// balancer's open connections until they have drained, whereas they only lack that check.
 	policyFiltersVersion = "1"
 	// rawFiltersState is the concatenation of the filters' [rawFilterMark].
 	rawFiltersState = policyapi.RawFiltersState

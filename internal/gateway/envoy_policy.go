@@ -157,7 +157,7 @@ func (g *generator) compilePolicies(t *routeTable, set policySet) *routePolicies
 				}
 			}
 		}
-		if s.checksAddress && t.listener.addressHeader().name != "" {
+		if t.listener.addressHeader().mustBeReadable(s) {
 			rp.filters[generated.UnreadableAddressFilter] = g.enableFilter()
 		}
 		if s.credentials != nil {

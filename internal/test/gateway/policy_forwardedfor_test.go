@@ -110,6 +110,13 @@ func (policies) ForwardedAddress() []scenario {
 			readable(87, "Real-Ip", "<v4>:1"),
 		),
 	}, {
+		name:      "every address is trusted",
+		documents: clientPorts("HTTP", "", "clientIPDetection: {xForwardedFor: {trustedCIDRs: [0.0.0.0/0]}}") + addressRuleHosts(),
+		await:     []call{forwardedBy(81, "allow", "403", xff, "unknown, 203.0.113.5")},
+		calls: []call{
+			forwardedBy(81, "limit", "a", xff, "unknown, 203.0.113.5"), forwardedBy(81, "login", "a", xff, "unknown, 203.0.113.5"),
+		},
+	}, {
 		name: "the annotation alone",
 		documents: `--- Gateway edge
 metadata: {annotations: {ecp.internal/trusted-hops: "1"}}
