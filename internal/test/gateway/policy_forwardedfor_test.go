@@ -68,7 +68,7 @@ func unreadable(port int, name string, lines ...string) (calls []call) {
 }
 
 func (policies) ForwardedAddress() []scenario {
-	const xff, custom = "X-Forwarded-For", "Real'Ip%"
+	const xff, custom = "X-Forwarded-For", "Client-Ip"
 	many := strings.Repeat("10.0.0.1, ", 20)
 	common := func(port int, name string) []call {
 		return slices.Concat(
@@ -116,6 +116,11 @@ func (policies) ForwardedAddress() []scenario {
 		calls: []call{
 			forwardedBy(81, "limit", "a", xff, "unknown, 203.0.113.5"), forwardedBy(81, "login", "a", xff, "unknown, 203.0.113.5"),
 		},
+	}, {
+		name:       "a header name that needs quoting",
+		kubernetes: true, // Envoy Gateway's CRD would refuse the name
+		documents:  clientPorts("HTTP", "", `clientIPDetection: {customHeader: {name: "Real'Ip%"}}`) + services("a", "b") + addressRuleHosts(),
+		await:      readable(81, "Real'Ip%", "<v4>:1"),
 	}, {
 		name: "the annotation alone",
 		documents: `--- Gateway edge
