@@ -225,14 +225,15 @@ func to(service string) string {
 }
 
 // smallRegexes is a part of every proxy's bootstrap. The nodes cannot know about such a local limit,
-// so rejectedByEnvoy reaches a proxy however strict their validation is.
+// so rejectedByEnvoy reaches a proxy however strict their validation is. The limit must admit the
+// expressions that the translator generates for policies.
 var smallRegexes = map[string]any{"layered_runtime": map[string]any{"layers": []any{
-	map[string]any{"name": "static", "static_layer": map[string]any{"re2.max_program_size.error_level": 50}},
+	map[string]any{"name": "static", "static_layer": map[string]any{"re2.max_program_size.error_level": 62}},
 }}}
 
 // Fields that make a rule bad.
 const (
-	rejectedByEnvoy = `, matches: [{path: {type: RegularExpression, value: '/x{55}'}}]`
+	rejectedByEnvoy = `, matches: [{path: {type: RegularExpression, value: '/x{65}'}}]`
 	refusedByNodes  = ", sessionPersistence: {sessionName: visitor}"
 	invalidRegex    = ", matches: [{path: {type: RegularExpression, value: '/('}}]"
 )
