@@ -233,7 +233,7 @@ var smallRegexes = map[string]any{"layered_runtime": map[string]any{"layers": []
 
 // Fields that make a rule bad.
 const (
-	rejectedByEnvoy = `, matches: [{path: {type: RegularExpression, value: '/x{65}'}}]`
+	rejectedByEnvoy = `, matches: [{path: {type: RegularExpression, value: '/x{60}'}}]`
 	refusedByNodes  = ", sessionPersistence: {sessionName: visitor}"
 	invalidRegex    = ", matches: [{path: {type: RegularExpression, value: '/('}}]"
 )

@@ -165,7 +165,7 @@ func TestPolicies(t *testing.T) {
 	s.wantStatus("next/admin", "", "403")
 	vault(strings.Replace(rejectedByEnvoy, "/x", "/new/x", 1))
 	s.wantCondition("HTTPRoute/vault", "PartiallyInvalid=True RolloutFailed", "are refused")
-	s.wantStatus("next/new/"+strings.Repeat("x", 55), "", "500")
+	s.wantStatus("next/new/"+strings.Repeat("x", 60), "", "500")
 	s.wantStatus("next/admin", "", "403")
 	vault(strings.Replace(rejectedByEnvoy, "/x", "/both/x", 1) + refusedByNodes) // Envoy rejects the first placeholder
 	s.wantStatus("next/both/x", "", "500")
