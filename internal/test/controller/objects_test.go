@@ -228,12 +228,12 @@ func to(service string) string {
 // so rejectedByEnvoy reaches a proxy however strict their validation is. The limit must admit the
 // expressions that the translator generates for policies.
 var smallRegexes = map[string]any{"layered_runtime": map[string]any{"layers": []any{
-	map[string]any{"name": "static", "static_layer": map[string]any{"re2.max_program_size.error_level": 62}},
+	map[string]any{"name": "static", "static_layer": map[string]any{"re2.max_program_size.error_level": 65}},
 }}}
 
 // Fields that make a rule bad.
 const (
-	rejectedByEnvoy = `, matches: [{path: {type: RegularExpression, value: '/x{60}'}}]`
+	rejectedByEnvoy = `, matches: [{path: {type: RegularExpression, value: '/x{62}'}}]`
 	refusedByNodes  = ", sessionPersistence: {sessionName: visitor}"
 	invalidRegex    = ", matches: [{path: {type: RegularExpression, value: '/('}}]"
 )

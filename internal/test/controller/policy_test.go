@@ -163,15 +163,15 @@ func TestPolicies(t *testing.T) {
 	s.wantStatus("next", "", "200")
 	vault(admin)
 	s.wantStatus("next/admin", "", "403")
-	vault(strings.Replace(rejectedByEnvoy, "/x", "/new/x", 1))
+	vault(strings.Replace(rejectedByEnvoy, "/x", "/n/x", 1))
 	s.wantCondition("HTTPRoute/vault", "PartiallyInvalid=True RolloutFailed", "are refused")
-	s.wantStatus("next/new/"+strings.Repeat("x", 60), "", "500")
+	s.wantStatus("next/n/"+strings.Repeat("x", 62), "", "500")
 	s.wantStatus("next/admin", "", "403")
-	vault(strings.Replace(rejectedByEnvoy, "/x", "/both/x", 1) + refusedByNodes) // Envoy rejects the first placeholder
-	s.wantStatus("next/both/x", "", "500")
+	vault(strings.Replace(rejectedByEnvoy, "/x", "/b/x", 1) + refusedByNodes) // Envoy rejects the first placeholder
+	s.wantStatus("next/b/x", "", "500")
 	s.delete("HTTPRoute/vault")
 	s.delete("SecurityPolicy/vault")
-	s.wantStatus("next/both/x", "", "200")
+	s.wantStatus("next/b/x", "", "200")
 
 	s.apply("EnvoyExtensionPolicy/lua", "spec: {targetRef: {kind: Gateway, name: edge}, targetSelectors: [{kind: HTTPRoute, matchLabels: {login: basic}}]}")
 	for _, id := range []string{"Gateway/edge", "HTTPRoute/wiki"} {
