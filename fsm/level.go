@@ -61,8 +61,10 @@ const (
 	// LevelTime can rewind the log time after a wrong clock has moved it into the future. It keeps
 	// expired revocations and redeemed invitations, which such a clock would otherwise prune.
 	LevelTime = 21
+	// LevelProbes stores a fleet's probe mode, and lets the site check undo a single revision.
+	LevelProbes = 22
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 21
+	SupportedLevel = 22
 )
 
 // FeatureLevel returns the level that decides how commands behave.

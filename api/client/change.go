@@ -23,10 +23,14 @@ type ChangeOptions struct {
 	Content bool
 	// Create makes a dry run treat a missing fleet as empty, and makes [Client.Apply] create it.
 	Create bool
+	// Probe is [wire.ProbeReport], [wire.ProbeRefuse], [wire.ProbeWait] or [wire.ProbeOff]. It applies to
+	// change sets, bundles and [Client.PatchSite]. Older nodes reject it.
+	Probe string
 }
 
 func (o ChangeOptions) query() url.Values {
-	return queryOf("dry_run", flag(o.DryRun), "force", flag(o.Force), "content", flag(o.Content), "create", flag(o.Create))
+	return queryOf("dry_run", flag(o.DryRun), "force", flag(o.Force), "content", flag(o.Content), "create", flag(o.Create),
+		"probe", o.Probe)
 }
 
 // Change applies a change set to a fleet, as one revision.

@@ -24,6 +24,11 @@ func (c *Client) DeleteSite(ctx context.Context, fleet, host string, in wire.Sit
 	return c.changeSite(ctx, http.MethodDelete, fleet, host, in, o)
 }
 
+// ProbeSite makes a proxy send a request to each of a site's present backends.
+func (c *Client) ProbeSite(ctx context.Context, fleet, host string) (*wire.SiteProbe, error) {
+	return send[wire.SiteProbe](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "sites", host, "probe"), nil, nil)
+}
+
 func (c *Client) changeSite(ctx context.Context, method, fleet, host string, in any, o SiteOptions) (*wire.SiteChanged, error) {
 	query := o.query()
 	if o.KeepCertificate {

@@ -53,6 +53,13 @@ func (c *Client) PutEndpoints(
 	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), nil, assignment)
 }
 
+// PutEndpointsProbed is like [Client.PutEndpoints], with a probe as in [ChangeOptions].
+func (c *Client) PutEndpointsProbed(
+	ctx context.Context, service string, assignment json.RawMessage, probe string,
+) (*wire.EndpointsWritten, error) {
+	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), queryOf("probe", probe), assignment)
+}
+
 // TryEndpoints is a dry run of [Client.PutEndpoints]. It stores nothing.
 func (c *Client) TryEndpoints(
 	ctx context.Context, service string, assignment json.RawMessage,

@@ -159,6 +159,8 @@ type Revision struct {
 	Documents []Change `json:"documents,omitempty"`
 	// RollbackOf is the revision whose content this one restored.
 	RollbackOf uint64 `json:"rollback_of,omitempty"`
+	// RevertOf is the one revision whose changes this one undid.
+	RevertOf uint64 `json:"revert_of,omitempty"`
 	// Resources counts them by type; only in the answer for one revision.
 	Resources map[string]int `json:"resources,omitempty"`
 }

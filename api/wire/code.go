@@ -48,6 +48,11 @@ const (
 	CodeWouldEmpty          Code = "would_empty"           // the fleet would lose its last listener or cluster; force allows it
 	CodeWouldGrow           Code = "would_grow"            // the fleet's configuration would become much larger; force allows it
 	CodeWouldShrink         Code = "would_shrink"          // the fleet would lose most of its listeners, clusters or routes; force allows it
+	CodeBackendUnreachable  Code = "backend_unreachable"   // a proxy could not use a new backend, although the previous one works; probe=off allows the change
+	CodeProtectionRemoved   Code = "protection_removed"    // the change removes a path's protection without naming it; only probe=refuse fails, and other writes get a notice
+	CodeTrafficRemoved      Code = "traffic_removed"       // the change removes a rule that has steady traffic; only probe=refuse fails, and other writes get a notice
+	CodeNoProbe             Code = "no_probe"              // the site's backends cannot be probed, for example because the fleet has no suitable proxy
+	CodeRevertConflict      Code = "revert_conflict"       // a later revision changed the same document or resource, or the revert would leave a path with less protection
 	CodeUnusableCertificate Code = "unusable_certificate"  // a site's valid certificate would be replaced by one that is expired, not yet valid or for other names; force allows it
 	CodeRejectedBefore      Code = "rejected_before"       // the same change was already rejected by a proxy, or took proxies down; use force or retry the rollout
 	CodeInUse               Code = "in_use"                // a currently served revision or a source needs the endpoints or secret (force deletes them anyway), or a certificate needs the issuer
@@ -91,6 +96,13 @@ const (
 	CodeUnsignedSnapshot    Code = "unsigned_snapshot"     // the backup is not signed by any of the node's keys; force restores it anyway
 	CodeEpochChanged        Code = "epoch_changed"         // the log index or event number predates a restore
 	CodeEventsGone          Code = "events_gone"           // the events after this position are no longer kept
+)
+
+// These codes appear only in notices, and in the items of a problem.
+const (
+	CodeBackendSuspect Code = "backend_suspect" // a new backend responds with 400, 404 or 5xx, unlike the previous one
+	CodeBackendFailing Code = "backend_failing" // a new backend fails, but nothing that worked is lost, or only some of its addresses fail
+	CodeRevertedBefore Code = "reverted_before" // the site check has already reverted the same change
 )
 
 // The cluster cannot handle the request at the moment.
@@ -137,6 +149,7 @@ func (c Code) Status() int {
 		return http.StatusRequestTimeout
 	case CodeTenantNotEmpty, CodeTenantProtected, CodeFleetHasProxies, CodeRevisionConflict,
 		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout, CodeUnusableCertificate,
+		CodeBackendUnreachable, CodeProtectionRemoved, CodeTrafficRemoved, CodeNoProbe, CodeRevertConflict,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

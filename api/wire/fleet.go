@@ -97,6 +97,7 @@ type FleetSettingsPatch struct {
 	RevisionHistoryLimit *uint32   `json:"revision_history_limit,omitempty"`
 	Strategy             *Strategy `json:"strategy,omitempty"`
 	SiteCheck            *string   `json:"site_check,omitempty"`
+	Probe                *string   `json:"probe,omitempty"`
 }
 
 // FleetSettings are the settings of a fleet.
@@ -109,6 +110,9 @@ type FleetSettings struct {
 	// SiteCheck is SiteCheckRollback, SiteCheckReport or SiteCheckOff. A write without it keeps the
 	// fleet's value. A fleet that predates the setting has none, and only reports.
 	SiteCheck string `json:"site_check,omitempty"`
+	// Probe is ProbeReport, ProbeRefuse or ProbeOff. A write without it keeps the fleet's value. A
+	// fleet without a value reports.
+	Probe string `json:"probe,omitempty"`
 }
 
 // Deleted answers a DELETE that was done, now or under the same

@@ -2541,8 +2541,10 @@ type ChangeFleet struct {
 	// The log index of the revision that the translation was based on, 0 for a fleet without one. If
 	// the fleet has another revision by now, the command is rejected with translation_stale.
 	TranslatedFrom *uint64 `protobuf:"varint,11,opt,name=translated_from,json=translatedFrom,proto3,oneof" json:"translated_from,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The one revision whose changes this command undoes. It is ignored below LevelProbes.
+	RevertOf      uint64 `protobuf:"varint,12,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeFleet) Reset() {
@@ -2648,6 +2650,13 @@ func (x *ChangeFleet) GetTranslated() bool {
 func (x *ChangeFleet) GetTranslatedFrom() uint64 {
 	if x != nil && x.TranslatedFrom != nil {
 		return *x.TranslatedFrom
+	}
+	return 0
+}
+
+func (x *ChangeFleet) GetRevertOf() uint64 {
+	if x != nil {
+		return x.RevertOf
 	}
 	return 0
 }
@@ -4479,7 +4488,10 @@ type RolloutVerdict struct {
 	// ends a hold.
 	Sites *SiteCheck `protobuf:"bytes,17,opt,name=sites,proto3" json:"sites,omitempty"`
 	// The fleet's newest revision when the leader decided that.
-	Newest        uint64 `protobuf:"varint,18,opt,name=newest,proto3" json:"newest,omitempty"`
+	Newest uint64 `protobuf:"varint,18,opt,name=newest,proto3" json:"newest,omitempty"`
+	// With FAIL from the site check: the change that undoes only the faulty revision, instead of a
+	// rollback to the last good one. It is ignored below LevelProbes.
+	Revert        *ChangeFleet `protobuf:"bytes,19,opt,name=revert,proto3" json:"revert,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4638,6 +4650,13 @@ func (x *RolloutVerdict) GetNewest() uint64 {
 		return x.Newest
 	}
 	return 0
+}
+
+func (x *RolloutVerdict) GetRevert() *ChangeFleet {
+	if x != nil {
+		return x.Revert
+	}
+	return nil
 }
 
 // ControlRollout is what people ask of a rollout.
@@ -5384,7 +5403,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\vDeleteFleet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\xf2\x03\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x8f\x04\n" +
 	"\vChangeFleet\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12,\n" +
@@ -5399,7 +5418,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"translated\x18\n" +
 	" \x01(\bR\n" +
 	"translated\x12,\n" +
-	"\x0ftranslated_from\x18\v \x01(\x04H\x01R\x0etranslatedFrom\x88\x01\x01\"\x1e\n" +
+	"\x0ftranslated_from\x18\v \x01(\x04H\x01R\x0etranslatedFrom\x88\x01\x01\x12\x1b\n" +
+	"\trevert_of\x18\f \x01(\x04R\brevertOf\"\x1e\n" +
 	"\x04Mode\x12\t\n" +
 	"\x05MERGE\x10\x00\x12\v\n" +
 	"\aREPLACE\x10\x01B\x12\n" +
@@ -5574,7 +5594,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\bR\x05token\"F\n" +
 	"\fStepRollouts\x126\n" +
-	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\x82\x05\n" +
+	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\xb3\x05\n" +
 	"\x0eRolloutVerdict\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x0e\n" +
@@ -5594,7 +5614,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04gone\x18\x0f \x03(\tR\x04gone\x12\x16\n" +
 	"\x06passed\x18\x10 \x01(\bR\x06passed\x12+\n" +
 	"\x05sites\x18\x11 \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\x12\x16\n" +
-	"\x06newest\x18\x12 \x01(\x04R\x06newest\"i\n" +
+	"\x06newest\x18\x12 \x01(\x04R\x06newest\x12/\n" +
+	"\x06revert\x18\x13 \x01(\v2\x17.ecp.fsm.v1.ChangeFleetR\x06revert\"i\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aADVANCE\x10\x01\x12\t\n" +
@@ -5733,110 +5754,111 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*Certificate)(nil),              // 95: ecp.fsm.v1.Certificate
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
-	4,  // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
-	18, // 1: ecp.fsm.v1.Command.idempotency:type_name -> ecp.fsm.v1.IdempotencyKey
-	65, // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
-	19, // 3: ecp.fsm.v1.Command.init_cluster:type_name -> ecp.fsm.v1.InitCluster
-	20, // 4: ecp.fsm.v1.Command.put_tenant:type_name -> ecp.fsm.v1.PutTenant
-	21, // 5: ecp.fsm.v1.Command.delete_tenant:type_name -> ecp.fsm.v1.DeleteTenant
-	22, // 6: ecp.fsm.v1.Command.put_fleet:type_name -> ecp.fsm.v1.PutFleet
-	24, // 7: ecp.fsm.v1.Command.delete_fleet:type_name -> ecp.fsm.v1.DeleteFleet
-	25, // 8: ecp.fsm.v1.Command.change_fleet:type_name -> ecp.fsm.v1.ChangeFleet
-	28, // 9: ecp.fsm.v1.Command.rollback_fleet:type_name -> ecp.fsm.v1.RollbackFleet
-	26, // 10: ecp.fsm.v1.Command.batch:type_name -> ecp.fsm.v1.Batch
-	29, // 11: ecp.fsm.v1.Command.put_endpoints:type_name -> ecp.fsm.v1.PutEndpoints
-	30, // 12: ecp.fsm.v1.Command.delete_endpoints:type_name -> ecp.fsm.v1.DeleteEndpoints
-	33, // 13: ecp.fsm.v1.Command.report_proxies:type_name -> ecp.fsm.v1.ReportProxies
-	35, // 14: ecp.fsm.v1.Command.drop_node:type_name -> ecp.fsm.v1.DropNode
-	38, // 15: ecp.fsm.v1.Command.delete_proxy:type_name -> ecp.fsm.v1.DeleteProxy
-	39, // 16: ecp.fsm.v1.Command.configure_archive:type_name -> ecp.fsm.v1.ConfigureArchive
-	40, // 17: ecp.fsm.v1.Command.ack_archived:type_name -> ecp.fsm.v1.AckArchived
-	31, // 18: ecp.fsm.v1.Command.put_secret:type_name -> ecp.fsm.v1.PutSecret
-	32, // 19: ecp.fsm.v1.Command.delete_secret:type_name -> ecp.fsm.v1.DeleteSecret
-	37, // 20: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
-	36, // 21: ecp.fsm.v1.Command.restore_state:type_name -> ecp.fsm.v1.RestoreState
-	42, // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
-	43, // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
-	44, // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
-	45, // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
-	47, // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
-	48, // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
-	49, // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
-	50, // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
-	51, // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
-	52, // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
-	54, // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
-	17, // 33: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
-	10, // 34: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
-	11, // 35: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
-	12, // 36: ecp.fsm.v1.Command.delete_issuer:type_name -> ecp.fsm.v1.DeleteIssuer
-	13, // 37: ecp.fsm.v1.Command.put_certificate:type_name -> ecp.fsm.v1.PutCertificate
-	14, // 38: ecp.fsm.v1.Command.delete_certificate:type_name -> ecp.fsm.v1.DeleteCertificate
-	15, // 39: ecp.fsm.v1.Command.record_certificate:type_name -> ecp.fsm.v1.RecordCertificate
-	5,  // 40: ecp.fsm.v1.Command.put_source:type_name -> ecp.fsm.v1.PutSource
-	6,  // 41: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
-	7,  // 42: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
-	8,  // 43: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
-	66, // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
-	67, // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
-	68, // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
-	69, // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
-	70, // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
-	71, // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
-	72, // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
-	73, // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
-	74, // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
-	75, // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
-	16, // 54: ecp.fsm.v1.Command.reseal:type_name -> ecp.fsm.v1.Reseal
-	41, // 55: ecp.fsm.v1.Command.record_revert:type_name -> ecp.fsm.v1.RecordRevert
-	46, // 56: ecp.fsm.v1.Command.rewind_time:type_name -> ecp.fsm.v1.RewindTime
-	76, // 57: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
-	9,  // 58: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	77, // 59: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
-	78, // 60: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	79, // 61: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	80, // 62: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	31, // 63: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
-	55, // 64: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
-	81, // 65: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
-	56, // 66: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
-	57, // 67: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
-	82, // 68: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	23, // 69: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
-	0,  // 70: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
-	83, // 71: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
-	27, // 72: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
-	84, // 73: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	4,  // 74: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
-	84, // 75: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	85, // 76: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	86, // 77: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
-	34, // 78: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
-	87, // 79: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
-	58, // 80: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
-	59, // 81: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
-	60, // 82: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
-	61, // 83: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
-	62, // 84: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
-	63, // 85: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
-	88, // 86: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	89, // 87: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
-	90, // 88: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
-	90, // 89: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
-	53, // 90: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
-	1,  // 91: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
-	91, // 92: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
-	92, // 93: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	93, // 94: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
-	2,  // 95: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	94, // 96: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	64, // 97: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	95, // 98: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	99, // [99:99] is the sub-list for method output_type
-	99, // [99:99] is the sub-list for method input_type
-	99, // [99:99] is the sub-list for extension type_name
-	99, // [99:99] is the sub-list for extension extendee
-	0,  // [0:99] is the sub-list for field type_name
+	4,   // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
+	18,  // 1: ecp.fsm.v1.Command.idempotency:type_name -> ecp.fsm.v1.IdempotencyKey
+	65,  // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
+	19,  // 3: ecp.fsm.v1.Command.init_cluster:type_name -> ecp.fsm.v1.InitCluster
+	20,  // 4: ecp.fsm.v1.Command.put_tenant:type_name -> ecp.fsm.v1.PutTenant
+	21,  // 5: ecp.fsm.v1.Command.delete_tenant:type_name -> ecp.fsm.v1.DeleteTenant
+	22,  // 6: ecp.fsm.v1.Command.put_fleet:type_name -> ecp.fsm.v1.PutFleet
+	24,  // 7: ecp.fsm.v1.Command.delete_fleet:type_name -> ecp.fsm.v1.DeleteFleet
+	25,  // 8: ecp.fsm.v1.Command.change_fleet:type_name -> ecp.fsm.v1.ChangeFleet
+	28,  // 9: ecp.fsm.v1.Command.rollback_fleet:type_name -> ecp.fsm.v1.RollbackFleet
+	26,  // 10: ecp.fsm.v1.Command.batch:type_name -> ecp.fsm.v1.Batch
+	29,  // 11: ecp.fsm.v1.Command.put_endpoints:type_name -> ecp.fsm.v1.PutEndpoints
+	30,  // 12: ecp.fsm.v1.Command.delete_endpoints:type_name -> ecp.fsm.v1.DeleteEndpoints
+	33,  // 13: ecp.fsm.v1.Command.report_proxies:type_name -> ecp.fsm.v1.ReportProxies
+	35,  // 14: ecp.fsm.v1.Command.drop_node:type_name -> ecp.fsm.v1.DropNode
+	38,  // 15: ecp.fsm.v1.Command.delete_proxy:type_name -> ecp.fsm.v1.DeleteProxy
+	39,  // 16: ecp.fsm.v1.Command.configure_archive:type_name -> ecp.fsm.v1.ConfigureArchive
+	40,  // 17: ecp.fsm.v1.Command.ack_archived:type_name -> ecp.fsm.v1.AckArchived
+	31,  // 18: ecp.fsm.v1.Command.put_secret:type_name -> ecp.fsm.v1.PutSecret
+	32,  // 19: ecp.fsm.v1.Command.delete_secret:type_name -> ecp.fsm.v1.DeleteSecret
+	37,  // 20: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
+	36,  // 21: ecp.fsm.v1.Command.restore_state:type_name -> ecp.fsm.v1.RestoreState
+	42,  // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
+	43,  // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
+	44,  // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
+	45,  // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
+	47,  // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
+	48,  // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
+	49,  // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
+	50,  // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
+	51,  // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
+	52,  // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
+	54,  // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
+	17,  // 33: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
+	10,  // 34: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
+	11,  // 35: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
+	12,  // 36: ecp.fsm.v1.Command.delete_issuer:type_name -> ecp.fsm.v1.DeleteIssuer
+	13,  // 37: ecp.fsm.v1.Command.put_certificate:type_name -> ecp.fsm.v1.PutCertificate
+	14,  // 38: ecp.fsm.v1.Command.delete_certificate:type_name -> ecp.fsm.v1.DeleteCertificate
+	15,  // 39: ecp.fsm.v1.Command.record_certificate:type_name -> ecp.fsm.v1.RecordCertificate
+	5,   // 40: ecp.fsm.v1.Command.put_source:type_name -> ecp.fsm.v1.PutSource
+	6,   // 41: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
+	7,   // 42: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
+	8,   // 43: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
+	66,  // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
+	67,  // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
+	68,  // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
+	69,  // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
+	70,  // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
+	71,  // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
+	72,  // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
+	73,  // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
+	74,  // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
+	75,  // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
+	16,  // 54: ecp.fsm.v1.Command.reseal:type_name -> ecp.fsm.v1.Reseal
+	41,  // 55: ecp.fsm.v1.Command.record_revert:type_name -> ecp.fsm.v1.RecordRevert
+	46,  // 56: ecp.fsm.v1.Command.rewind_time:type_name -> ecp.fsm.v1.RewindTime
+	76,  // 57: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
+	9,   // 58: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	77,  // 59: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
+	78,  // 60: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	79,  // 61: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	80,  // 62: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	31,  // 63: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
+	55,  // 64: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
+	81,  // 65: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
+	56,  // 66: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
+	57,  // 67: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
+	82,  // 68: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	23,  // 69: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
+	0,   // 70: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
+	83,  // 71: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
+	27,  // 72: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
+	84,  // 73: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,   // 74: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
+	84,  // 75: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	85,  // 76: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	86,  // 77: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
+	34,  // 78: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
+	87,  // 79: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
+	58,  // 80: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
+	59,  // 81: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
+	60,  // 82: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
+	61,  // 83: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
+	62,  // 84: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
+	63,  // 85: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
+	88,  // 86: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	89,  // 87: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
+	90,  // 88: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
+	90,  // 89: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
+	53,  // 90: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
+	1,   // 91: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
+	91,  // 92: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
+	92,  // 93: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	93,  // 94: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
+	25,  // 95: ecp.fsm.v1.RolloutVerdict.revert:type_name -> ecp.fsm.v1.ChangeFleet
+	2,   // 96: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	94,  // 97: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	64,  // 98: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	95,  // 99: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }

@@ -1308,6 +1308,7 @@ type RevisionCreated struct {
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	Changed       []*Change              `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
 	RollbackOf    uint64                 `protobuf:"varint,4,opt,name=rollback_of,json=rollbackOf,proto3" json:"rollback_of,omitempty"`
+	RevertOf      uint64                 `protobuf:"varint,5,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1366,6 +1367,13 @@ func (x *RevisionCreated) GetChanged() []*Change {
 func (x *RevisionCreated) GetRollbackOf() uint64 {
 	if x != nil {
 		return x.RollbackOf
+	}
+	return 0
+}
+
+func (x *RevisionCreated) GetRevertOf() uint64 {
+	if x != nil {
+		return x.RevertOf
 	}
 	return 0
 }
@@ -3631,13 +3639,14 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"*\n" +
 	"\fFleetDeleted\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"\x96\x01\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"\xb3\x01\n" +
 	"\x0fRevisionCreated\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12,\n" +
 	"\achanged\x18\x03 \x03(\v2\x12.ecp.fsm.v1.ChangeR\achanged\x12\x1f\n" +
 	"\vrollback_of\x18\x04 \x01(\x04R\n" +
-	"rollbackOf\"B\n" +
+	"rollbackOf\x12\x1b\n" +
+	"\trevert_of\x18\x05 \x01(\x04R\brevertOf\"B\n" +
 	"\fEndpointsPut\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\",\n" +

@@ -208,6 +208,7 @@ type Query struct {
 	//	*Query_Agents
 	//	*Query_Standby
 	//	*Query_Keys
+	//	*Query_Probe
 	Query         isQuery_Query `protobuf_oneof:"query"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -358,6 +359,15 @@ func (x *Query) GetKeys() *KeysQuery {
 	return nil
 }
 
+func (x *Query) GetProbe() []byte {
+	if x != nil {
+		if x, ok := x.Query.(*Query_Probe); ok {
+			return x.Probe
+		}
+	}
+	return nil
+}
+
 type isQuery_Query interface {
 	isQuery_Query()
 }
@@ -410,6 +420,11 @@ type Query_Keys struct {
 	Keys *KeysQuery `protobuf:"bytes,12,opt,name=keys,proto3,oneof"`
 }
 
+type Query_Probe struct {
+	// An encoded question of internal/probe.
+	Probe []byte `protobuf:"bytes,13,opt,name=probe,proto3,oneof"`
+}
+
 func (*Query_Streams) isQuery_Query() {}
 
 func (*Query_Fleet) isQuery_Query() {}
@@ -434,6 +449,8 @@ func (*Query_Standby) isQuery_Query() {}
 
 func (*Query_Keys) isQuery_Query() {}
 
+func (*Query_Probe) isQuery_Query() {}
+
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Filled in by the asking node.
@@ -451,6 +468,7 @@ type Answer struct {
 	//	*Answer_Progress
 	//	*Answer_Agents
 	//	*Answer_Keys
+	//	*Answer_Probe
 	Answer        isAnswer_Answer `protobuf_oneof:"answer"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -599,6 +617,15 @@ func (x *Answer) GetKeys() *KeysAnswer {
 	return nil
 }
 
+func (x *Answer) GetProbe() []byte {
+	if x != nil {
+		if x, ok := x.Answer.(*Answer_Probe); ok {
+			return x.Probe
+		}
+	}
+	return nil
+}
+
 type isAnswer_Answer interface {
 	isAnswer_Answer()
 }
@@ -647,6 +674,11 @@ type Answer_Keys struct {
 	Keys *KeysAnswer `protobuf:"bytes,12,opt,name=keys,proto3,oneof"`
 }
 
+type Answer_Probe struct {
+	// An encoded answer of internal/probe.
+	Probe []byte `protobuf:"bytes,13,opt,name=probe,proto3,oneof"`
+}
+
 func (*Answer_Streams) isAnswer_Answer() {}
 
 func (*Answer_Fleet) isAnswer_Answer() {}
@@ -668,6 +700,8 @@ func (*Answer_Progress) isAnswer_Answer() {}
 func (*Answer_Agents) isAnswer_Answer() {}
 
 func (*Answer_Keys) isAnswer_Answer() {}
+
+func (*Answer_Probe) isAnswer_Answer() {}
 
 // KeysQuery asks which keys a node has loaded.
 type KeysQuery struct {
@@ -3394,7 +3428,7 @@ var File_fsm_fsmpb_report_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\n" +
 	"\x16fsm/fsmpb/report.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\xfa\x04\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\x92\x05\n" +
 	"\x05Query\x124\n" +
 	"\astreams\x18\x01 \x01(\v2\x18.ecp.fsm.v1.StreamsQueryH\x00R\astreams\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.ecp.fsm.v1.FleetQueryH\x00R\x05fleet\x121\n" +
@@ -3408,8 +3442,9 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x06agents\x18\n" +
 	" \x01(\v2\x17.ecp.fsm.v1.AgentsQueryH\x00R\x06agents\x124\n" +
 	"\astandby\x18\v \x01(\v2\x18.ecp.fsm.v1.StandbyQueryH\x00R\astandby\x12+\n" +
-	"\x04keys\x18\f \x01(\v2\x15.ecp.fsm.v1.KeysQueryH\x00R\x04keysB\a\n" +
-	"\x05query\"\xe5\x04\n" +
+	"\x04keys\x18\f \x01(\v2\x15.ecp.fsm.v1.KeysQueryH\x00R\x04keys\x12\x16\n" +
+	"\x05probe\x18\r \x01(\fH\x00R\x05probeB\a\n" +
+	"\x05query\"\xfd\x04\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x125\n" +
 	"\astreams\x18\x02 \x01(\v2\x19.ecp.fsm.v1.StreamsAnswerH\x00R\astreams\x12/\n" +
@@ -3423,7 +3458,8 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\bprogress\x18\n" +
 	" \x01(\v2\x1a.ecp.fsm.v1.ProgressAnswerH\x00R\bprogress\x122\n" +
 	"\x06agents\x18\v \x01(\v2\x18.ecp.fsm.v1.AgentsAnswerH\x00R\x06agents\x12,\n" +
-	"\x04keys\x18\f \x01(\v2\x16.ecp.fsm.v1.KeysAnswerH\x00R\x04keysB\b\n" +
+	"\x04keys\x18\f \x01(\v2\x16.ecp.fsm.v1.KeysAnswerH\x00R\x04keys\x12\x16\n" +
+	"\x05probe\x18\r \x01(\fH\x00R\x05probeB\b\n" +
 	"\x06answer\"\x1d\n" +
 	"\tKeysQuery\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\"\xcf\x02\n" +
@@ -3830,6 +3866,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Query_Agents)(nil),
 		(*Query_Standby)(nil),
 		(*Query_Keys)(nil),
+		(*Query_Probe)(nil),
 	}
 	file_fsm_fsmpb_report_proto_msgTypes[1].OneofWrappers = []any{
 		(*Answer_Streams)(nil),
@@ -3843,6 +3880,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Answer_Progress)(nil),
 		(*Answer_Agents)(nil),
 		(*Answer_Keys)(nil),
+		(*Answer_Probe)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -24,6 +24,60 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type FleetSettings_Probe int32
+
+const (
+	FleetSettings_PROBE_UNSPECIFIED FleetSettings_Probe = 0
+	// Each write decides whether its backends are probed.
+	FleetSettings_PROBE_REPORT FleetSettings_Probe = 1
+	// Every write that does not skip the probe is refused if it finds a problem.
+	FleetSettings_PROBE_REFUSE FleetSettings_Probe = 2
+	FleetSettings_PROBE_OFF    FleetSettings_Probe = 3
+)
+
+// Enum value maps for FleetSettings_Probe.
+var (
+	FleetSettings_Probe_name = map[int32]string{
+		0: "PROBE_UNSPECIFIED",
+		1: "PROBE_REPORT",
+		2: "PROBE_REFUSE",
+		3: "PROBE_OFF",
+	}
+	FleetSettings_Probe_value = map[string]int32{
+		"PROBE_UNSPECIFIED": 0,
+		"PROBE_REPORT":      1,
+		"PROBE_REFUSE":      2,
+		"PROBE_OFF":         3,
+	}
+)
+
+func (x FleetSettings_Probe) Enum() *FleetSettings_Probe {
+	p := new(FleetSettings_Probe)
+	*p = x
+	return p
+}
+
+func (x FleetSettings_Probe) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FleetSettings_Probe) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsm_fsmpb_state_proto_enumTypes[0].Descriptor()
+}
+
+func (FleetSettings_Probe) Type() protoreflect.EnumType {
+	return &file_fsm_fsmpb_state_proto_enumTypes[0]
+}
+
+func (x FleetSettings_Probe) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FleetSettings_Probe.Descriptor instead.
+func (FleetSettings_Probe) EnumDescriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{3, 0}
+}
+
 type Rollout_State int32
 
 const (
@@ -62,11 +116,11 @@ func (x Rollout_State) String() string {
 }
 
 func (Rollout_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[0].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[1].Descriptor()
 }
 
 func (Rollout_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[0]
+	return &file_fsm_fsmpb_state_proto_enumTypes[1]
 }
 
 func (x Rollout_State) Number() protoreflect.EnumNumber {
@@ -126,11 +180,11 @@ func (x Rollout_Cause) String() string {
 }
 
 func (Rollout_Cause) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[1].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[2].Descriptor()
 }
 
 func (Rollout_Cause) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[1]
+	return &file_fsm_fsmpb_state_proto_enumTypes[2]
 }
 
 func (x Rollout_Cause) Number() protoreflect.EnumNumber {
@@ -179,11 +233,11 @@ func (x SiteCheck_Mode) String() string {
 }
 
 func (SiteCheck_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[2].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[3].Descriptor()
 }
 
 func (SiteCheck_Mode) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[2]
+	return &file_fsm_fsmpb_state_proto_enumTypes[3]
 }
 
 func (x SiteCheck_Mode) Number() protoreflect.EnumNumber {
@@ -235,11 +289,11 @@ func (x SiteCheck_Result) String() string {
 }
 
 func (SiteCheck_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[3].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[4].Descriptor()
 }
 
 func (SiteCheck_Result) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[3]
+	return &file_fsm_fsmpb_state_proto_enumTypes[4]
 }
 
 func (x SiteCheck_Result) Number() protoreflect.EnumNumber {
@@ -287,11 +341,11 @@ func (x Gate_Result) String() string {
 }
 
 func (Gate_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[4].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[5].Descriptor()
 }
 
 func (Gate_Result) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[4]
+	return &file_fsm_fsmpb_state_proto_enumTypes[5]
 }
 
 func (x Gate_Result) Number() protoreflect.EnumNumber {
@@ -355,11 +409,11 @@ func (x Reference_Kind) String() string {
 }
 
 func (Reference_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[5].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[6].Descriptor()
 }
 
 func (Reference_Kind) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[5]
+	return &file_fsm_fsmpb_state_proto_enumTypes[6]
 }
 
 func (x Reference_Kind) Number() protoreflect.EnumNumber {
@@ -407,11 +461,11 @@ func (x Change_Op) String() string {
 }
 
 func (Change_Op) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[6].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[7].Descriptor()
 }
 
 func (Change_Op) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[6]
+	return &file_fsm_fsmpb_state_proto_enumTypes[7]
 }
 
 func (x Change_Op) Number() protoreflect.EnumNumber {
@@ -457,11 +511,11 @@ func (x EndpointsPart_Place) String() string {
 }
 
 func (EndpointsPart_Place) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[7].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[8].Descriptor()
 }
 
 func (EndpointsPart_Place) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[7]
+	return &file_fsm_fsmpb_state_proto_enumTypes[8]
 }
 
 func (x EndpointsPart_Place) Number() protoreflect.EnumNumber {
@@ -510,11 +564,11 @@ func (x SourceStatus_State) String() string {
 }
 
 func (SourceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[8].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[9].Descriptor()
 }
 
 func (SourceStatus_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[8]
+	return &file_fsm_fsmpb_state_proto_enumTypes[9]
 }
 
 func (x SourceStatus_State) Number() protoreflect.EnumNumber {
@@ -563,11 +617,11 @@ func (x SourceServiceStatus_State) String() string {
 }
 
 func (SourceServiceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[9].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[10].Descriptor()
 }
 
 func (SourceServiceStatus_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[9]
+	return &file_fsm_fsmpb_state_proto_enumTypes[10]
 }
 
 func (x SourceServiceStatus_State) Number() protoreflect.EnumNumber {
@@ -616,11 +670,11 @@ func (x Grant_Role) String() string {
 }
 
 func (Grant_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[10].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[11].Descriptor()
 }
 
 func (Grant_Role) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[10]
+	return &file_fsm_fsmpb_state_proto_enumTypes[11]
 }
 
 func (x Grant_Role) Number() protoreflect.EnumNumber {
@@ -665,11 +719,11 @@ func (x Member_Role) String() string {
 }
 
 func (Member_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[11].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[12].Descriptor()
 }
 
 func (Member_Role) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[11]
+	return &file_fsm_fsmpb_state_proto_enumTypes[12]
 }
 
 func (x Member_Role) Number() protoreflect.EnumNumber {
@@ -713,11 +767,11 @@ func (x ArchiveSettings_Overflow) String() string {
 }
 
 func (ArchiveSettings_Overflow) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[12].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[13].Descriptor()
 }
 
 func (ArchiveSettings_Overflow) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[12]
+	return &file_fsm_fsmpb_state_proto_enumTypes[13]
 }
 
 func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
@@ -1049,7 +1103,9 @@ type FleetSettings struct {
 	Strategy *Strategy `protobuf:"bytes,2,opt,name=strategy,proto3" json:"strategy,omitempty"`
 	// Needs LevelSites. PutFleet keeps the old value if this is unspecified, and gives a new fleet
 	// ROLLBACK. An older fleet has no value, which acts as REPORT.
-	SiteCheck     SiteCheck_Mode `protobuf:"varint,3,opt,name=site_check,json=siteCheck,proto3,enum=ecp.fsm.v1.SiteCheck_Mode" json:"site_check,omitempty"`
+	SiteCheck SiteCheck_Mode `protobuf:"varint,3,opt,name=site_check,json=siteCheck,proto3,enum=ecp.fsm.v1.SiteCheck_Mode" json:"site_check,omitempty"`
+	// Needs LevelProbes. PutFleet keeps the old value if this is unspecified. No value acts as PROBE_REPORT.
+	Probe         FleetSettings_Probe `protobuf:"varint,4,opt,name=probe,proto3,enum=ecp.fsm.v1.FleetSettings_Probe" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1103,6 +1159,13 @@ func (x *FleetSettings) GetSiteCheck() SiteCheck_Mode {
 		return x.SiteCheck
 	}
 	return SiteCheck_MODE_UNSPECIFIED
+}
+
+func (x *FleetSettings) GetProbe() FleetSettings_Probe {
+	if x != nil {
+		return x.Probe
+	}
+	return FleetSettings_PROBE_UNSPECIFIED
 }
 
 // Strategy is how a change reaches the proxies of a fleet.
@@ -2435,7 +2498,9 @@ type Revision struct {
 	// Against the revision before, ordered by type URL and name.
 	Changed []*Change `protobuf:"bytes,8,rep,name=changed,proto3" json:"changed,omitempty"`
 	// The revision whose content this one restored; 0 for none.
-	RollbackOf    uint64 `protobuf:"varint,9,opt,name=rollback_of,json=rollbackOf,proto3" json:"rollback_of,omitempty"`
+	RollbackOf uint64 `protobuf:"varint,9,opt,name=rollback_of,json=rollbackOf,proto3" json:"rollback_of,omitempty"`
+	// The one revision whose changes this one undid; 0 for none. Needs LevelProbes.
+	RevertOf      uint64 `protobuf:"varint,10,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2529,6 +2594,13 @@ func (x *Revision) GetChanged() []*Change {
 func (x *Revision) GetRollbackOf() uint64 {
 	if x != nil {
 		return x.RollbackOf
+	}
+	return 0
+}
+
+func (x *Revision) GetRevertOf() uint64 {
+	if x != nil {
+		return x.RevertOf
 	}
 	return 0
 }
@@ -6651,12 +6723,18 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x0eunproved_since\x18\x05 \x01(\x03R\runprovedSince\x12\x1a\n" +
 	"\brestarts\x18\x06 \x01(\rR\brestarts\x12#\n" +
 	"\rstalled_until\x18\a \x01(\x03R\fstalledUntil\x12&\n" +
-	"\x0fstall_killed_at\x18\b \x01(\x03R\rstallKilledAt\"\xb2\x01\n" +
+	"\x0fstall_killed_at\x18\b \x01(\x03R\rstallKilledAt\"\xbc\x02\n" +
 	"\rFleetSettings\x124\n" +
 	"\x16revision_history_limit\x18\x01 \x01(\rR\x14revisionHistoryLimit\x120\n" +
 	"\bstrategy\x18\x02 \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\x129\n" +
 	"\n" +
-	"site_check\x18\x03 \x01(\x0e2\x1a.ecp.fsm.v1.SiteCheck.ModeR\tsiteCheck\"\xc9\x01\n" +
+	"site_check\x18\x03 \x01(\x0e2\x1a.ecp.fsm.v1.SiteCheck.ModeR\tsiteCheck\x125\n" +
+	"\x05probe\x18\x04 \x01(\x0e2\x1f.ecp.fsm.v1.FleetSettings.ProbeR\x05probe\"Q\n" +
+	"\x05Probe\x12\x15\n" +
+	"\x11PROBE_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fPROBE_REPORT\x10\x01\x12\x10\n" +
+	"\fPROBE_REFUSE\x10\x02\x12\r\n" +
+	"\tPROBE_OFF\x10\x03\"\xc9\x01\n" +
 	"\bStrategy\x12\x16\n" +
 	"\x06preset\x18\x01 \x01(\tR\x06preset\x12.\n" +
 	"\x05steps\x18\x02 \x03(\v2\x18.ecp.fsm.v1.StrategyStepR\x05steps\x12\x1d\n" +
@@ -6827,7 +6905,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05ADDED\x10\x01\x12\v\n" +
 	"\aUPDATED\x10\x02\x12\v\n" +
-	"\aREMOVED\x10\x03\"\xf3\x01\n" +
+	"\aREMOVED\x10\x03\"\x90\x02\n" +
 	"\bRevision\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x1a\n" +
@@ -6838,7 +6916,9 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\amessage\x18\a \x01(\tR\amessage\x12,\n" +
 	"\achanged\x18\b \x03(\v2\x12.ecp.fsm.v1.ChangeR\achanged\x12\x1f\n" +
 	"\vrollback_of\x18\t \x01(\x04R\n" +
-	"rollbackOf\"\xfc\x01\n" +
+	"rollbackOf\x12\x1b\n" +
+	"\trevert_of\x18\n" +
+	" \x01(\x04R\brevertOf\"\xfc\x01\n" +
 	"\tEndpoints\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -7259,161 +7339,163 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_state_proto_rawDescData
 }
 
-var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
+var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
 var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
-	(Rollout_State)(0),             // 0: ecp.fsm.v1.Rollout.State
-	(Rollout_Cause)(0),             // 1: ecp.fsm.v1.Rollout.Cause
-	(SiteCheck_Mode)(0),            // 2: ecp.fsm.v1.SiteCheck.Mode
-	(SiteCheck_Result)(0),          // 3: ecp.fsm.v1.SiteCheck.Result
-	(Gate_Result)(0),               // 4: ecp.fsm.v1.Gate.Result
-	(Reference_Kind)(0),            // 5: ecp.fsm.v1.Reference.Kind
-	(Change_Op)(0),                 // 6: ecp.fsm.v1.Change.Op
-	(EndpointsPart_Place)(0),       // 7: ecp.fsm.v1.EndpointsPart.Place
-	(SourceStatus_State)(0),        // 8: ecp.fsm.v1.SourceStatus.State
-	(SourceServiceStatus_State)(0), // 9: ecp.fsm.v1.SourceServiceStatus.State
-	(Grant_Role)(0),                // 10: ecp.fsm.v1.Grant.Role
-	(Member_Role)(0),               // 11: ecp.fsm.v1.Member.Role
-	(ArchiveSettings_Overflow)(0),  // 12: ecp.fsm.v1.ArchiveSettings.Overflow
-	(*Tenant)(nil),                 // 13: ecp.fsm.v1.Tenant
-	(*Fleet)(nil),                  // 14: ecp.fsm.v1.Fleet
-	(*Proof)(nil),                  // 15: ecp.fsm.v1.Proof
-	(*FleetSettings)(nil),          // 16: ecp.fsm.v1.FleetSettings
-	(*Strategy)(nil),               // 17: ecp.fsm.v1.Strategy
-	(*StrategyStep)(nil),           // 18: ecp.fsm.v1.StrategyStep
-	(*Rollout)(nil),                // 19: ecp.fsm.v1.Rollout
-	(*SiteCheck)(nil),              // 20: ecp.fsm.v1.SiteCheck
-	(*Trial)(nil),                  // 21: ecp.fsm.v1.Trial
-	(*Absence)(nil),                // 22: ecp.fsm.v1.Absence
-	(*RolloutStep)(nil),            // 23: ecp.fsm.v1.RolloutStep
-	(*Reach)(nil),                  // 24: ecp.fsm.v1.Reach
-	(*Gate)(nil),                   // 25: ecp.fsm.v1.Gate
-	(*Resource)(nil),               // 26: ecp.fsm.v1.Resource
-	(*Chunks)(nil),                 // 27: ecp.fsm.v1.Chunks
-	(*Reference)(nil),              // 28: ecp.fsm.v1.Reference
-	(*Change)(nil),                 // 29: ecp.fsm.v1.Change
-	(*Revision)(nil),               // 30: ecp.fsm.v1.Revision
-	(*Endpoints)(nil),              // 31: ecp.fsm.v1.Endpoints
-	(*EndpointsPart)(nil),          // 32: ecp.fsm.v1.EndpointsPart
-	(*Source)(nil),                 // 33: ecp.fsm.v1.Source
-	(*SourceSpec)(nil),             // 34: ecp.fsm.v1.SourceSpec
-	(*SourceService)(nil),          // 35: ecp.fsm.v1.SourceService
-	(*Pair)(nil),                   // 36: ecp.fsm.v1.Pair
-	(*SourceStatus)(nil),           // 37: ecp.fsm.v1.SourceStatus
-	(*SourceServiceStatus)(nil),    // 38: ecp.fsm.v1.SourceServiceStatus
-	(*Secret)(nil),                 // 39: ecp.fsm.v1.Secret
-	(*Account)(nil),                // 40: ecp.fsm.v1.Account
-	(*Issuer)(nil),                 // 41: ecp.fsm.v1.Issuer
-	(*IssuerSpec)(nil),             // 42: ecp.fsm.v1.IssuerSpec
-	(*DNSProof)(nil),               // 43: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 44: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 45: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 46: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 47: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 48: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 49: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 50: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 51: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 52: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 53: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 54: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 55: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 56: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 57: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 58: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 59: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 60: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 61: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 62: ecp.fsm.v1.Identity
-	(*Revert)(nil),                 // 63: ecp.fsm.v1.Revert
-	(*Membership)(nil),             // 64: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 65: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 66: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 67: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 68: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 69: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 70: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 71: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 72: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 73: ecp.fsm.v1.SlowProxy
-	nil,                            // 74: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 75: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 76: ecp.fsm.v1.SiteCheck.Finding
-	nil,                            // 77: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 78: ecp.fsm.v1.Agent
+	(FleetSettings_Probe)(0),       // 0: ecp.fsm.v1.FleetSettings.Probe
+	(Rollout_State)(0),             // 1: ecp.fsm.v1.Rollout.State
+	(Rollout_Cause)(0),             // 2: ecp.fsm.v1.Rollout.Cause
+	(SiteCheck_Mode)(0),            // 3: ecp.fsm.v1.SiteCheck.Mode
+	(SiteCheck_Result)(0),          // 4: ecp.fsm.v1.SiteCheck.Result
+	(Gate_Result)(0),               // 5: ecp.fsm.v1.Gate.Result
+	(Reference_Kind)(0),            // 6: ecp.fsm.v1.Reference.Kind
+	(Change_Op)(0),                 // 7: ecp.fsm.v1.Change.Op
+	(EndpointsPart_Place)(0),       // 8: ecp.fsm.v1.EndpointsPart.Place
+	(SourceStatus_State)(0),        // 9: ecp.fsm.v1.SourceStatus.State
+	(SourceServiceStatus_State)(0), // 10: ecp.fsm.v1.SourceServiceStatus.State
+	(Grant_Role)(0),                // 11: ecp.fsm.v1.Grant.Role
+	(Member_Role)(0),               // 12: ecp.fsm.v1.Member.Role
+	(ArchiveSettings_Overflow)(0),  // 13: ecp.fsm.v1.ArchiveSettings.Overflow
+	(*Tenant)(nil),                 // 14: ecp.fsm.v1.Tenant
+	(*Fleet)(nil),                  // 15: ecp.fsm.v1.Fleet
+	(*Proof)(nil),                  // 16: ecp.fsm.v1.Proof
+	(*FleetSettings)(nil),          // 17: ecp.fsm.v1.FleetSettings
+	(*Strategy)(nil),               // 18: ecp.fsm.v1.Strategy
+	(*StrategyStep)(nil),           // 19: ecp.fsm.v1.StrategyStep
+	(*Rollout)(nil),                // 20: ecp.fsm.v1.Rollout
+	(*SiteCheck)(nil),              // 21: ecp.fsm.v1.SiteCheck
+	(*Trial)(nil),                  // 22: ecp.fsm.v1.Trial
+	(*Absence)(nil),                // 23: ecp.fsm.v1.Absence
+	(*RolloutStep)(nil),            // 24: ecp.fsm.v1.RolloutStep
+	(*Reach)(nil),                  // 25: ecp.fsm.v1.Reach
+	(*Gate)(nil),                   // 26: ecp.fsm.v1.Gate
+	(*Resource)(nil),               // 27: ecp.fsm.v1.Resource
+	(*Chunks)(nil),                 // 28: ecp.fsm.v1.Chunks
+	(*Reference)(nil),              // 29: ecp.fsm.v1.Reference
+	(*Change)(nil),                 // 30: ecp.fsm.v1.Change
+	(*Revision)(nil),               // 31: ecp.fsm.v1.Revision
+	(*Endpoints)(nil),              // 32: ecp.fsm.v1.Endpoints
+	(*EndpointsPart)(nil),          // 33: ecp.fsm.v1.EndpointsPart
+	(*Source)(nil),                 // 34: ecp.fsm.v1.Source
+	(*SourceSpec)(nil),             // 35: ecp.fsm.v1.SourceSpec
+	(*SourceService)(nil),          // 36: ecp.fsm.v1.SourceService
+	(*Pair)(nil),                   // 37: ecp.fsm.v1.Pair
+	(*SourceStatus)(nil),           // 38: ecp.fsm.v1.SourceStatus
+	(*SourceServiceStatus)(nil),    // 39: ecp.fsm.v1.SourceServiceStatus
+	(*Secret)(nil),                 // 40: ecp.fsm.v1.Secret
+	(*Account)(nil),                // 41: ecp.fsm.v1.Account
+	(*Issuer)(nil),                 // 42: ecp.fsm.v1.Issuer
+	(*IssuerSpec)(nil),             // 43: ecp.fsm.v1.IssuerSpec
+	(*DNSProof)(nil),               // 44: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 45: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 46: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 47: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 48: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 49: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 50: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 51: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 52: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 53: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 54: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 55: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 56: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 57: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 58: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 59: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 60: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 61: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 62: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 63: ecp.fsm.v1.Identity
+	(*Revert)(nil),                 // 64: ecp.fsm.v1.Revert
+	(*Membership)(nil),             // 65: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 66: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 67: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 68: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 69: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 70: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 71: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 72: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 73: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 74: ecp.fsm.v1.SlowProxy
+	nil,                            // 75: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 76: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 77: ecp.fsm.v1.SiteCheck.Finding
+	nil,                            // 78: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 79: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	74, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	75, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
-	16, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	15, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
-	17, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
-	2,  // 5: ecp.fsm.v1.FleetSettings.site_check:type_name -> ecp.fsm.v1.SiteCheck.Mode
-	18, // 6: ecp.fsm.v1.Strategy.steps:type_name -> ecp.fsm.v1.StrategyStep
-	0,  // 7: ecp.fsm.v1.Rollout.state:type_name -> ecp.fsm.v1.Rollout.State
-	17, // 8: ecp.fsm.v1.Rollout.strategy:type_name -> ecp.fsm.v1.Strategy
-	23, // 9: ecp.fsm.v1.Rollout.steps:type_name -> ecp.fsm.v1.RolloutStep
-	24, // 10: ecp.fsm.v1.Rollout.partial_reach:type_name -> ecp.fsm.v1.Reach
-	21, // 11: ecp.fsm.v1.Rollout.trial:type_name -> ecp.fsm.v1.Trial
-	1,  // 12: ecp.fsm.v1.Rollout.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	20, // 13: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
-	2,  // 14: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
-	3,  // 15: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	76, // 16: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
-	22, // 17: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
-	18, // 18: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
-	24, // 19: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
-	25, // 20: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
-	4,  // 21: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
-	28, // 22: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
-	27, // 23: ecp.fsm.v1.Resource.chunks:type_name -> ecp.fsm.v1.Chunks
-	5,  // 24: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
-	6,  // 25: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
-	29, // 26: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
-	32, // 27: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
-	7,  // 28: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	34, // 29: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
-	37, // 30: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
-	35, // 31: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
-	36, // 32: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
-	8,  // 33: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	38, // 34: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	9,  // 35: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	47, // 36: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
-	42, // 37: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	43, // 38: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	45, // 39: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	46, // 40: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	49, // 41: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	53, // 42: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	52, // 43: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	77, // 44: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	55, // 45: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	54, // 46: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	49, // 47: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	53, // 48: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	53, // 49: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	10, // 50: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	56, // 51: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	56, // 52: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	63, // 53: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
-	65, // 54: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	11, // 55: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	12, // 56: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	69, // 57: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	70, // 58: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	70, // 59: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	29, // 60: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	69, // 61: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	78, // 62: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	72, // 63: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	73, // 64: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	3,  // 65: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	66, // [66:66] is the sub-list for method output_type
-	66, // [66:66] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	75, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	76, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	17, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	16, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
+	18, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
+	3,  // 5: ecp.fsm.v1.FleetSettings.site_check:type_name -> ecp.fsm.v1.SiteCheck.Mode
+	0,  // 6: ecp.fsm.v1.FleetSettings.probe:type_name -> ecp.fsm.v1.FleetSettings.Probe
+	19, // 7: ecp.fsm.v1.Strategy.steps:type_name -> ecp.fsm.v1.StrategyStep
+	1,  // 8: ecp.fsm.v1.Rollout.state:type_name -> ecp.fsm.v1.Rollout.State
+	18, // 9: ecp.fsm.v1.Rollout.strategy:type_name -> ecp.fsm.v1.Strategy
+	24, // 10: ecp.fsm.v1.Rollout.steps:type_name -> ecp.fsm.v1.RolloutStep
+	25, // 11: ecp.fsm.v1.Rollout.partial_reach:type_name -> ecp.fsm.v1.Reach
+	22, // 12: ecp.fsm.v1.Rollout.trial:type_name -> ecp.fsm.v1.Trial
+	2,  // 13: ecp.fsm.v1.Rollout.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	21, // 14: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
+	3,  // 15: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
+	4,  // 16: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	77, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	23, // 18: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
+	19, // 19: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
+	25, // 20: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
+	26, // 21: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
+	5,  // 22: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
+	29, // 23: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
+	28, // 24: ecp.fsm.v1.Resource.chunks:type_name -> ecp.fsm.v1.Chunks
+	6,  // 25: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
+	7,  // 26: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
+	30, // 27: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
+	33, // 28: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
+	8,  // 29: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	35, // 30: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
+	38, // 31: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
+	36, // 32: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
+	37, // 33: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
+	9,  // 34: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	39, // 35: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	10, // 36: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
+	48, // 37: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	43, // 38: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	44, // 39: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	46, // 40: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	47, // 41: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	50, // 42: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	54, // 43: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	53, // 44: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	78, // 45: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	56, // 46: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	55, // 47: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	50, // 48: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	54, // 49: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	54, // 50: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	11, // 51: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	57, // 52: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	57, // 53: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	64, // 54: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
+	66, // 55: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	12, // 56: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	13, // 57: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	70, // 58: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	71, // 59: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	71, // 60: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	30, // 61: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	70, // 62: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	79, // 63: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	73, // 64: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	74, // 65: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	4,  // 66: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7428,7 +7510,7 @@ func file_fsm_fsmpb_state_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
-			NumEnums:      13,
+			NumEnums:      14,
 			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,

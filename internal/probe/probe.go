@@ -1,0 +1,75 @@
+// Package probe makes one proxy of a fleet send requests to backends that it need not serve yet.
+package probe
+
+import (
+	"context"
+	"errors"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+)
+
+// ErrNoResult is wrapped by the error of a probe that says nothing about its backends: no proxy is
+// suitable, or the proxy has rejected the probe, disconnected or stayed silent.
+var ErrNoResult = errors.New("the probe has no result")
+
+// Sender sends probes.
+type Sender interface {
+	// Send returns when every request has a result, or when ctx ends. Requests without a result by
+	// then are [Unfinished].
+	Send(ctx context.Context, p Probe) (*Report, error)
+}
+
+// Probe is a set of requests that one proxy sends at the same time.
+type Probe struct {
+	Tenant, Fleet string
+	Requests      []Request
+	// Optional skips the probe if the proxy has used up its rate, instead of waiting.
+	Optional bool
+}
+
+// Request is a HEAD request to one address of a backend.
+type Request struct {
+	Host, Path string
+	// Route forwards the request. Its match, which Path satisfies, is the base of a prefix rewrite. It
+	// also has the header changes of its virtual host and route configuration. The probe uses only
+	// those, the rewrites and the timeout, and replaces the route's clusters with Cluster.
+	Route *routev3.Route
+	// Cluster is a copy of the backend with one inline address. The probe renames it, and removes its
+	// health checks.
+	Cluster *clusterv3.Cluster
+}
+
+// Report has the results of a probe.
+type Report struct {
+	// Proxy is the ID of the proxy that sent the requests.
+	Proxy string
+	// Results are in the order of the requests.
+	Results []Result
+}
+
+// Result says how a request ended.
+type Result struct {
+	Outcome Outcome
+	// Status is set for [Responded].
+	Status int
+	// Reason completes a sentence about the backend's address, as in "refused the connection" or
+	// "responds with 200". It quotes nothing from the response but its status.
+	Reason string
+}
+
+// Outcome is the kind of a result.
+type Outcome uint8
+
+// The outcomes of a request.
+const (
+	// Unfinished means that the probe ended before anything was known.
+	Unfinished Outcome = iota
+	// Responded means that the backend sent a status. For 502 to 504, it did so three times.
+	Responded
+	// Unreachable means that the name did not resolve or the connection did not open within five
+	// seconds, or that three attempts in a row ended without a response.
+	Unreachable
+	// Silent means that the backend accepted the connection, but did not respond within five seconds.
+	Silent
+)
