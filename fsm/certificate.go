@@ -178,6 +178,7 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 		row.Progress.Sealed, row.Progress.KeyId, row.Progress.Order, row.Progress.Next = nil, "", "", 0
 	}
 	t.storeCertificate(old, row)
+	t.setStoppedRenewal(c.Tenant, c.Name, nil)
 	t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_CertificatePut{
 		CertificatePut: &fsmpb.CertificatePut{Name: c.Name, Names: c.Spec.Names, Issuer: c.Spec.Issuer},
 	}})
@@ -231,10 +232,26 @@ func (t *transition) deleteCertificate(c *fsmpb.DeleteCertificate) (*fsmpb.Resul
 	}
 	t.replaceRow(c.Tenant, certificateBytes(old), 0)
 	t.certificates = t.certificates.Delete(key(c.Tenant, c.Name))
+	if c.ReleasedBy != "" && t.level >= LevelProbes {
+		t.setStoppedRenewal(c.Tenant, c.Name, &fsmpb.StoppedRenewal{Fleet: c.ReleasedBy, Index: t.index, Spec: old.Spec})
+	}
 	t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_CertificateDeleted{
 		CertificateDeleted: &fsmpb.CertificateDeleted{Name: c.Name},
 	}})
 	return &fsmpb.Result{}, nil
+}
+
+// setStoppedRenewal sets or clears that field of a secret, if the secret exists. Its version stays,
+// so proxies receive nothing.
+func (t *transition) setStoppedRenewal(tenant, name string, stopped *fsmpb.StoppedRenewal) {
+	old, ok := t.Secret(tenant, name)
+	if !ok || old.StoppedRenewal == stopped {
+		return
+	}
+	row := proto.CloneOf(old)
+	row.StoppedRenewal = stopped
+	t.replaceRow(tenant, t.secretBytes(old), t.secretBytes(row))
+	t.secrets = t.secrets.Insert(key(tenant, name), row)
 }
 
 // isStale reports whether the issuer or the secret has changed since the leader read them.

@@ -190,7 +190,11 @@ func (s *State) secretBytes(x *fsmpb.Secret) uint64 {
 	for _, c := range x.GetInfo().GetCertificates() {
 		items += 2*messageItems + len(c.DnsNames)
 	}
-	return rowSize(&fsmpb.Secret{Name: x.Name, Sealed: x.Sealed, Info: x.Info, Fleets: x.Fleets}, items, len(x.Tenant)+len(x.Name))
+	if stopped := x.StoppedRenewal; stopped != nil {
+		items += 2*messageItems + len(stopped.GetSpec().GetNames()) + len(stopped.GetSpec().GetFleets())
+	}
+	counted := &fsmpb.Secret{Name: x.Name, Sealed: x.Sealed, Info: x.Info, Fleets: x.Fleets, StoppedRenewal: x.StoppedRenewal}
+	return rowSize(counted, items, len(x.Tenant)+len(x.Name))
 }
 
 func accountBytes(row *fsmpb.Account) uint64 {

@@ -83,7 +83,15 @@ type Rollback struct {
 	Strategy       *Strategy `json:"strategy,omitempty"`
 }
 
-// Changed answers a change set or a rollback. 201: a new revision. 200: no
+// Revert makes a new revision that undoes the changes of one revision, and keeps those of later ones.
+type Revert struct {
+	Revision       uint64    `json:"revision"`
+	Message        string    `json:"message,omitempty"`
+	ExpectRevision *uint64   `json:"expect_revision,omitempty"`
+	Strategy       *Strategy `json:"strategy,omitempty"`
+}
+
+// Changed answers a change set, a rollback or a revert. 201: a new revision. 200: no
 // difference, or a dry run.
 type Changed struct {
 	// Revision is the new one, or the current one when nothing differs or in
@@ -111,6 +119,8 @@ type Changed struct {
 	// Restored is the revision whose content an abort restores, and Reverted lists the later ones.
 	Restored uint64   `json:"restored,omitempty"`
 	Reverted []uint64 `json:"reverted,omitempty"`
+	// RestoredCertificates names the managed certificates that a rollback or a revert renews again.
+	RestoredCertificates []string `json:"restored_certificates,omitempty"`
 }
 
 // Affected tells whom the change of a dry run would reach, and what it would do there.

@@ -1812,9 +1812,12 @@ func (x *PutCertificate) GetKeepFleets() bool {
 
 // DeleteCertificate leaves the secret.
 type DeleteCertificate struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The fleet whose site has stopped using the certificate, if that is the reason. The secret then
+	// gets a StoppedRenewal. It is ignored below LevelProbes.
+	ReleasedBy    string `protobuf:"bytes,3,opt,name=released_by,json=releasedBy,proto3" json:"released_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1859,6 +1862,13 @@ func (x *DeleteCertificate) GetTenant() string {
 func (x *DeleteCertificate) GetName() string {
 	if x != nil {
 		return x.Name
+	}
+	return ""
+}
+
+func (x *DeleteCertificate) GetReleasedBy() string {
+	if x != nil {
+		return x.ReleasedBy
 	}
 	return ""
 }
@@ -5343,10 +5353,12 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x1b.ecp.fsm.v1.CertificateSpecR\x04spec\x12\x14\n" +
 	"\x05renew\x18\x04 \x01(\bR\x05renew\x12\x1f\n" +
 	"\vkeep_fleets\x18\x05 \x01(\bR\n" +
-	"keepFleets\"?\n" +
+	"keepFleets\"`\n" +
 	"\x11DeleteCertificate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x8b\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1f\n" +
+	"\vreleased_by\x18\x03 \x01(\tR\n" +
+	"releasedBy\"\x8b\x02\n" +
 	"\x11RecordCertificate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +

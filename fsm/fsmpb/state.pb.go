@@ -683,7 +683,7 @@ func (x Grant_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Grant_Role.Descriptor instead.
 func (Grant_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44, 0}
 }
 
 type Member_Role int32
@@ -732,7 +732,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53, 0}
 }
 
 // Refuse configuration writes (block) or leave an explicit gap when the
@@ -780,7 +780,7 @@ func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveSettings_Overflow.Descriptor instead.
 func (ArchiveSettings_Overflow) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55, 0}
 }
 
 // Tenant owns everything below it; nothing crosses tenants.
@@ -3457,9 +3457,11 @@ type Secret struct {
 	By      string      `protobuf:"bytes,9,opt,name=by,proto3" json:"by,omitempty"`
 	Info    *SecretInfo `protobuf:"bytes,10,opt,name=info,proto3" json:"info,omitempty"`
 	// The fleets that may use it; empty: all of the tenant. Absent below LevelIdentity.
-	Fleets        []string `protobuf:"bytes,11,rep,name=fleets,proto3" json:"fleets,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Fleets []string `protobuf:"bytes,11,rep,name=fleets,proto3" json:"fleets,omitempty"`
+	// Needs LevelProbes. Writing the secret or its managed certificate clears it.
+	StoppedRenewal *StoppedRenewal `protobuf:"bytes,12,opt,name=stopped_renewal,json=stoppedRenewal,proto3" json:"stopped_renewal,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Secret) Reset() {
@@ -3569,6 +3571,76 @@ func (x *Secret) GetFleets() []string {
 	return nil
 }
 
+func (x *Secret) GetStoppedRenewal() *StoppedRenewal {
+	if x != nil {
+		return x.StoppedRenewal
+	}
+	return nil
+}
+
+// StoppedRenewal records a managed certificate that was deleted because a site stopped using it, so
+// that undoing the site's change can restore it.
+type StoppedRenewal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fleet string                 `protobuf:"bytes,1,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	// The log index of the certificate's deletion.
+	Index         uint64           `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Spec          *CertificateSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoppedRenewal) Reset() {
+	*x = StoppedRenewal{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoppedRenewal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoppedRenewal) ProtoMessage() {}
+
+func (x *StoppedRenewal) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoppedRenewal.ProtoReflect.Descriptor instead.
+func (*StoppedRenewal) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *StoppedRenewal) GetFleet() string {
+	if x != nil {
+		return x.Fleet
+	}
+	return ""
+}
+
+func (x *StoppedRenewal) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *StoppedRenewal) GetSpec() *CertificateSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
 // Account is the key by which a tenant proves its names to authorities (ACME). All its issuers share it.
 type Account struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3586,7 +3658,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3670,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3683,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Account) GetTenant() string {
@@ -3671,7 +3743,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3755,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3768,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Issuer) GetTenant() string {
@@ -3763,7 +3835,7 @@ type IssuerSpec struct {
 
 func (x *IssuerSpec) Reset() {
 	*x = IssuerSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3847,7 @@ func (x *IssuerSpec) String() string {
 func (*IssuerSpec) ProtoMessage() {}
 
 func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3860,7 @@ func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSpec.ProtoReflect.Descriptor instead.
 func (*IssuerSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *IssuerSpec) GetDirectory() string {
@@ -3866,7 +3938,7 @@ type DNSProof struct {
 
 func (x *DNSProof) Reset() {
 	*x = DNSProof{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +3950,7 @@ func (x *DNSProof) String() string {
 func (*DNSProof) ProtoMessage() {}
 
 func (x *DNSProof) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +3963,7 @@ func (x *DNSProof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProof.ProtoReflect.Descriptor instead.
 func (*DNSProof) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DNSProof) GetServer() string {
@@ -3980,7 +4052,7 @@ type ManagedCertificate struct {
 
 func (x *ManagedCertificate) Reset() {
 	*x = ManagedCertificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4064,7 @@ func (x *ManagedCertificate) String() string {
 func (*ManagedCertificate) ProtoMessage() {}
 
 func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4077,7 @@ func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManagedCertificate.ProtoReflect.Descriptor instead.
 func (*ManagedCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ManagedCertificate) GetTenant() string {
@@ -4074,7 +4146,7 @@ type CertificateSpec struct {
 
 func (x *CertificateSpec) Reset() {
 	*x = CertificateSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4158,7 @@ func (x *CertificateSpec) String() string {
 func (*CertificateSpec) ProtoMessage() {}
 
 func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4171,7 @@ func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateSpec.ProtoReflect.Descriptor instead.
 func (*CertificateSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CertificateSpec) GetNames() []string {
@@ -4158,7 +4230,7 @@ type CertificateProgress struct {
 
 func (x *CertificateProgress) Reset() {
 	*x = CertificateProgress{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4242,7 @@ func (x *CertificateProgress) String() string {
 func (*CertificateProgress) ProtoMessage() {}
 
 func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4255,7 @@ func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateProgress.ProtoReflect.Descriptor instead.
 func (*CertificateProgress) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CertificateProgress) GetSealed() []byte {
@@ -4275,7 +4347,7 @@ type SecretInfo struct {
 
 func (x *SecretInfo) Reset() {
 	*x = SecretInfo{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +4359,7 @@ func (x *SecretInfo) String() string {
 func (*SecretInfo) ProtoMessage() {}
 
 func (x *SecretInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +4372,7 @@ func (x *SecretInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretInfo.ProtoReflect.Descriptor instead.
 func (*SecretInfo) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SecretInfo) GetKind() string {
@@ -4357,7 +4429,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4441,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4454,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Credential) GetCa() string {
@@ -4445,7 +4517,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4457,7 +4529,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4470,7 +4542,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Certificate) GetSubject() string {
@@ -4532,7 +4604,7 @@ type ProxyKey struct {
 
 func (x *ProxyKey) Reset() {
 	*x = ProxyKey{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4544,7 +4616,7 @@ func (x *ProxyKey) String() string {
 func (*ProxyKey) ProtoMessage() {}
 
 func (x *ProxyKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4557,7 +4629,7 @@ func (x *ProxyKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyKey.ProtoReflect.Descriptor instead.
 func (*ProxyKey) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProxyKey) GetTenant() string {
@@ -4624,7 +4696,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4636,7 +4708,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4649,7 +4721,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Proxy) GetTenant() string {
@@ -4831,7 +4903,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +4915,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +4928,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Locality) GetRegion() string {
@@ -4905,7 +4977,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4917,7 +4989,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4930,7 +5002,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Stream) GetNode() string {
@@ -5011,7 +5083,7 @@ type Beginning struct {
 
 func (x *Beginning) Reset() {
 	*x = Beginning{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5095,7 @@ func (x *Beginning) String() string {
 func (*Beginning) ProtoMessage() {}
 
 func (x *Beginning) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5108,7 @@ func (x *Beginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beginning.ProtoReflect.Descriptor instead.
 func (*Beginning) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Beginning) GetStream() *Stream {
@@ -5078,7 +5150,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5090,7 +5162,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5103,7 +5175,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Rejection) GetTypeUrl() string {
@@ -5167,7 +5239,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5179,7 +5251,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5192,7 +5264,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Grant) GetRole() Grant_Role {
@@ -5235,7 +5307,7 @@ type Binding struct {
 
 func (x *Binding) Reset() {
 	*x = Binding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5319,7 @@ func (x *Binding) String() string {
 func (*Binding) ProtoMessage() {}
 
 func (x *Binding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5332,7 @@ func (x *Binding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Binding.ProtoReflect.Descriptor instead.
 func (*Binding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Binding) GetName() string {
@@ -5337,7 +5409,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5349,7 +5421,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5362,7 +5434,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Token) GetName() string {
@@ -5434,7 +5506,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5446,7 +5518,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5459,7 +5531,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Revocation) GetFingerprint() string {
@@ -5526,7 +5598,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5538,7 +5610,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5551,7 +5623,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Origin) GetAddress() string {
@@ -5587,7 +5659,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5671,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5684,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeStart) GetNode() string {
@@ -5653,7 +5725,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5665,7 +5737,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5678,7 +5750,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Identity) GetClusterId() string {
@@ -5736,7 +5808,7 @@ type Revert struct {
 
 func (x *Revert) Reset() {
 	*x = Revert{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5748,7 +5820,7 @@ func (x *Revert) String() string {
 func (*Revert) ProtoMessage() {}
 
 func (x *Revert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5761,7 +5833,7 @@ func (x *Revert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revert.ProtoReflect.Descriptor instead.
 func (*Revert) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Revert) GetAt() int64 {
@@ -5793,7 +5865,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +5877,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +5890,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Membership) GetLeader() string {
@@ -5857,7 +5929,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +5941,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +5954,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Member) GetNode() string {
@@ -5928,7 +6000,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6012,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6025,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReadOnly) GetIndex() uint64 {
@@ -5997,7 +6069,7 @@ type ArchiveSettings struct {
 
 func (x *ArchiveSettings) Reset() {
 	*x = ArchiveSettings{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6009,7 +6081,7 @@ func (x *ArchiveSettings) String() string {
 func (*ArchiveSettings) ProtoMessage() {}
 
 func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6022,7 +6094,7 @@ func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSettings.ProtoReflect.Descriptor instead.
 func (*ArchiveSettings) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ArchiveSettings) GetEnabled() bool {
@@ -6069,7 +6141,7 @@ type Remembered struct {
 
 func (x *Remembered) Reset() {
 	*x = Remembered{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6081,7 +6153,7 @@ func (x *Remembered) String() string {
 func (*Remembered) ProtoMessage() {}
 
 func (x *Remembered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6094,7 +6166,7 @@ func (x *Remembered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remembered.ProtoReflect.Descriptor instead.
 func (*Remembered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Remembered) GetTenant() string {
@@ -6170,7 +6242,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6254,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6267,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Result) GetIndex() uint64 {
@@ -6320,7 +6392,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6332,7 +6404,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6345,7 +6417,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FieldError) GetPath() string {
@@ -6394,7 +6466,7 @@ type Convergence struct {
 
 func (x *Convergence) Reset() {
 	*x = Convergence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6406,7 +6478,7 @@ func (x *Convergence) String() string {
 func (*Convergence) ProtoMessage() {}
 
 func (x *Convergence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6419,7 +6491,7 @@ func (x *Convergence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convergence.ProtoReflect.Descriptor instead.
 func (*Convergence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Convergence) GetTenant() string {
@@ -6523,7 +6595,7 @@ type Reached struct {
 
 func (x *Reached) Reset() {
 	*x = Reached{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6535,7 +6607,7 @@ func (x *Reached) String() string {
 func (*Reached) ProtoMessage() {}
 
 func (x *Reached) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6548,7 +6620,7 @@ func (x *Reached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reached.ProtoReflect.Descriptor instead.
 func (*Reached) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Reached) GetWithinMs() uint32 {
@@ -6575,7 +6647,7 @@ type SlowProxy struct {
 
 func (x *SlowProxy) Reset() {
 	*x = SlowProxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6587,7 +6659,7 @@ func (x *SlowProxy) String() string {
 func (*SlowProxy) ProtoMessage() {}
 
 func (x *SlowProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6600,7 +6672,7 @@ func (x *SlowProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowProxy.ProtoReflect.Descriptor instead.
 func (*SlowProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SlowProxy) GetProxy() string {
@@ -6630,7 +6702,7 @@ type SiteCheck_Finding struct {
 
 func (x *SiteCheck_Finding) Reset() {
 	*x = SiteCheck_Finding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6642,7 +6714,7 @@ func (x *SiteCheck_Finding) String() string {
 func (*SiteCheck_Finding) ProtoMessage() {}
 
 func (x *SiteCheck_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7012,7 +7084,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\tFOLLOWING\x10\x00\x12\t\n" +
 	"\x05EMPTY\x10\x01\x12\b\n" +
 	"\x04HELD\x10\x02\x12\v\n" +
-	"\aFAILING\x10\x03\"\x8b\x02\n" +
+	"\aFAILING\x10\x03\"\xd0\x02\n" +
 	"\x06Secret\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -7025,7 +7097,12 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x02by\x18\t \x01(\tR\x02by\x12*\n" +
 	"\x04info\x18\n" +
 	" \x01(\v2\x16.ecp.fsm.v1.SecretInfoR\x04info\x12\x16\n" +
-	"\x06fleets\x18\v \x03(\tR\x06fleets\"\x96\x01\n" +
+	"\x06fleets\x18\v \x03(\tR\x06fleets\x12C\n" +
+	"\x0fstopped_renewal\x18\f \x01(\v2\x1a.ecp.fsm.v1.StoppedRenewalR\x0estoppedRenewal\"m\n" +
+	"\x0eStoppedRenewal\x12\x14\n" +
+	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12/\n" +
+	"\x04spec\x18\x03 \x01(\v2\x1b.ecp.fsm.v1.CertificateSpecR\x04spec\"\x96\x01\n" +
 	"\aAccount\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x15\n" +
@@ -7340,7 +7417,7 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
-var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(FleetSettings_Probe)(0),       // 0: ecp.fsm.v1.FleetSettings.Probe
 	(Rollout_State)(0),             // 1: ecp.fsm.v1.Rollout.State
@@ -7383,49 +7460,50 @@ var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(*SourceStatus)(nil),           // 38: ecp.fsm.v1.SourceStatus
 	(*SourceServiceStatus)(nil),    // 39: ecp.fsm.v1.SourceServiceStatus
 	(*Secret)(nil),                 // 40: ecp.fsm.v1.Secret
-	(*Account)(nil),                // 41: ecp.fsm.v1.Account
-	(*Issuer)(nil),                 // 42: ecp.fsm.v1.Issuer
-	(*IssuerSpec)(nil),             // 43: ecp.fsm.v1.IssuerSpec
-	(*DNSProof)(nil),               // 44: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 45: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 46: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 47: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 48: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 49: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 50: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 51: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 52: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 53: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 54: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 55: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 56: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 57: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 58: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 59: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 60: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 61: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 62: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 63: ecp.fsm.v1.Identity
-	(*Revert)(nil),                 // 64: ecp.fsm.v1.Revert
-	(*Membership)(nil),             // 65: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 66: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 67: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 68: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 69: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 70: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 71: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 72: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 73: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 74: ecp.fsm.v1.SlowProxy
-	nil,                            // 75: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 76: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 77: ecp.fsm.v1.SiteCheck.Finding
-	nil,                            // 78: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 79: ecp.fsm.v1.Agent
+	(*StoppedRenewal)(nil),         // 41: ecp.fsm.v1.StoppedRenewal
+	(*Account)(nil),                // 42: ecp.fsm.v1.Account
+	(*Issuer)(nil),                 // 43: ecp.fsm.v1.Issuer
+	(*IssuerSpec)(nil),             // 44: ecp.fsm.v1.IssuerSpec
+	(*DNSProof)(nil),               // 45: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 46: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 47: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 48: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 49: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 50: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 51: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 52: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 53: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 54: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 55: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 56: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 57: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 58: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 59: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 60: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 61: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 62: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 63: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 64: ecp.fsm.v1.Identity
+	(*Revert)(nil),                 // 65: ecp.fsm.v1.Revert
+	(*Membership)(nil),             // 66: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 67: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 68: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 69: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 70: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 71: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 72: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 73: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 74: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 75: ecp.fsm.v1.SlowProxy
+	nil,                            // 76: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 77: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 78: ecp.fsm.v1.SiteCheck.Finding
+	nil,                            // 79: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 80: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	75, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	76, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	76, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	77, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
 	17, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
 	16, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
 	18, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
@@ -7441,7 +7519,7 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	21, // 14: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
 	3,  // 15: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
 	4,  // 16: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	77, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	78, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
 	23, // 18: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
 	19, // 19: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
 	25, // 20: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
@@ -7461,41 +7539,43 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	9,  // 34: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
 	39, // 35: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
 	10, // 36: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	48, // 37: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
-	43, // 38: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	44, // 39: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	46, // 40: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	47, // 41: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	50, // 42: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	54, // 43: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	53, // 44: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	78, // 45: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	56, // 46: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	55, // 47: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	50, // 48: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	54, // 49: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	54, // 50: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	11, // 51: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	57, // 52: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	57, // 53: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	64, // 54: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
-	66, // 55: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	12, // 56: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	13, // 57: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	70, // 58: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	71, // 59: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	71, // 60: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	30, // 61: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	70, // 62: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	79, // 63: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	73, // 64: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	74, // 65: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	4,  // 66: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	49, // 37: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	41, // 38: ecp.fsm.v1.Secret.stopped_renewal:type_name -> ecp.fsm.v1.StoppedRenewal
+	47, // 39: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	44, // 40: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	45, // 41: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	47, // 42: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	48, // 43: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	51, // 44: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	55, // 45: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	54, // 46: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	79, // 47: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	57, // 48: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	56, // 49: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	51, // 50: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	55, // 51: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	55, // 52: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	11, // 53: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	58, // 54: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	58, // 55: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	65, // 56: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
+	67, // 57: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	12, // 58: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	13, // 59: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	71, // 60: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	72, // 61: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	72, // 62: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	30, // 63: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	71, // 64: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	80, // 65: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	74, // 66: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	75, // 67: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	4,  // 68: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7511,7 +7591,7 @@ func file_fsm_fsmpb_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
 			NumEnums:      14,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
