@@ -399,7 +399,7 @@ func (sentTracker) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Co
 func (sentTracker) HandleConn(context.Context, stats.ConnStats) {}
 
 // Gather sends a query to all nodes, this one included. failed has the errors by node id. The first node that has
-// waited for progress ends the wait of the others.
+// waited for progress, or that answers about a probe, ends the wait of the others.
 func (n *Node) Gather(ctx context.Context, q *fsmpb.Query) (answers []*fsmpb.Answer, failed map[string]error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -409,7 +409,7 @@ func (n *Node) Gather(ctx context.Context, q *fsmpb.Query) (answers []*fsmpb.Ans
 			return nil, err
 		}
 		a.Node = nodeOf(serverID)
-		if a.GetProgress().GetWaited() {
+		if a.GetProgress().GetWaited() || len(a.GetProbe()) > 0 {
 			cancel()
 		}
 		return a, nil

@@ -1,4 +1,8 @@
 // Package probe makes one proxy of a fleet send requests to backends that it need not serve yet.
+//
+// A [Sender] finds a suitable xDS stream, and asks its node to run the probe. That node adds the
+// resources of a [Plan] to the stream, with which Envoy sends the requests to itself and logs them.
+// The log may reach any node, which forwards the [Attempts] to the one with the stream.
 package probe
 
 import (
@@ -63,7 +67,8 @@ type Outcome uint8
 
 // The outcomes of a request.
 const (
-	// Unfinished means that the probe ended before anything was known.
+	// Unfinished means that the probe ended before anything was known, or that the request was
+	// skipped, for example because its cluster needs a secret that the proxy does not have.
 	Unfinished Outcome = iota
 	// Responded means that the backend sent a status. For 502 to 504, it did so three times.
 	Responded
