@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -32,7 +33,7 @@ const (
 
 var errTooLarge = errors.New("it is too large to compare")
 
-// comparison is the state of one call of Compare.
+// comparison is the state of one comparison of two revisions.
 type comparison struct {
 	Diff
 
@@ -53,6 +54,10 @@ func Compare(before, after *fsm.Revision) Diff {
 	if len(changes) == 0 {
 		return Diff{}
 	}
+	return newComparison(before, after, changes).diff(changes)
+}
+
+func newComparison(before, after *fsm.Revision, changes []*fsmpb.Change) *comparison {
 	c := &comparison{changed: map[string]map[string]bool{}, chains: map[[2]*revision.Chain]differences{}}
 	for _, change := range changes {
 		if c.changed[change.GetTypeUrl()] == nil {
@@ -61,6 +66,10 @@ func Compare(before, after *fsm.Revision) Diff {
 		c.changed[change.GetTypeUrl()][change.GetName()] = true
 	}
 	c.before, c.after = c.newIndex(before), c.newIndex(after)
+	return c
+}
+
+func (c *comparison) diff(changes []*fsmpb.Change) Diff {
 	c.findCalledClusters()
 	c.compareSites()
 	pair(c.before.listeners, c.after.listeners, c.checkListeners)
