@@ -68,9 +68,16 @@ func (s *Server) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n
 	return out
 }
 
+var probeModes = [...]string{
+	fsmpb.FleetSettings_PROBE_REPORT: wire.ProbeReport,
+	fsmpb.FleetSettings_PROBE_REFUSE: wire.ProbeRefuse,
+	fsmpb.FleetSettings_PROBE_OFF:    wire.ProbeOff,
+}
+
 func settingsJSON(s *fsmpb.FleetSettings) wire.FleetSettings {
 	return wire.FleetSettings{
 		RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: strategyJSON(s.GetStrategy()), SiteCheck: siteCheckModes[s.GetSiteCheck()],
+		Probe: probeModes[s.GetProbe()],
 	}
 }
 
@@ -108,6 +115,12 @@ func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 			to.Settings.SiteCheck = fsmpb.SiteCheck_Mode(slices.Index(siteCheckModes[:], *s.SiteCheck))
 			if to.Settings.SiteCheck <= 0 {
 				d.Fail(wire.CodeInvalid, "settings.site_check", "must be rollback, report or off, not %.40q", *s.SiteCheck)
+			}
+		}
+		if s.Probe != nil {
+			to.Settings.Probe = fsmpb.FleetSettings_Probe(slices.Index(probeModes[:], *s.Probe))
+			if to.Settings.Probe <= 0 {
+				d.Fail(wire.CodeInvalid, "settings.probe", "must be report, refuse or off, not %.40q", *s.Probe)
 			}
 		}
 	}
@@ -177,9 +190,10 @@ func (s *Server) writeFleet(c *call, raw []byte, command *fsmpb.PutFleet) (*answ
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
 		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())
-	} else if omitted {
+	} else if omitted || settings.Probe == "" && now.FeatureLevel() >= fsm.LevelProbes {
 		f, _ := s.since(c, r).Fleet(command.Tenant, command.Name)
-		settings.SiteCheck = siteCheckModes[f.GetSettings().GetSiteCheck()]
+		settings.SiteCheck = cmp.Or(settings.SiteCheck, siteCheckModes[f.GetSettings().GetSiteCheck()])
+		settings.Probe = cmp.Or(settings.Probe, probeModes[f.GetSettings().GetProbe()])
 	}
 	return &answer{status: statusOf(r), body: wire.FleetWritten{
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),

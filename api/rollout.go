@@ -157,7 +157,7 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 		Steps: []wire.RolloutStep{}, Strategy: strategyJSON(r.GetStrategy()), By: r.GetBy(),
 		Started: instantJSON(r.GetStartedAt()), Spread: instantJSON(r.GetSpreadAt()), Ended: instantJSON(r.GetEndedAt()),
 		SupersededBy: r.GetSupersededBy(), Lost: r.GetLost(),
-		Restored: r.GetRestored(), Reverted: reverted(r.GetRestored(), r.GetRevertedThrough()),
+		Restored: r.GetRestored(), Reverted: reverted(r.GetRestored(), r.GetRevertedThrough()), RevertedBy: r.GetRevertedBy(),
 	}
 	if r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED {
 		out.Cause = strings.ToLower(r.GetCause().String())

@@ -158,15 +158,20 @@ func (p *past) chain(ctx context.Context, n uint64) ([]link, error) {
 // info describes the revision that a change made.
 func (p *past) info(ctx context.Context, l link) (*fsmpb.Revision, error) {
 	info := &fsmpb.Revision{Tenant: p.tenant, Fleet: p.fleet}
-	var revision, index, rollbackOf int64
+	var revision, index, rollbackOf, revertOf int64
 	var at time.Time
-	err := p.tx.QueryRow(ctx, `SELECT revision, log_index, at, by, message, rollback_of FROM fleet_revisions
+	// Only the event says which revision was reverted, so that is lost when the event expires.
+	err := p.tx.QueryRow(ctx, `SELECT revision, log_index, at, by, message, rollback_of,
+		coalesce((SELECT (e.data->>'revert_of')::bigint FROM fleet_events e
+			WHERE e.cluster = $1 AND e.epoch = $2 AND e.seq = $3 AND e.at = r.at LIMIT 1), 0)
+		FROM fleet_revisions r
 		WHERE cluster = $1 AND epoch = $2 AND seq = $3`, l.clusterID, l.epoch, int64(l.seq)).
-		Scan(&revision, &index, &at, &info.By, &info.Message, &rollbackOf)
+		Scan(&revision, &index, &at, &info.By, &info.Message, &rollbackOf, &revertOf)
 	if err != nil {
 		return nil, err
 	}
 	info.Revision, info.Index, info.RollbackOf, info.At = uint64(revision), uint64(index), uint64(rollbackOf), at.UnixNano()
+	info.RevertOf = uint64(revertOf)
 	rows, err := p.tx.Query(ctx, `SELECT op, type, name, version FROM fleet_revision_resources
 		WHERE cluster = $1 AND epoch = $2 AND seq = $3 ORDER BY type COLLATE "C", name COLLATE "C"`, l.clusterID, l.epoch, int64(l.seq))
 	if err != nil {

@@ -26,6 +26,8 @@ type revisionBuilder struct {
 	old, now sizes
 	// history is the part of old that the revision does not share.
 	history sizes
+	// revertOf is the revision whose changes this one undoes, or 0.
+	revertOf uint64
 }
 
 // revise begins the next revision of a fleet, after the checks that every
@@ -142,7 +144,7 @@ func (r *revisionBuilder) finish(message string, rollbackOf uint64) *Revision {
 	next.Info = &fsmpb.Revision{
 		Tenant: r.fleet.Tenant, Fleet: r.fleet.Name, Revision: r.fleet.Revision + 1,
 		Index: r.t.index, At: r.t.stamp, By: r.t.by,
-		Changed: Diff(r.base, next), Message: message, RollbackOf: rollbackOf,
+		Changed: Diff(r.base, next), Message: message, RollbackOf: rollbackOf, RevertOf: r.revertOf,
 	}
 	r.old, r.now, r.history = changeSizes(r.base, next)
 	next.replaced, next.size = r.history, r.now
@@ -187,7 +189,8 @@ func (r *revisionBuilder) store(next *Revision, deliver func(*fsmpb.Fleet)) {
 	t.emit(&fsmpb.Event{
 		Tenant: row.Tenant, Fleet: row.Name,
 		Data: &fsmpb.Event_RevisionCreated{RevisionCreated: &fsmpb.RevisionCreated{
-			Revision: info.Revision, Message: info.Message, Changed: info.Changed, RollbackOf: info.RollbackOf,
+			Revision: info.Revision, Message: info.Message, Changed: info.Changed,
+			RollbackOf: info.RollbackOf, RevertOf: info.RevertOf,
 		}},
 	}, stored...)
 }
@@ -230,6 +233,9 @@ func (t *transition) changeFleet(c *fsmpb.ChangeFleet) (*fsmpb.Result, *Error) {
 	}
 	for _, res := range c.Upsert {
 		r.upsert(res)
+	}
+	if t.level >= LevelProbes {
+		r.revertOf = c.RevertOf
 	}
 	next := r.finish(c.Message, 0)
 	if err := r.checkOwnership(c, next); err != nil {

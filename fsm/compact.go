@@ -23,6 +23,15 @@ func (s *State) Compact(c *fsmpb.Command) *fsmpb.Command {
 			c.Op = &fsmpb.Command_Batch{Batch: batch}
 		}
 	}
+	for i, v := range c.GetStepRollouts().GetVerdicts() {
+		if change := s.compactChange(v.GetRevert()); change != nil {
+			verdicts := slices.Clone(c.GetStepRollouts().Verdicts)
+			verdicts[i] = shallowCopy(v)
+			verdicts[i].Revert = change
+			c = shallowCopy(c)
+			c.Op = &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: verdicts}}
+		}
+	}
 	return c
 }
 

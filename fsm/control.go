@@ -30,9 +30,12 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 	r = proto.CloneOf(r)
 	promotes := c.Action == fsmpb.ControlRollout_PROMOTE || c.Action == fsmpb.ControlRollout_PROMOTE_FULL
 	held := proto.CloneOf(t.HeldRollout(f.Tenant, f.Name))
+	reverted := t.revertedByNewest(f)
 	switch paused := r.GetState() == fsmpb.Rollout_PAUSED; {
 	case c.Action == fsmpb.ControlRollout_RETRY && last.GetState() == fsmpb.Rollout_DEGRADED:
-		return t.retryRollout(f, last)
+		return t.retryRollout(f, last, last.To)
+	case c.Action == fsmpb.ControlRollout_RETRY && reverted != nil && !paused:
+		return t.retryRollout(f, reverted, f.Revision-1)
 	case held != nil && !open:
 		return t.controlHeld(f, held, c.Action), nil
 	case c.Action == fsmpb.ControlRollout_ABORT && last.GetTo() == f.Revision && last.EndedAt == 0 && f.Proof.Stable > 0:
@@ -104,15 +107,15 @@ func (t *transition) abort(f *fsmpb.Fleet, r *fsmpb.Rollout, to uint64) *fsmpb.R
 	return result
 }
 
-// retryRollout starts a new rollout with the content of a failed revision.
-func (t *transition) retryRollout(f *fsmpb.Fleet, failed *fsmpb.Rollout) (*fsmpb.Result, *Error) {
-	target, ok := t.Revision(f.Tenant, f.Name, failed.To)
+// retryRollout starts a new rollout with the content of a revision that has a failed change.
+func (t *transition) retryRollout(f *fsmpb.Fleet, failed *fsmpb.Rollout, content uint64) (*fsmpb.Result, *Error) {
+	target, ok := t.Revision(f.Tenant, f.Name, content)
 	if !ok {
-		return nil, Refusal(CodeRevisionNotFound, "revision %d of fleet %q is no longer in memory", failed.To, f.Name)
+		return nil, Refusal(CodeRevisionNotFound, "revision %d of fleet %q is no longer in memory", content, f.Name)
 	}
 	r := t.next(f)
 	r.copyFrom(target)
-	next := r.finish(fmt.Sprintf("%d again", failed.To), failed.To)
+	next := r.finish(fmt.Sprintf("%d again", failed.To), content)
 	if len(next.Info.Changed) == 0 {
 		return &fsmpb.Result{Unchanged: true, Revision: f.Revision}, nil
 	}

@@ -134,5 +134,6 @@ func enumName(e protoreflect.EnumDescriptor, n protoreflect.EnumNumber) any {
 	if v == nil {
 		return int32(n)
 	}
-	return strings.ToLower(string(v.Name()))
+	// The probe modes have a prefix only to keep their protobuf names unique.
+	return strings.ToLower(strings.TrimPrefix(string(v.Name()), "PROBE_"))
 }

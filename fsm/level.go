@@ -161,6 +161,9 @@ func knownFrom(c *fsmpb.Command) uint32 {
 			return LevelRollout
 		}
 	case *fsmpb.Command_PutFleet:
+		if op.PutFleet.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_UNSPECIFIED {
+			return LevelProbes
+		}
 		if op.PutFleet.GetSettings().GetSiteCheck() != fsmpb.SiteCheck_MODE_UNSPECIFIED {
 			return LevelSites
 		}

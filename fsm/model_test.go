@@ -39,6 +39,9 @@ type model struct {
 	written      map[string]uint64               // "tenant/name" of a secret: its index
 	revised      map[string]uint64               // "tenant/fleet": the index of its newest revision
 
+	probes  map[string]fsmpb.FleetSettings_Probe // "tenant/fleet"
+	reverts map[string]uint64                    // "tenant/fleet": what its newest revision has reverted
+
 	joinTokens  map[string]modelledToken // by hash
 	agents      map[string]modelledAgent // by key hash
 	invitations map[string]string        // ID: key hash
@@ -60,6 +63,7 @@ func newModel(level uint32) *model {
 		bindings: map[string]string{}, labels: map[string]string{},
 		accounts: map[string]string{}, issuers: map[string]string{}, certificates: map[string]*modelledCertificate{},
 		restricted: map[string]string{}, written: map[string]uint64{}, revised: map[string]uint64{},
+		probes: map[string]fsmpb.FleetSettings_Probe{}, reverts: map[string]uint64{},
 		joinTokens: map[string]modelledToken{}, agents: map[string]modelledAgent{},
 		invitations: map[string]string{}, proxyFleets: map[string]string{},
 	}
@@ -269,6 +273,9 @@ func (m *model) dropBindings(tenant, fleet string) {
 
 // apply returns the code that the command should answer.
 func (m *model) apply(c *fsmpb.Command) fsm.Code {
+	if c.GetPutFleet().GetSettings().GetProbe() != 0 && m.level < fsm.LevelProbes {
+		return fsm.CodeInvalid
+	}
 	switch op := c.Op.(type) {
 	case *fsmpb.Command_RaiseLevel:
 		if op.RaiseLevel.Level > m.level {
@@ -323,17 +330,7 @@ func (m *model) apply(c *fsmpb.Command) fsm.Code {
 	case *fsmpb.Command_DeleteTenant:
 		return m.deleteTenant(op.DeleteTenant.Name)
 	case *fsmpb.Command_PutFleet:
-		if !m.tenants[op.PutFleet.Tenant] {
-			return fsm.CodeTenantNotFound
-		}
-		k := op.PutFleet.Tenant + "/" + op.PutFleet.Name
-		if m.fleets[k] == nil {
-			m.fleets[k] = []map[string]string{{}}
-			m.events++
-		} else if m.labels[k] != op.PutFleet.Labels["a"] {
-			m.events++
-		}
-		m.labels[k] = op.PutFleet.Labels["a"]
+		return m.putFleet(op.PutFleet)
 	case *fsmpb.Command_DeleteFleet:
 		if code := m.fleet(op.DeleteFleet.Tenant, op.DeleteFleet.Name); code != "" {
 			return code
@@ -420,6 +417,7 @@ func (m *model) batch(b *fsmpb.Batch) fsm.Code {
 	next.fleets, next.labels, next.endpoints = maps.Clone(m.fleets), maps.Clone(m.labels), maps.Clone(m.endpoints)
 	next.secrets, next.restricted, next.written = maps.Clone(m.secrets), maps.Clone(m.restricted), maps.Clone(m.written)
 	next.revised, next.certificates = maps.Clone(m.revised), map[string]*modelledCertificate{}
+	next.probes, next.reverts = maps.Clone(m.probes), maps.Clone(m.reverts)
 	for k, row := range m.certificates {
 		next.certificates[k] = new(*row)
 	}
@@ -454,6 +452,26 @@ func (m *model) deleteTenant(name string) fsm.Code {
 		}
 	}
 	m.events++
+	return ""
+}
+
+func (m *model) putFleet(c *fsmpb.PutFleet) fsm.Code {
+	probe := c.GetSettings().GetProbe()
+	if !m.tenants[c.Tenant] {
+		return fsm.CodeTenantNotFound
+	}
+	k := c.Tenant + "/" + c.Name
+	if m.fleets[k] == nil {
+		m.fleets[k] = []map[string]string{{}}
+		m.probes[k] = probe
+		m.events++
+	} else if m.labels[k] != c.Labels["a"] || probe != 0 && probe != m.probes[k] {
+		m.events++
+	}
+	if probe != 0 {
+		m.probes[k] = probe
+	}
+	m.labels[k] = c.Labels["a"]
 	return ""
 }
 
@@ -492,7 +510,10 @@ func (m *model) change(c *fsmpb.ChangeFleet) fsm.Code {
 	if m.level >= fsm.LevelDocuments && violatesOwnership(c, base, next) {
 		return fsm.CodeGeneratedResource
 	}
-	return m.advance(c.Tenant+"/"+c.Fleet, next)
+	if m.level < fsm.LevelProbes {
+		return m.advance(c.Tenant+"/"+c.Fleet, next, 0)
+	}
+	return m.advance(c.Tenant+"/"+c.Fleet, next, c.RevertOf)
 }
 
 // anyKey reports whether the key of a resource in a revision, "type name", contains a text.
@@ -528,13 +549,14 @@ func (m *model) rollback(c *fsmpb.RollbackFleet) fsm.Code {
 	if c.To == 0 || c.To >= uint64(len(revisions)) {
 		return fsm.CodeRevisionNotFound
 	}
-	return m.advance(c.Tenant+"/"+c.Fleet, revisions[c.To])
+	return m.advance(c.Tenant+"/"+c.Fleet, revisions[c.To], 0)
 }
 
-func (m *model) advance(fleet string, next map[string]string) fsm.Code {
+func (m *model) advance(fleet string, next map[string]string, revertOf uint64) fsm.Code {
 	revisions := m.fleets[fleet]
 	if !maps.Equal(revisions[len(revisions)-1], next) {
 		m.fleets[fleet], m.revised[fleet] = append(revisions, next), m.index
+		m.reverts[fleet] = revertOf
 		m.events++
 	}
 	return ""
@@ -672,7 +694,13 @@ func (m *model) sameFleet(t *rapid.T, s *fsm.State, f *fsmpb.Fleet) {
 	if f.Revision != uint64(len(revisions)-1) {
 		t.Fatalf("fleet at %d, want %d", f.Revision, len(revisions)-1)
 	}
+	if want := m.probes[f.Tenant+"/"+f.Name]; f.GetSettings().GetProbe() != want {
+		t.Fatalf("settings %v, want the probe mode %v", f.Settings, want)
+	}
 	for r := range s.Revisions(f.Tenant, f.Name, 0) {
+		if want := m.reverts[f.Tenant+"/"+f.Name]; r.Info.Revision == f.Revision && r.Info.RevertOf != want {
+			t.Fatalf("revision %v, want a revert of %d", r.Info, want)
+		}
 		got := map[string]string{}
 		for _, url := range r.Types() {
 			for res := range r.Resources(url) {
@@ -703,6 +731,9 @@ func drawCommand(t *rapid.T, batch uint64) *fsmpb.Command {
 	case "fleet":
 		c := putFleet(tenant, fleet)
 		c.GetPutFleet().Labels = drawLabels(t)
+		if rapid.IntRange(0, 3).Draw(t, "sets the probe mode") == 0 {
+			c.GetPutFleet().Settings = &fsmpb.FleetSettings{Probe: fsmpb.FleetSettings_Probe(rapid.IntRange(1, 3).Draw(t, "probe"))}
+		}
 		return c
 	case "drop fleet":
 		return deleteFleet(tenant, fleet, true)
@@ -823,6 +854,7 @@ func drawChange(t *rapid.T, tenant, fleet string) *fsmpb.Command {
 		}
 	}
 	c.Mode = fsmpb.ChangeFleet_Mode(rapid.IntRange(0, 1).Draw(t, "mode"))
+	c.RevertOf = rapid.Uint64Range(0, 1).Draw(t, "revert of")
 	if rapid.IntRange(0, 3).Draw(t, "expects") == 0 {
 		c.ExpectRevision = proto.Uint64(rapid.Uint64Range(0, 4).Draw(t, "expect"))
 	}

@@ -46,7 +46,8 @@ import (
 //     the change and no proxy is rolled back.
 //   - Crashing proxies are detected when they restart (restart.go) or stay away (trial.go).
 //   - A stalled Envoy extends the bake time, and its kill rolls the fleet back (stall.go).
-//   - A change that breaks a site can fail after it has reached all proxies (sitecheck.go).
+//   - A change that breaks a site can fail after it has reached all proxies (sitecheck.go). The
+//     changes of other revisions are then kept (siterevert.go).
 //   - Revisions that are being served are retained when the history evicts them (hold).
 //   - In a read-only cluster, rollouts neither advance nor roll back: that mode guarantees that no
 //     tenant's configuration changes after the log entry that enabled it.
@@ -417,7 +418,7 @@ func (t *transition) makeStable(f *fsmpb.Fleet, to uint64) bool {
 		return false
 	}
 	proof := &fsmpb.Proof{Stable: to, Spread: f.Proof.Spread}
-	if proof.Spread > to {
+	if proof.Spread > to && !t.hasRevertedChange(f, proof.Spread) {
 		proof.Baking, proof.BakingSince = proof.Spread, t.stamp
 	}
 	if f.Revision > to {

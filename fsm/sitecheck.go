@@ -26,11 +26,12 @@ func (t *transition) withSiteCheck(s *fsmpb.FleetSettings, mode fsmpb.SiteCheck_
 	return s
 }
 
-// newSiteCheck returns the check for a new rollout, or nil. Rollbacks and urgent changes are an
-// operator's response to a failure, and must not be blamed for it.
+// newSiteCheck returns the check for a new rollout, or nil. Rollbacks, reverts and urgent changes
+// are a response to a failure, and must not be blamed for it.
 func (t *transition) newSiteCheck(f *fsmpb.Fleet, next *Revision, s *fsmpb.Strategy) *fsmpb.SiteCheck {
 	mode := cmp.Or(f.GetSettings().GetSiteCheck(), fsmpb.SiteCheck_REPORT)
-	if t.level < LevelSites || mode == fsmpb.SiteCheck_OFF || next.Info.RollbackOf > 0 || s.GetPreset() == "now" {
+	isResponse := next.Info.RollbackOf > 0 || next.Info.RevertOf > 0 || s.GetPreset() == "now"
+	if t.level < LevelSites || mode == fsmpb.SiteCheck_OFF || isResponse {
 		return nil
 	}
 	return &fsmpb.SiteCheck{Mode: mode}
@@ -41,9 +42,14 @@ func (t *transition) checkRetry(f *fsmpb.Fleet, failed *fsmpb.Rollout) {
 	if failed.Sites == nil || f.GetSettings().GetSiteCheck() == fsmpb.SiteCheck_OFF {
 		return
 	}
+	t.setSiteCheck(f, fsmpb.SiteCheck_REPORT)
+}
+
+// setSiteCheck gives a fleet's newest rollout a pending check.
+func (t *transition) setSiteCheck(f *fsmpb.Fleet, mode fsmpb.SiteCheck_Mode) {
 	r, _ := t.Rollout(f.Tenant, f.Name, 0)
 	r = proto.CloneOf(r)
-	r.Sites = &fsmpb.SiteCheck{Mode: fsmpb.SiteCheck_REPORT}
+	r.Sites = &fsmpb.SiteCheck{Mode: mode}
 	t.putRollout(r)
 }
 
@@ -83,6 +89,17 @@ func (t *transition) applySiteVerdict(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) b
 	reverts := broken && v.Action == fsmpb.RolloutVerdict_FAIL && !r.Strategy.GetHold()
 	if reverts && (!kept || check.LastGood < max(f.Proof.Stable, 1)) {
 		return false
+	}
+	if reverts && v.Revert != nil && t.level >= LevelProbes {
+		if !t.isCurrentRevert(f, v) {
+			return false
+		}
+		refusal := t.revertFaulty(f, r, v, check)
+		if refusal == nil {
+			return true
+		}
+		reverts = false
+		check.Detail = cutReason(check.Detail + "; the change was not rolled back, because " + refusal.Detail)
 	}
 	r.Sites = check
 	t.putRollout(r)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"maps"
 
 	"google.golang.org/protobuf/proto"
@@ -134,6 +135,7 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 		labels, settings = keep(c, old)
 	}
 	settings = t.withSiteCheck(settings, c.GetSettings().GetSiteCheck(), old)
+	settings = withProbe(settings, cmp.Or(c.GetSettings().GetProbe(), old.GetSettings().GetProbe()))
 	row := &fsmpb.Fleet{
 		Tenant: c.Tenant, Name: c.Name, Labels: labels, Settings: settings,
 		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(),
@@ -162,6 +164,16 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 		FleetPut: &fsmpb.FleetPut{Labels: labels, Settings: settings, Created: !exists},
 	}})
 	return &fsmpb.Result{Created: !exists, Revision: row.Revision}, nil
+}
+
+// withProbe returns a fleet's new settings with a probe mode. Older clients do not know the setting,
+// so not even a PUT resets it.
+func withProbe(s *fsmpb.FleetSettings, mode fsmpb.FleetSettings_Probe) *fsmpb.FleetSettings {
+	if mode != s.GetProbe() {
+		s = cmp.Or(proto.CloneOf(s), &fsmpb.FleetSettings{})
+		s.Probe = mode
+	}
+	return s
 }
 
 // keep returns the labels and settings that a fleet gets: those of the command, except where it keeps the

@@ -2849,6 +2849,13 @@ components:
           description: >-
             What happens to a change that breaks a site. Requires feature level 17. If omitted, even in a PUT, the fleet keeps its value. The
             default is `rollback`, or `report` for the Kubernetes controller's fleets. A fleet that predates the setting has no value, and reports.
+        probe:
+          type: string
+          enum: [report, refuse, 'off']
+          description: >-
+            Whether a proxy tries the new backends of a write. With `report`, each write decides with its `probe` parameter. `refuse` treats every
+            write that does not skip the probe as `probe=refuse`, and `off` sends no probes. Requires feature level 22. If omitted, even in a PUT,
+            the fleet keeps its value. A fleet without a value reports.
     FleetPut:
       type: object
       nullable: true
@@ -3189,6 +3196,7 @@ components:
         lost: {type: array, items: {type: string}, description: 'Proxies that disconnected after they received the change, and did not return'}
         restored: {type: integer, minimum: 1, description: The revision that the fleet was rolled back to}
         reverted: &reverted {type: array, maxItems: 1000, items: {type: integer, minimum: 1}, description: 'The revisions after `restored` that the rollback reverted, up to the last 1,000'}
+        reverted_by: {type: integer, minimum: 1, description: 'The revision with which the site check has undone `to`, and kept the changes of other revisions. `restored` is then the revision before `to`, and `reverted` lists only `to`'}
         site_check: {$ref: '#/components/schemas/SiteCheck'}
         culprit: {type: integer, minimum: 1, description: 'The revision, possibly `to`, whose broken site has rolled this one back or keeps it from becoming stable'}
     SiteCheck:
@@ -4964,7 +4972,7 @@ components:
           type: object
           description: "A fleet was created, or its labels or settings changed"
           additionalProperties: false
-          properties: {labels: *eventLabels, settings: {type: object, additionalProperties: false, properties: {revision_history_limit: {type: integer}, site_check: {type: string}, strategy: {type: object, additionalProperties: false, properties: {preset: {type: string}, steps: {type: array, items: {type: object, additionalProperties: false, properties: {proxies: {type: integer}, per_build: {type: boolean}, selector: {type: string}, percent: {type: number}, each_zone: {type: boolean}, bake_ms: {type: integer}, approval: {type: boolean}}}}, timeout_ms: {type: integer}, bake_ms: {type: integer}, tolerate_percent: {type: number}, hold: {type: boolean}}}}}, created: {type: boolean}}
+          properties: {labels: *eventLabels, settings: {type: object, additionalProperties: false, properties: {revision_history_limit: {type: integer}, site_check: {type: string}, probe: {type: string}, strategy: {type: object, additionalProperties: false, properties: {preset: {type: string}, steps: {type: array, items: {type: object, additionalProperties: false, properties: {proxies: {type: integer}, per_build: {type: boolean}, selector: {type: string}, percent: {type: number}, each_zone: {type: boolean}, bake_ms: {type: integer}, approval: {type: boolean}}}}, timeout_ms: {type: integer}, bake_ms: {type: integer}, tolerate_percent: {type: number}, hold: {type: boolean}}}}}, created: {type: boolean}}
         fleet_deleted:
           type: object
           description: "A fleet was deleted at this revision"
@@ -4974,7 +4982,7 @@ components:
           type: object
           description: "A change set or rollback created a revision"
           additionalProperties: false
-          properties: {revision: {type: integer}, message: {type: string}, changed: &eventChanges {type: array, items: {type: object, additionalProperties: false, properties: {op: {type: string, enum: [added, updated, removed]}, type: {type: string}, name: {type: string}, version: {type: string}}}}, documents: *eventChanges, rollback_of: {type: integer}}
+          properties: {revision: {type: integer}, message: {type: string}, changed: &eventChanges {type: array, items: {type: object, additionalProperties: false, properties: {op: {type: string, enum: [added, updated, removed]}, type: {type: string}, name: {type: string}, version: {type: string}}}}, documents: *eventChanges, rollback_of: {type: integer}, revert_of: {type: integer}}
         rollout_moved:
           type: object
           description: "A rollout advanced, paused or ended; without `state` it is still in progress (since feature level 7)"

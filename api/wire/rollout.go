@@ -128,6 +128,9 @@ type Rollout struct {
 	// Restored is the revision that the fleet was rolled back to, and Reverted lists the later ones.
 	Restored uint64   `json:"restored,omitempty"`
 	Reverted []uint64 `json:"reverted,omitempty"`
+	// RevertedBy is the revision with which the site check has undone To, and kept the changes of other
+	// revisions. Restored is then the revision before To, and Reverted lists only To.
+	RevertedBy uint64 `json:"reverted_by,omitempty"`
 	// SiteCheck is nil if the rollout's sites are not checked.
 	SiteCheck *SiteCheck `json:"site_check,omitempty"`
 	// Culprit is the revision, possibly To, whose broken site has rolled this one back or keeps it from

@@ -4499,9 +4499,11 @@ type RolloutVerdict struct {
 	Sites *SiteCheck `protobuf:"bytes,17,opt,name=sites,proto3" json:"sites,omitempty"`
 	// The fleet's newest revision when the leader decided that.
 	Newest uint64 `protobuf:"varint,18,opt,name=newest,proto3" json:"newest,omitempty"`
-	// With FAIL from the site check: the change that undoes only the faulty revision, instead of a
-	// rollback to the last good one. It is ignored below LevelProbes.
-	Revert        *ChangeFleet `protobuf:"bytes,19,opt,name=revert,proto3" json:"revert,omitempty"`
+	// The remaining fields are ignored below LevelProbes. With FAIL from the site check, revert is
+	// the change that undoes only the faulty revisions, instead of a rollback to the last good one.
+	Revert *ChangeFleet `protobuf:"bytes,19,opt,name=revert,proto3" json:"revert,omitempty"`
+	// The revisions that revert undoes, in ascending order. They need not include to.
+	Faulty        []uint64 `protobuf:"varint,20,rep,packed,name=faulty,proto3" json:"faulty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4665,6 +4667,13 @@ func (x *RolloutVerdict) GetNewest() uint64 {
 func (x *RolloutVerdict) GetRevert() *ChangeFleet {
 	if x != nil {
 		return x.Revert
+	}
+	return nil
+}
+
+func (x *RolloutVerdict) GetFaulty() []uint64 {
+	if x != nil {
+		return x.Faulty
 	}
 	return nil
 }
@@ -5606,7 +5615,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\bR\x05token\"F\n" +
 	"\fStepRollouts\x126\n" +
-	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\xb3\x05\n" +
+	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\xcb\x05\n" +
 	"\x0eRolloutVerdict\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x0e\n" +
@@ -5627,7 +5636,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x06passed\x18\x10 \x01(\bR\x06passed\x12+\n" +
 	"\x05sites\x18\x11 \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\x12\x16\n" +
 	"\x06newest\x18\x12 \x01(\x04R\x06newest\x12/\n" +
-	"\x06revert\x18\x13 \x01(\v2\x17.ecp.fsm.v1.ChangeFleetR\x06revert\"i\n" +
+	"\x06revert\x18\x13 \x01(\v2\x17.ecp.fsm.v1.ChangeFleetR\x06revert\x12\x16\n" +
+	"\x06faulty\x18\x14 \x03(\x04R\x06faulty\"i\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aADVANCE\x10\x01\x12\t\n" +

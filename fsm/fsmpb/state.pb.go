@@ -1409,7 +1409,10 @@ type Rollout struct {
 	// Starting proxies skip the stable revision, because an operator has declared it bad.
 	SkipsStable bool `protobuf:"varint,29,opt,name=skips_stable,json=skipsStable,proto3" json:"skips_stable,omitempty"`
 	// Needs LevelSites. Absent if the rollout's sites are not checked.
-	Sites         *SiteCheck `protobuf:"bytes,30,opt,name=sites,proto3" json:"sites,omitempty"`
+	Sites *SiteCheck `protobuf:"bytes,30,opt,name=sites,proto3" json:"sites,omitempty"`
+	// Needs LevelProbes. The revision with which the site check has undone this one, and kept the
+	// changes of the others. restored is then the revision before this one.
+	RevertedBy    uint64 `protobuf:"varint,31,opt,name=reverted_by,json=revertedBy,proto3" json:"reverted_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1652,6 +1655,13 @@ func (x *Rollout) GetSites() *SiteCheck {
 		return x.Sites
 	}
 	return nil
+}
+
+func (x *Rollout) GetRevertedBy() uint64 {
+	if x != nil {
+		return x.RevertedBy
+	}
+	return 0
 }
 
 // SiteCheck says whether the sites that a rollout changes still work.
@@ -6822,7 +6832,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\apercent\x18\x04 \x01(\x01R\apercent\x12\x1b\n" +
 	"\teach_zone\x18\x05 \x01(\bR\beachZone\x12\x17\n" +
 	"\abake_ms\x18\x06 \x01(\x03R\x06bakeMs\x12\x1a\n" +
-	"\bapproval\x18\a \x01(\bR\bapproval\"\xd7\b\n" +
+	"\bapproval\x18\a \x01(\bR\bapproval\"\xf8\b\n" +
 	"\aRollout\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x12\n" +
@@ -6855,7 +6865,9 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\brestored\x18\x1b \x01(\x04R\brestored\x12)\n" +
 	"\x10reverted_through\x18\x1c \x01(\x04R\x0frevertedThrough\x12!\n" +
 	"\fskips_stable\x18\x1d \x01(\bR\vskipsStable\x12+\n" +
-	"\x05sites\x18\x1e \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\"?\n" +
+	"\x05sites\x18\x1e \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\x12\x1f\n" +
+	"\vreverted_by\x18\x1f \x01(\x04R\n" +
+	"revertedBy\"?\n" +
 	"\x05State\x12\x0f\n" +
 	"\vPROGRESSING\x10\x00\x12\n" +
 	"\n" +

@@ -1,0 +1,128 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// A rollback would also undo the changes that others have made since a site broke. From LevelProbes on,
+// the leader therefore plans a change that undoes only the faulty revisions. No proxy has had its
+// result, so unlike a rollback it gets a rollout of its own.
+
+// isCurrentRevert reports whether the fleet is still as the leader saw it when it planned a revert.
+func (t *transition) isCurrentRevert(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) bool {
+	sameFleet := v.Revert.Tenant == f.Tenant && v.Revert.Fleet == f.Name
+	if !sameFleet || len(v.Faulty) == 0 || t.next(f).checkTranslatedFrom(v.Revert) != nil {
+		return false
+	}
+	if newest, open := t.openRollout(f); open && newest.State == fsmpb.Rollout_PAUSED {
+		return false // the revert would take its place, and so end the pause
+	}
+	return !slices.ContainsFunc(v.Faulty, func(n uint64) bool {
+		r, ok := t.Rollout(f.Tenant, f.Name, n)
+		return !ok || n <= f.Proof.Stable || r.State == fsmpb.Rollout_DEGRADED
+	})
+}
+
+// revertFaulty applies the revert of a verdict on the rollout judged. If that rollout is not faulty
+// itself, its check continues. After a refusal, nothing has changed.
+func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmpb.RolloutVerdict, check *fsmpb.SiteCheck) *Error {
+	by := t.by
+	t.by = rolloutSubject
+	defer func() { t.by = by }()
+
+	newest, open := t.openRollout(f)
+	change := shallowCopy(v.Revert)
+	change.RevertOf = v.Faulty[0]
+	change.Message = fmt.Sprintf("revert %s: %s", listRevisions(v.Faulty), check.Detail)
+	change.Force = true // the guards are for people
+	change.Strategy = quickStrategy(judged.Strategy)
+	if open && !stepOf(newest).Reach.All {
+		change.Strategy = newest.Strategy // the revert also carries changes that must not skip their steps
+	}
+	result, refusal := t.changeFleet(change)
+	if refusal != nil {
+		return refusal
+	}
+	if result.Unchanged {
+		return Refusal(CodeInvalid, "a revert would change nothing")
+	}
+	if open && newest.Sites != nil && newest.Sites.Result == fsmpb.SiteCheck_PENDING {
+		t.setSiteCheck(f, newest.Sites.Mode) // those changes have not been judged yet
+	}
+	for _, n := range v.Faulty {
+		t.degradeReverted(f, n, result.Revision, check)
+	}
+	f, _ = t.Fleet(f.Tenant, f.Name)
+	if t.hasRevertedChange(f, f.Proof.Baking) {
+		proof := proto.CloneOf(f.Proof)
+		proof.Baking, proof.BakingSince = 0, 0 // the revert bakes instead, once it is complete
+		t.putProof(f, proof)
+	}
+	return nil
+}
+
+// listRevisions returns the numbers with commas between them.
+func listRevisions(revisions []uint64) string {
+	list := fmt.Sprint(revisions[0])
+	for _, n := range revisions[1:] {
+		list += fmt.Sprint(", ", n)
+	}
+	return list
+}
+
+// quickStrategy returns the default strategy with the bake time of s. A site is down, so the revert
+// waits for no approval and no long step.
+func quickStrategy(s *fsmpb.Strategy) *fsmpb.Strategy {
+	quick := Preset(DefaultStrategy)
+	if quick.BakeMs != s.GetBakeMs() {
+		quick.Preset, quick.BakeMs = "", s.GetBakeMs()
+	}
+	return quick
+}
+
+// degradeReverted ends the rollout of a faulty revision. Clients follow a superseded rollout to learn
+// its result, so the faulty one leaves that chain: its result is no longer that of any other.
+func (t *transition) degradeReverted(f *fsmpb.Fleet, faulty, revert uint64, check *fsmpb.SiteCheck) {
+	for r := range t.Rollouts(f.Tenant, f.Name) {
+		switch {
+		case r.To == faulty:
+			r = proto.CloneOf(r)
+			r.State, r.Cause = fsmpb.Rollout_DEGRADED, fsmpb.Rollout_TRAFFIC
+			r.Sites, r.Reason = check, check.Detail
+			r.EndedAt, r.SupersededBy = t.stamp, 0
+			r.Restored, r.RevertedThrough, r.RevertedBy = faulty-1, faulty, revert
+			t.putRollout(r)
+			t.emitMoved(r)
+		case r.SupersededBy == faulty:
+			r = proto.CloneOf(r)
+			r.SupersededBy = revert
+			t.putRollout(r)
+		}
+	}
+}
+
+// hasRevertedChange reports whether a revision lies between a faulty one and its revert. Such a revision
+// must not become stable.
+func (t *transition) hasRevertedChange(f *fsmpb.Fleet, revision uint64) bool {
+	for r := range values(t.rollouts, prefix(f.Tenant, f.Name), "") {
+		if r.To <= revision && revision < r.RevertedBy {
+			return true
+		}
+	}
+	return false
+}
+
+// revertedByNewest returns the last rollout that the fleet's newest revision has reverted, or nil.
+func (t *transition) revertedByNewest(f *fsmpb.Fleet) *fsmpb.Rollout {
+	for r := range t.Rollouts(f.Tenant, f.Name) {
+		if r.RevertedBy == f.Revision {
+			return r
+		}
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package fsm_test
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// addCluster makes a revision that has nothing to do with the listener.
+func (m *rolling) addCluster() {
+	m.t.Helper()
+	m.ok(change("edge", resource(fsm.TypeCluster, "other", "1")))
+}
+
+// reverting is the verdict on a rollout that a faulty revision must be undone by restoring listener 1.
+func (m *rolling) reverting(judged, faulty uint64) *fsmpb.Command {
+	c := m.broken(judged, fsmpb.RolloutVerdict_FAIL)
+	v := c.GetStepRollouts().Verdicts[0]
+	newest, _ := m.state.Revision("default", "edge", 0)
+	v.Revert = change("edge", resource(fsm.TypeListener, "l", "1")).GetChangeFleet()
+	v.Revert.TranslatedFrom = proto.Uint64(newest.Info.Index)
+	v.Faulty, v.Sites.LastGood = []uint64{faulty}, 1
+	return c
+}
+
+func (m *rolling) hasCluster() bool {
+	r, _ := m.state.Revision("default", "edge", 0)
+	_, ok := r.Resource(fsm.TypeCluster, "other")
+	return ok
+}
+
+func (m *rolling) rolloutOf(to uint64) *fsmpb.Rollout {
+	r, _ := m.state.Rollout("default", "edge", to)
+	return r
+}
+
+func TestSiteRevertKeepsLaterChanges(t *testing.T) {
+	t.Parallel()
+	for _, judged := range []uint64{2, 3} {
+		m := newRolling(t, 3)
+		m.complete("typo")
+		m.addCluster()
+		m.spread()
+		m.ok(m.reverting(judged, 2))
+		m.hasOutcome(2, fsmpb.Rollout_DEGRADED, fsmpb.SiteCheck_BROKEN, "1")
+		m.hasOutcome(3, fsmpb.Rollout_PROGRESSING, fsmpb.SiteCheck_PENDING, "1")
+		if r := m.rolloutOf(2); r.Cause != fsmpb.Rollout_TRAFFIC || r.Restored != 1 || r.RevertedThrough != 2 || r.RevertedBy != 4 {
+			t.Fatal(r)
+		}
+		revert, _ := m.state.Revision("default", "edge", 4)
+		if !m.hasCluster() || revert.Info.RevertOf != 2 || revert.Info.By != "rollout" || m.rollout().Sites != nil {
+			t.Fatal(revert.Info, m.rollout())
+		}
+		m.delivers(4, 1, 1)
+		m.spread()
+		m.bake()
+		m.delivers(4, 4, 3)
+		m.hasOutcome(3, fsmpb.Rollout_HEALTHY, fsmpb.SiteCheck_UNKNOWN, "1")
+
+		m.ok(control("edge", fsmpb.ControlRollout_RETRY))
+		if m.listener() != "typo" || !m.hasCluster() || m.rollout().Sites.Mode != fsmpb.SiteCheck_REPORT {
+			t.Fatalf("after a retry: %v", m.rollout())
+		}
+	}
+}
+
+func TestRevertedChangeNeverBakes(t *testing.T) {
+	t.Parallel()
+	m := newRolling(t, 3)
+	m.addCluster()
+	m.spread()
+	m.complete("typo")
+	m.ok(m.reverting(3, 3))
+	m.bake()
+	if proof := m.fleet().Proof; proof.Stable != 2 || proof.Baking != 0 {
+		t.Fatal(proof)
+	}
+	m.spread()
+	m.bake()
+	m.delivers(4, 4, 3)
+}
+
+func TestSiteRevertAmongSupersededRollouts(t *testing.T) {
+	t.Parallel()
+	for _, faulty := range []uint64{2, 3} {
+		m := newRolling(t, 20)
+		m.configure(&fsmpb.FleetSettings{Strategy: fsm.Preset("canary")})
+		if faulty == 2 {
+			m.change("typo")
+		}
+		m.addCluster()
+		if faulty == 3 {
+			m.change("typo")
+		}
+		canaries := len(m.proxiesFor(3))
+		m.ok(m.reverting(3, faulty))
+		m.hasOutcome(faulty, fsmpb.Rollout_DEGRADED, fsmpb.SiteCheck_BROKEN, "1")
+		if innocent := m.rolloutOf(5 - faulty); m.rolloutOf(faulty).SupersededBy != 0 || innocent.SupersededBy != 4 {
+			t.Fatal(m.rolloutOf(faulty), innocent)
+		}
+		if r := m.rollout(); r.Strategy.Preset != "canary" || r.GetSites().GetMode() != fsmpb.SiteCheck_ROLLBACK {
+			t.Fatalf("the other change skips its steps or its check: %v", r)
+		}
+		m.delivers(4, 1, canaries)
+	}
+}
+
+func TestOutdatedSiteRevertIsIgnored(t *testing.T) {
+	t.Parallel()
+	for name, outdate := range map[string]func(m *rolling, v *fsmpb.RolloutVerdict){
+		"newer revision":  func(m *rolling, _ *fsmpb.RolloutVerdict) { m.ok(change("edge", resource(fsm.TypeCluster, "x", "1"))) },
+		"restored fleet":  func(_ *rolling, v *fsmpb.RolloutVerdict) { *v.Revert.TranslatedFrom++ },
+		"paused rollout":  func(m *rolling, _ *fsmpb.RolloutVerdict) { m.ok(control("edge", fsmpb.ControlRollout_PAUSE)) },
+		"stable revision": func(_ *rolling, v *fsmpb.RolloutVerdict) { v.Faulty = []uint64{1} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newRolling(t, 3)
+			m.complete("typo")
+			m.addCluster()
+			c := m.reverting(2, 2)
+			outdate(m, c.GetStepRollouts().Verdicts[0])
+			m.ok(c)
+			m.hasOutcome(2, fsmpb.Rollout_PROGRESSING, fsmpb.SiteCheck_PENDING, "typo")
+		})
+	}
+}
+
+func TestRefusedSiteRevertIsReported(t *testing.T) {
+	t.Parallel()
+	m := newRolling(t, 3)
+	m.complete("typo")
+	c := m.reverting(2, 2)
+	c.GetStepRollouts().Verdicts[0].Revert.Upsert[0].Hash = nil
+	m.ok(c)
+	m.hasOutcome(2, fsmpb.Rollout_PROGRESSING, fsmpb.SiteCheck_BROKEN, "typo")
+	if detail := m.rollout().Sites.Detail; !strings.Contains(detail, "not rolled back") {
+		t.Error(detail)
+	}
+}
+
+func TestSiteRevertIsARollbackBelowItsLevel(t *testing.T) {
+	t.Parallel()
+	m := &rolling{machine: founded(t, fsm.LevelProbes-1)}
+	m.ok(putFleet("default", "edge"))
+	m.complete("1")
+	m.complete("typo")
+	m.addCluster()
+	m.ok(m.reverting(2, 2))
+	m.hasOutcome(3, fsmpb.Rollout_DEGRADED, fsmpb.SiteCheck_UNKNOWN, "1")
+	if m.hasCluster() || m.rolloutOf(2).RevertedBy != 0 {
+		t.Error(m.rolloutOf(2))
+	}
+}
