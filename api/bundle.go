@@ -75,6 +75,8 @@ func (s *Server) applyBundle(c *call) (*answer, error) {
 	out := c.appliedJSON(b, after, r, r.GetIndex(), false)
 	if b.change != nil {
 		out.Change = s.changed(c, after, b.change, changeResult(r))
+	} else if len(out.Endpoints) > 0 {
+		out.Endpoints[0].Notices = append(out.Endpoints[0].Notices, c.probes.takeFindings()...)
 	}
 	return &answer{body: out}, nil
 }

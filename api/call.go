@@ -37,6 +37,7 @@ type call struct {
 	cancel    context.CancelFunc
 	payload   decode.Body
 	turn      turn.Request
+	probes    *writeProbes // nil unless the request's write may be probed
 }
 
 // handler answers one call.

@@ -168,6 +168,7 @@ func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, r *fsmpb.
 	body.Restored, body.Reverted = r.GetRestored(), reverted(r.GetRestored(), r.GetRevertedThrough())
 	body.Changed, body.Documents = changesJSON(r.GetChanged())
 	body.Warnings, body.Notices = s.changeFindings(c.ctx, after, ch, r)
+	body.Notices = append(body.Notices, c.probes.takeFindings()...)
 	if ch == nil {
 		body.Warnings = append(body.Warnings, missingCredentials(after, c.param("tenant"), c.param("fleet"), r)...)
 		body.Warnings = append(body.Warnings, revertedAccessRules(after, c.param("tenant"), c.param("fleet"), r)...)

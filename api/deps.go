@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -45,6 +46,8 @@ type Deps struct {
 	// TrafficRows returns the number of clusters and listeners for which this node has the live traffic of
 	// some fleets. It may be nil.
 	TrafficRows func(tenant string, fleets []string) int
+	// Probes makes proxies try the new backends of a write. If it is nil, no write is probed.
+	Probes probe.Sender
 	// Stale reports whether the node is cut off from the leader or behind it. It may be nil.
 	Stale func() bool
 	// Ready lists the parts of the node. The node is ready when all of them are OK.

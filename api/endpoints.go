@@ -169,7 +169,9 @@ func (s *Server) writeEndpoints(c *call, raw []byte, command *fsmpb.PutEndpoints
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(w.result), body: c.endpointsWritten(w, command, warnings)}, nil
+	body := c.endpointsWritten(w, command, warnings)
+	body.Notices = append(body.Notices, c.probes.takeFindings()...)
+	return &answer{status: statusOf(w.result), body: body}, nil
 }
 
 // endpointsWritten returns the response to a write of endpoints.

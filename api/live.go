@@ -26,7 +26,10 @@ func (s *Server) writeLive(c *call, raw []byte, command *fsmpb.Command) (*liveWr
 		return nil, err
 	}
 	if !dry {
-		r, err := s.propose(c, raw, command)
+		if command.Idempotency, err = c.idempotency(raw); err != nil {
+			return nil, err
+		}
+		r, err := s.sendProbed(c, command, nil)
 		if err != nil {
 			return nil, err
 		}

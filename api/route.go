@@ -134,8 +134,8 @@ func tenantRoutes() []Route {
 		{put, fleetPath, "putFleet", operator, ScopeFleet, KindPlain, nil, (*Server).putFleet},
 		{patch, fleetPath, "patchFleet", operator, ScopeFleet, KindPlain, nil, (*Server).patchFleet},
 		{del, fleetPath, "deleteFleet", operator, ScopeFleet, KindPlain, []string{"force"}, (*Server).deleteFleet},
-		{post, fleetPath + "/changes", "changeFleet", operator, ScopeFleet, KindPlain, with(changing, "create"), (*Server).changeFleet},
-		{post, tenantPath + "/apply", "applyResources", operator, ScopeWithin, KindPlain, with(changing, "fleet", "create"), (*Server).applyBundle},
+		{post, fleetPath + "/changes", "changeFleet", operator, ScopeFleet, KindPlain, with(changing, "create", "probe"), probing((*Server).changeFleet)},
+		{post, tenantPath + "/apply", "applyResources", operator, ScopeWithin, KindPlain, with(changing, "fleet", "create", "probe"), probing((*Server).applyBundle)},
 		{post, tenantPath + "/diff", "diffResources", viewer, ScopeWithin, KindPlain, []string{"fleet", "create", "force", "content"}, (*Server).diffBundle},
 		{post, fleetPath + "/rollback", "rollbackFleet", operator, ScopeFleet, KindPlain, changing, (*Server).rollbackFleet},
 		{
@@ -198,7 +198,7 @@ func liveRoutes() []Route {
 	return []Route{
 		{get, servicesPath, "listEndpoints", viewer, ScopeWithin, KindPlain, with(listing, "deleted", "used_by"), read(listEndpoints)},
 		{get, servicePath, "getEndpoints", viewer, ScopeWithin, KindPlain, reading, read(getEndpoints)},
-		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part"}, (*Server).putEndpoints},
+		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part", "probe"}, probingOnRequest((*Server).putEndpoints)},
 		{del, servicePath, "deleteEndpoints", operator, ScopeWithin, KindPlain, []string{"force"}, (*Server).deleteEndpoints},
 
 		{get, secretsPath, "listSecrets", viewer, ScopeWithin, KindPlain, with(listing, "used_by"), sealing(read(listSecrets))},
@@ -322,7 +322,8 @@ func siteChangeRoutes() []Route {
 	const path = fleetPath + "/sites/{host}"
 	query := []string{"dry_run", "force", "content", "create", "keep_certificate"}
 	return []Route{
-		{http.MethodPatch, path, "patchSite", operator, ScopeFleet, KindPlain, query, (*Server).patchSite},
+		{http.MethodPatch, path, "patchSite", operator, ScopeFleet, KindPlain, with(query, "probe"), probing((*Server).patchSite)},
+		{http.MethodPost, path + "/probe", "probeSite", operator, ScopeFleet, KindPlain, nil, (*Server).probeSite},
 		{http.MethodDelete, path, "deleteSite", operator, ScopeFleet, KindPlain, query, (*Server).deleteSite},
 	}
 }

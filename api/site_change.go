@@ -255,7 +255,8 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 // preview returns the error that the change would get. In a dry run, it records the outcome.
 func (x *siteChange) preview() error {
 	s, c, ch := x.s, x.c, x.bundle.change
-	before, after, r, err := s.previewChange(c, ch, raiseLevel(fsm.LevelPreconditions), x.bundle.batch(c.fleets()))
+	command := x.bundle.batch(c.fleets())
+	before, after, r, err := s.previewChange(c, ch, raiseLevel(fsm.LevelPreconditions), command)
 	switch {
 	case err != nil:
 		return err
@@ -264,6 +265,9 @@ func (x *siteChange) preview() error {
 		x.Result.Change, err = s.wouldChange(c, before, after, x.Fleet, ch, changeResult(r), c.query.Get("content") == "true")
 	case before.FeatureLevel() < fsm.LevelDocuments:
 		err = notFinalized(fsm.LevelDocuments, before)
+	default: // a refused change must not order a certificate
+		s.planProbesBetween(c, before, after, command, ch)
+		err = s.probeBeforeWrite(c)
 	}
 	return err
 }

@@ -73,6 +73,7 @@ func shapes() map[string]any {
 		"FleetWritten": wire.FleetWritten{}, "Deleted": wire.Deleted{}, "ChangeSet": wire.ChangeSet{},
 		"Bundle": wire.Bundle{}, "Applied": wire.Applied{},
 		"SiteSpec": wire.SiteSpec{}, "SiteTLS": wire.SiteTLS{}, "SitePatch": wire.SitePatch{}, "SiteChanged": wire.SiteChanged{},
+		"SiteProbe": wire.SiteProbe{}, "ProbeResult": wire.ProbeResult{},
 		"SiteChangeOptions": wire.SiteChangeOptions{},
 		"ResourceKey":       wire.ResourceKey{}, "Rollback": wire.Rollback{}, "Changed": wire.Changed{},
 		"OwnStrategy": wire.Strategy{}, "StrategyStep": wire.StrategyStep{}, "Rollout": wire.Rollout{}, "RolloutList": wire.List[wire.Rollout]{},

@@ -148,9 +148,27 @@ func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *
 		if err := s.guardCertificates(c, command, ch); err != nil {
 			return nil, err
 		}
-		r, err := s.send(c, command)
+		r, err := s.sendProbed(c, command, ch)
 		return r, ch.relocateError(err)
 	}
+	r, err := s.proposeTranslated(c, command, ch)
+	if errors.Is(err, errProbeFirst) {
+		if err := s.probeBeforeWrite(c); err != nil {
+			return nil, err
+		}
+		r, err = s.proposeTranslated(c, command, ch)
+	}
+	if err == nil {
+		s.probeAfterWrite(c)
+	}
+	return r, err
+}
+
+// errProbeFirst interrupts a change for its probe, which must not keep the fleet's other changes waiting.
+var errProbeFirst = errors.New("the change must be probed first")
+
+// proposeTranslated translates and proposes a change while it has the fleet's turn.
+func (s *Server) proposeTranslated(c *call, command *fsmpb.Command, ch *changeRequest) (*fsmpb.Result, error) {
 	c.endTurn()
 	done, err := s.translations.Serialize(c.ctx, ch.request.Tenant, ch.request.Fleet)
 	if err != nil {
@@ -175,6 +193,12 @@ func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *
 		}
 		if err := s.guardCertificates(c, complete, ch); err != nil {
 			return nil, err
+		}
+		if err := s.planProbes(c, st, complete, ch); err != nil {
+			return nil, err
+		}
+		if c.probes.isDue() {
+			return nil, errProbeFirst
 		}
 		if r, err := s.send(c, complete); fsm.CodeOf(err) != fsm.CodeTranslationStale {
 			return r, ch.relocateError(err)

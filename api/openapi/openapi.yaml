@@ -340,6 +340,19 @@ paths:
         - &force {name: force, in: query, description: 'Override `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate` and `rejected_before`', schema: {type: boolean}}
         - &content {name: content, in: query, description: 'In a dry run, include the old and new resources; beyond 8 MB they are marked `omitted`', schema: {type: boolean}}
         - {name: create, in: query, description: 'In a dry run, treat a missing fleet as empty', schema: {type: boolean}}
+        - &probe
+          name: probe
+          in: query
+          description: |
+            Makes one proxy send a request to each new backend. `report` writes first, and adds the findings of at most one
+            second to `notices`. `refuse` fails with 409 `backend_unreachable` if a backend is down or suspect, and with
+            `protection_removed` or `traffic_removed` if the change removes something that it does not name. `wait` fails only
+            for a backend that is down, and only in a fleet whose site check is `rollback`. A refusal has the findings in
+            `errors`, and writes nothing.
+
+            Without the parameter, only a fleet whose setting `probe` is `refuse` probes, and never for a PUT of endpoints. Dry
+            runs, `force` and the strategy `now` imply `off`.
+          schema: {type: string, enum: [report, refuse, wait, 'off']}
       requestBody:
         required: true
         content:
@@ -372,6 +385,7 @@ paths:
         - *content
         - &bundleFleet {name: fleet, in: query, description: Required unless the body has only endpoints and secrets, schema: {$ref: '#/components/schemas/OwnName'}}
         - {name: create, in: query, description: Create the fleet if it is missing, schema: {type: boolean}}
+        - *probe
       requestBody: &bundle
         required: true
         content:
@@ -704,7 +718,7 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/Sites'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/sites/{host}:
-    parameters:
+    parameters: &siteParameters
       - *tenant
       - *fleet
       - {name: host, in: path, required: true, description: 'A hostname or wildcard, without a port', schema: {type: string}}
@@ -732,13 +746,14 @@ paths:
         An issuer and a certificate are written before the change, once a dry run of it has succeeded. This requires the operator
         role for the whole tenant. If a later step fails, the problem lists those writes under the path `actions`, and repeating
         the request completes the site.
-      parameters: &siteChangeParameters
+      parameters:
         - *key
         - *dry_run
         - *content
-        - {name: force, in: query, description: 'Override `site_edited`, `host_in_use`, `in_use` and the checks of a change set', schema: {type: boolean}}
-        - {name: create, in: query, description: Create the fleet if it is missing, schema: {type: boolean}}
-        - {name: keep_certificate, in: query, description: Keep renewing a certificate that the site no longer uses, schema: {type: boolean}}
+        - &forceSite {name: force, in: query, description: 'Override `site_edited`, `host_in_use`, `in_use` and the checks of a change set', schema: {type: boolean}}
+        - &createForSite {name: create, in: query, description: Create the fleet if it is missing, schema: {type: boolean}}
+        - &keepCertificate {name: keep_certificate, in: query, description: Keep renewing a certificate that the site no longer uses, schema: {type: boolean}}
+        - *probe
       requestBody:
         content:
           application/json: {schema: {$ref: '#/components/schemas/SitePatch'}}
@@ -756,12 +771,27 @@ paths:
       description: |
         Removes the site's documents, and a Gateway that was created for sites and has no others. It then stops renewing the
         site's certificate, unless a fleet uses it. If the site does not exist, the response has no `change`.
-      parameters: *siteChangeParameters
+      parameters: [*key, *dry_run, *content, *forceSite, *createForSite, *keepCertificate]
       requestBody:
         content:
           application/json: {schema: {$ref: '#/components/schemas/SiteChangeOptions'}}
           application/yaml: {schema: {$ref: '#/components/schemas/SiteChangeOptions'}}
       responses: *siteChangeAnswers
+  /api/v1/tenants/{tenant}/fleets/{fleet}/sites/{host}/probe:
+    parameters: *siteParameters
+    post:
+      operationId: probeSite
+      tags: [sites]
+      summary: Probe a site's backends
+      description: |
+        Makes one proxy send a `HEAD` request to each of the site's backends and authorization servers, at up to three addresses
+        each. It writes nothing, but requires the operator role, because the requests bypass logins and allow lists. It fails
+        with 409 `no_probe` if the fleet has no suitable proxy, or has turned probes off.
+      responses:
+        '200':
+          description: The results, also if a backend fails
+          content: {application/json: {schema: {$ref: '#/components/schemas/SiteProbe'}}}
+        default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/status:
     parameters: [*tenant, *fleet]
     get:
@@ -914,6 +944,7 @@ paths:
         - *key
         - *dry_run
         - &part {name: part, in: query, description: '`add` supplements the discovered endpoints; `instead` overrides them until these endpoints are deleted', schema: {type: string, enum: [add, instead]}}
+        - *probe
       requestBody:
         required: true
         content:
@@ -2599,7 +2630,7 @@ components:
         | 401, 403 | `unauthenticated`, `forbidden` |
         | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `document_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found`, `agent_not_found`, `site_not_found` |
         | 405, 408, 426 | `method_not_allowed`; `request_timeout`, `too_slow` (ends a stream; never an HTTP status); `upgrade_required` |
-        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `no_upgrade` (likewise), `upgrade_running`, `machines_not_ready`, `last_machine`, `address_conflict`, `hostname_taken` (only in warnings), `generated_resource`, `site_edited`, `host_in_use`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
+        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `no_upgrade` (likewise), `upgrade_running`, `machines_not_ready`, `last_machine`, `address_conflict`, `hostname_taken` (only in warnings), `generated_resource`, `site_edited`, `host_in_use`, `backend_unreachable`, `protection_removed`, `traffic_removed`, `no_probe`, `revert_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
         | 410 | `epoch_changed`, `events_gone` |
         | 413, 415, 422 | `body_too_large`, `unsupported_media_type`, `idempotency_mismatch` or `apply_failed` |
         | 421 | `wrong_node` |
@@ -2678,6 +2709,14 @@ components:
         - generated_resource
         - site_edited
         - host_in_use
+        - backend_unreachable
+        - backend_suspect
+        - backend_failing
+        - protection_removed
+        - traffic_removed
+        - reverted_before
+        - no_probe
+        - revert_conflict
         - proxy_connected
         - would_lose_quorum
         - foreign_snapshot
@@ -3096,6 +3135,24 @@ components:
         message: {type: string, maxLength: 4096}
         expect_revision: {type: integer, minimum: 0}
         strategy: {$ref: '#/components/schemas/Strategy'}
+    SiteProbe:
+      type: object
+      additionalProperties: false
+      required: [proxy, results]
+      properties:
+        proxy: {type: string, description: The proxy that sent the requests; empty if none was needed}
+        results: {type: array, items: {$ref: '#/components/schemas/ProbeResult'}}
+    ProbeResult:
+      type: object
+      description: The result of one request to one address of a backend
+      additionalProperties: false
+      required: [rule, backend, failed, detail]
+      properties:
+        rule: {type: string}
+        backend: {type: string, description: 'An address, or a service without endpoints'}
+        status: {type: integer, description: Absent if the backend did not respond}
+        failed: {type: boolean, description: 'There was no response, or a 5xx other than 501'}
+        detail: {type: string}
     SiteChanged:
       type: object
       additionalProperties: false

@@ -20,6 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/orphan"
+	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
@@ -86,6 +87,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 		Signer: signer, Directories: c.ACMEDirectories, CloseAccount: s.renewals.CloseAccount,
 		RegisterAccount: s.renewals.RegisterAccount, Enrolment: s.enrolment(), Traffic: s.cluster.GatherTraffic,
 		TrafficRows: s.traffic.Rows, Keys: s.keyStatus, Stale: s.cluster.Unconfirmed,
+		Probes: probe.NewSender(s.cluster.Gather),
 	}
 	if c.Keys != nil {
 		deps.Secrets = c.Keys

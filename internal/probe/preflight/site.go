@@ -1,0 +1,60 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/probe"
+)
+
+// ErrNoSite means that a fleet does not serve a site.
+var ErrNoSite = errors.New("the fleet does not serve the site")
+
+// ForSite plans requests to the present backends and authorization servers of a site. It returns nil
+// if the site has none that can be probed.
+func ForSite(f Fleet, site string) (*Plan, error) {
+	c := newConfig(f, f)
+	if len(c.bySite[site]) == 0 {
+		return nil, ErrNoSite
+	}
+	p := newPlan(f, MaxRequests)
+	for _, h := range c.bySite[site] {
+		for _, r := range c.rules(h) {
+			if p.needs(r) {
+				p.addRule(r, nil)
+			}
+		}
+	}
+	if len(p.trials) == 0 {
+		return nil, nil
+	}
+	return p, nil
+}
+
+// Results sends the plan's probe, and returns the result for each address.
+func (p *Plan) Results(ctx context.Context, sender probe.Sender) (*wire.SiteProbe, error) {
+	report, err := p.send(ctx, sender, false)
+	if err != nil {
+		return nil, err
+	}
+	out := &wire.SiteProbe{Proxy: report.Proxy}
+	for _, t := range p.trials {
+		for _, a := range t.backend {
+			o := a.observe(report)
+			result := wire.ProbeResult{Rule: t.rule.Rule, Backend: o.address, Status: o.result.Status, Detail: o.result.Reason}
+			switch health := t.relevant(o); {
+			case health == unknown: // nothing counts as healthy without evidence
+				result.Failed = true
+				result.Detail = "has not responded in time"
+			case health >= failing:
+				result.Failed = true
+			}
+			if t.isAuthServer {
+				result.Detail += " (authorization server)"
+			}
+			out.Results = append(out.Results, result)
+		}
+	}
+	return out, nil
+}
