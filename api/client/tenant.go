@@ -53,11 +53,12 @@ func (c *Client) PutEndpoints(
 	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), nil, assignment)
 }
 
-// PutEndpointsProbed is like [Client.PutEndpoints], with a probe as in [ChangeOptions].
+// PutEndpointsProbed is like [Client.PutOwnEndpoints], with a probe as in [ChangeOptions].
 func (c *Client) PutEndpointsProbed(
-	ctx context.Context, service string, assignment json.RawMessage, probe string,
+	ctx context.Context, service, part string, assignment json.RawMessage, probe string,
 ) (*wire.EndpointsWritten, error) {
-	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), queryOf("probe", probe), assignment)
+	query := queryOf("part", part, "probe", probe)
+	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), query, assignment)
 }
 
 // TryEndpoints is a dry run of [Client.PutEndpoints]. It stores nothing.

@@ -57,6 +57,11 @@ warnings. With --strict, any warning makes the command exit with code 1 and writ
 advice, such as a change to endpoints that another fleet uses, produces notices. With
 --fail-on-notice, any notice also makes the command fail and write nothing.
 
+A proxy probes the change's new backends. If one fails although its predecessor works, the command
+asks before it writes anything. Without a terminal, it only prints a notice, which fails neither
+--strict nor --fail-on-notice. With --wait=healthy or --atomic, it waits up to a minute for a backend
+that is down, and then exits with code 4. --no-probe skips the probe.
+
 The revision is rolled out to a few proxies first, and to the rest if it succeeds there; see
 "ecpctl rollout". With --wait, the command waits until all connected proxies have the revision. If a
 proxy rejects it (NACK), the command fails immediately with Envoy's error message.
@@ -87,6 +92,7 @@ Nothing is reverted if the rollout only pauses or the wait times out.`,
 // RunApply adds the change flags to a command, and makes it apply the files in f.
 func RunApply(env *cli.Env, cmd *cobra.Command, f *Flags) {
 	expect := AddFlags(cmd, f)
+	AddProbeFlag(cmd, f)
 	cmd.Flags().BoolVar(&f.failOnNotice, "fail-on-notice", false, "treat notices as errors and write nothing")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if cmd.Flags().Changed("expect-revision") {
@@ -159,7 +165,12 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 
 // writeBundle writes a whole plan as one command, and records the results in done.
 func writeBundle(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, done *Result) error {
-	w, err := p.send(ctx, c.Apply, f.Fleet, f.changeSetIfAny(p), client.ChangeOptions{Force: f.Force, Create: true})
+	var w *wire.Applied
+	err := f.Probed(ctx, env, func(probe string) (err error) {
+		o := client.ChangeOptions{Force: f.Force, Create: true, Probe: probe}
+		w, err = p.send(ctx, c.Apply, f.Fleet, f.changeSetIfAny(p), o)
+		return err
+	})
 	if err != nil {
 		return err
 	}

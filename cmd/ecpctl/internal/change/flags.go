@@ -35,6 +35,8 @@ type Flags struct {
 	Warned       int // warnings about the input that have been printed, which also count for --strict
 	failOnNotice bool
 	atomic       bool
+	noProbe      bool
+	inParts      bool   // the plan is written in several requests
 	diff         bool   // the dry run is for "ecpctl diff", which viewers may run
 	exitCode     bool   // of "ecpctl diff"
 	RollbackTo   uint64 // the revision that a rollback restores

@@ -15,10 +15,16 @@ import (
 
 // PutEndpoints writes endpoints one by one, prints each outcome and records it in done. part is
 // "add", "instead" or "", and says how they combine with discovered endpoints.
-func PutEndpoints(ctx context.Context, env *cli.Env, c *client.Client, all []manifest.Live, part string, done *Result) error {
+func PutEndpoints(
+	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, all []manifest.Live, part string, done *Result,
+) error {
 	for _, e := range all {
 		origin := e.Origin.Locate
-		written, err := c.PutOwnEndpoints(ctx, e.Name, part, e.Raw)
+		var written *wire.EndpointsWritten
+		err := f.Probed(ctx, env, func(probe string) (err error) {
+			written, err = c.PutEndpointsProbed(ctx, e.Name, part, e.Raw, probe)
+			return err
+		})
 		if err != nil {
 			return RelocateError(err, origin)
 		}

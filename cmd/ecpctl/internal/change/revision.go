@@ -15,6 +15,7 @@ import (
 func RunChangeSet(env *cli.Env, cmd *cobra.Command, fill func(set *wire.ChangeSet, args []string)) {
 	f := &Flags{}
 	expect := AddFlags(cmd, f)
+	AddProbeFlag(cmd, f)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if err := cli.RequireFleet(f.Fleet); err != nil {
 			return err
@@ -27,8 +28,12 @@ func RunChangeSet(env *cli.Env, cmd *cobra.Command, fill func(set *wire.ChangeSe
 			set.ExpectRevision = expect
 		}
 		fill(&set, args)
-		return Revise(cmd.Context(), env, c, f, func(o client.ChangeOptions) (*wire.Changed, error) {
-			changed, err := c.Change(cmd.Context(), f.Fleet, set, o)
+		return Revise(cmd.Context(), env, c, f, func(o client.ChangeOptions) (changed *wire.Changed, err error) {
+			err = f.Probed(cmd.Context(), env, func(probe string) (err error) {
+				o.Probe = probe
+				changed, err = c.Change(cmd.Context(), f.Fleet, set, o)
+				return err
+			})
 			if err == nil && !o.DryRun {
 				noteMissingDocuments(env, f.Fleet, set.DeleteDocuments, changed)
 			}

@@ -36,6 +36,7 @@ func errNotAtomic(err error) error {
 func writeSequence(
 	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.Applied, done *Result,
 ) error {
+	f.inParts = true
 	if err := refuseFollowed(ctx, c, p.Endpoints); err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func writeSequence(
 			sayEndpoints(env, &same)
 			continue
 		}
-		err := PutEndpoints(ctx, env, c, []manifest.Live{e}, "", done)
+		err := PutEndpoints(ctx, env, c, f, []manifest.Live{e}, "", done)
 		if f.HasChangeSet(p) && client.CodeOf(err) == wire.CodeForbidden {
 			later = append(later, e)
 		} else if err != nil {
@@ -78,13 +79,15 @@ func writeSequence(
 	if !f.HasChangeSet(p) {
 		return nil
 	}
-	changed, err := f.change(ctx, c, p, client.ChangeOptions{Force: f.Force})
+	err := f.Probed(ctx, env, func(probe string) (err error) {
+		done.Change, err = f.change(ctx, c, p, client.ChangeOptions{Force: f.Force, Probe: probe})
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	done.Change = changed
-	sayChanged(env, f.Fleet, changed)
-	return PutEndpoints(ctx, env, c, later, "", done)
+	sayChanged(env, f.Fleet, done.Change)
+	return PutEndpoints(ctx, env, c, f, later, "", done)
 }
 
 // prepare creates the fleet if it is missing. If anything is written before the change set, a dry

@@ -29,10 +29,16 @@ func mayBeReverted(ctx context.Context, c *client.Client, fleet string, r *wire.
 	return false
 }
 
-// UndoAdvice names the command that reverts a rollout with findings. It has the revision, because the
-// last good one need not be the previous stable one.
+// UndoAdvice names the commands that undo a rollout with findings. The rollback has the revision, because
+// the last good one need not be the previous stable one. A revert keeps later changes, but is suggested
+// only if a single revision can be the cause.
 func UndoAdvice(env *cli.Env, fleet string, r *wire.Rollout) string {
-	return fmt.Sprintf("to roll back: ecpctl rollout undo --fleet %s --to %d%s", fleet, cmp.Or(r.SiteCheck.LastGood, r.From), env.TenantFlag())
+	lastGood := cmp.Or(r.SiteCheck.LastGood, r.From)
+	rollback := fmt.Sprintf("to roll back: ecpctl rollout undo --fleet %s --to %d%s", fleet, lastGood, env.TenantFlag())
+	if lastGood+1 != r.To {
+		return rollback
+	}
+	return fmt.Sprintf("to undo only this revision: ecpctl revert %d --fleet %s%s\n%s", r.To, fleet, env.TenantFlag(), rollback)
 }
 
 // errBroken ends the wait for a rollout that has broken a site, or is held because another one has.

@@ -3,6 +3,7 @@ package change
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -20,7 +21,8 @@ func preflight(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 		return nil, err
 	}
 	warnings, notices := p.advice(tried)
-	env.Advise(notices)
+	// The write returns the findings again, and may ask about them.
+	env.Advise(slices.DeleteFunc(notices, wire.FieldError.IsFinding))
 	if err := enforce(env, f, warnings); err != nil {
 		env.Warn(warnings)
 		return nil, err

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -70,6 +71,9 @@ func explainArguments(cmd *cobra.Command) {
 func surplusArgument(cmd *cobra.Command, args []string, n int) error {
 	if err := MisplacedWait(cmd, args[n:]); err != nil {
 		return err
+	}
+	if cmd.Flags().Changed("wait") && slices.Contains(optionalValues(cmd, "wait"), args[n]) {
+		return Misuse("unexpected argument %q; use --wait=%[1]s", args[n])
 	}
 	if cmd.HasSubCommands() {
 		if err := unknownCommand(cmd, args); err != nil {

@@ -42,6 +42,8 @@ type Env struct {
 	started bool
 	// advised holds the notices that have been printed.
 	advised map[string]bool
+	// found does the same for findings, which do not count as notices.
+	found map[string]bool
 }
 
 // NewEnv returns the environment for one run, with the user's contexts.

@@ -23,7 +23,7 @@ const (
 	ExitFailed   = 1 // refused, or failed
 	ExitUsage    = 2
 	ExitWait     = 3 // --wait ran out, or the rollout has paused
-	ExitRejected = 4 // a proxy rejects the configuration
+	ExitRejected = 4 // a proxy rejects the configuration, or a new backend stays down
 	ExitDiffers  = 5 // diff --exit-code has found a difference
 )
 
@@ -183,6 +183,8 @@ func HintFor(err error) string {
 			return ""
 		}
 		return "If this is intended, run the command again with --force."
+	case wire.CodeBackendUnreachable, wire.CodeProtectionRemoved, wire.CodeTrafficRemoved:
+		return "If this is intended, run the command again with --no-probe."
 	case wire.CodeRejectedBefore:
 		return `To retry the rejected change, run the command again with --force.`
 	case wire.CodeTokenNotFound:

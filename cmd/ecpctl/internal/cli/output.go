@@ -5,8 +5,6 @@ import (
 	"iter"
 	"os"
 
-	"golang.org/x/term"
-
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/cmd/internal/printable"
@@ -83,7 +81,9 @@ func (env *Env) Warn(warnings []wire.FieldError) {
 // write return it.
 func (env *Env) Advise(notices []wire.FieldError) {
 	for _, n := range notices {
-		if text := manifest.Describe(n); !env.advised[text] {
+		if n.IsFinding() {
+			env.sayFinding("notice: ", n)
+		} else if text := manifest.Describe(n); !env.advised[text] {
 			if env.advised == nil {
 				env.advised = map[string]bool{}
 			}
@@ -93,7 +93,28 @@ func (env *Env) Advise(notices []wire.FieldError) {
 	}
 }
 
-// NoticeCount returns the number of different notices that have been printed.
+// SayFindings prints the findings among the items of a refusal on standard error.
+func (env *Env) SayFindings(items []wire.FieldError) {
+	for _, item := range items {
+		if item.IsFinding() {
+			env.sayFinding("", item)
+		}
+	}
+}
+
+// sayFinding prints each finding once, although every attempt at a write returns it.
+func (env *Env) sayFinding(prefix string, finding wire.FieldError) {
+	if env.found[finding.Detail] {
+		return
+	}
+	if env.found == nil {
+		env.found = map[string]bool{}
+	}
+	env.found[finding.Detail] = true
+	env.Note("%s%s", prefix, Clean(finding.Detail))
+}
+
+// NoticeCount returns the number of different notices that have been printed, without findings.
 func (env *Env) NoticeCount() int { return len(env.advised) }
 
 // ShowDeleted prints that something was deleted, unless the call has failed.
@@ -103,8 +124,7 @@ func (env *Env) ShowDeleted(what string, d *wire.Deleted, err error) error {
 
 // UsesColour reports whether standard output is a terminal with colours.
 func (env *Env) UsesColour() bool {
-	f, ok := env.Out.(*os.File)
-	return ok && os.Getenv("NO_COLOR") == "" && term.IsTerminal(int(f.Fd()))
+	return os.Getenv("NO_COLOR") == "" && terminal(env.Out) != nil
 }
 
 // ShowOne prints one item; as a table it has one row.
@@ -144,7 +164,7 @@ func CollectUpTo[T any](items iter.Seq2[T, error], limit int) ([]T, error) {
 
 // Progress shows a line on a terminal, in place of the one before.
 func (env *Env) Progress(line string) {
-	if f, ok := env.err.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+	if f := terminal(env.err); f != nil {
 		_, _ = fmt.Fprintf(f, "\r\x1b[K%s", line)
 	}
 }

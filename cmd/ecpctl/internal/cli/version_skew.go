@@ -14,6 +14,7 @@ import (
 const (
 	PartCreate         = "query.create"
 	PartForce          = "query.force"
+	PartProbe          = "query.probe"
 	PartWith           = "with"
 	PartSecret         = "query.secret"
 	PartPrunePolicies  = "prune_policies"
@@ -30,6 +31,7 @@ const (
 	partIssuer   = "query.issuer"
 	partEmail    = "email"
 	partCheck    = "settings.site_check"
+	partProbing  = "settings.probe"
 
 	partScheme     = "scheme"
 	partDatacenter = "consul.datacenter"
@@ -62,7 +64,7 @@ func Unsupported(err error, parts ...string) bool {
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
 	if Unsupported(err, PartCreate, partDryRun, partContent, PartForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
-		Unsupported(err, partIssuer, partScheme, PartServerName, partDatacenter, partNamespace, partEmail, partCheck) ||
+		Unsupported(err, partIssuer, partScheme, PartServerName, partDatacenter, partNamespace, partEmail, partCheck, partProbing) ||
 		Unsupported(err, partDocuments, partDeleteDocuments, partRetranslate, partEnable, partFleetSecrets, partOIDCProviders) {
 		return olderError{err}
 	}

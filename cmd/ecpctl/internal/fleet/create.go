@@ -3,6 +3,7 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -45,7 +46,8 @@ func createTenant(env *cli.Env) *cobra.Command {
 func createFleet(env *cli.Env) *cobra.Command {
 	var flags []string
 	var replace bool
-	limit, strategy, siteCheck := uint32(0), "", ""
+	var limit uint32
+	var strategy, siteCheck, probe string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a fleet, or update its labels and settings",
@@ -55,7 +57,7 @@ not exist.
 
 With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
 removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
-resources and its --site-check mode are not affected.`,
+resources and its --site-check and --probe modes are not affected.`,
 		Example: `  ecpctl fleets create edge
   ecpctl fleets create edge --label team=web --revision-history-limit 200
   ecpctl fleets create staging --strategy canary
@@ -70,6 +72,9 @@ resources and its --site-check mode are not affected.`,
 	cmd.Flags().StringVar(&strategy, "strategy", "", "rollout strategy: \"prove\", \"canary\", \"zones\" or \"now\" (default: \"prove\")")
 	cmd.Flags().StringVar(&siteCheck, "site-check", "", "`MODE` for changes that break a site: \"rollback\" (the default for a new fleet), \"report\" or \"off\"")
 	cli.CompleteFlag(cmd, "site-check", cli.OneOf("rollback report off"))
+	cmd.Flags().StringVar(&probe, "probe", "",
+		"`MODE` for new backends that fail a probe: \"report\" (the default), \"refuse\" to stop scripts too, or \"off\"")
+	cli.CompleteFlag(cmd, "probe", cli.OneOf("report refuse off"))
 	cmd.Flags().BoolVar(&replace, "replace", false, "remove any labels and reset any settings that you do not specify")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		given, err := newLabels(flags)
@@ -89,9 +94,15 @@ resources and its --site-check mode are not affected.`,
 			}
 			settings.SiteCheck = &siteCheck
 		}
+		if cmd.Flags().Changed("probe") {
+			if !slices.Contains([]string{wire.ProbeReport, wire.ProbeRefuse, wire.ProbeOff}, probe) {
+				return cli.Misuse("--probe must be report, refuse or off, got %q", probe)
+			}
+			settings.Probe = &probe
+		}
 		var w *wire.FleetWritten
 		if replace {
-			all := &wire.FleetSettings{RevisionHistoryLimit: limit, Strategy: settings.Strategy, SiteCheck: siteCheck}
+			all := &wire.FleetSettings{RevisionHistoryLimit: limit, Strategy: settings.Strategy, SiteCheck: siteCheck, Probe: probe}
 			w, err = c.PutFleet(cmd.Context(), args[0], wire.FleetPut{Labels: given, Settings: all})
 		} else {
 			w, err = saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
@@ -156,6 +167,9 @@ func saveFleet(ctx context.Context, c *client.Client, name string, in wire.Fleet
 	}
 	if in.Settings.SiteCheck != nil {
 		old.Settings.SiteCheck = *in.Settings.SiteCheck
+	}
+	if in.Settings.Probe != nil {
+		old.Settings.Probe = *in.Settings.Probe
 	}
 	old.Settings.Strategy = cmp.Or(in.Settings.Strategy, old.Settings.Strategy)
 	return c.PutFleet(ctx, name, wire.FleetPut{Labels: old.Labels, Settings: &old.Settings})

@@ -83,6 +83,7 @@ date, which is needed after you change a certificate's names.`,
 		Args: cli.NoArguments,
 	}
 	expect := change.AddFlags(cmd, f)
+	change.AddProbeFlag(cmd, f)
 	cmd.Flags().BoolVar(&apply, "apply", false, "add the route to the fleet")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		switch {

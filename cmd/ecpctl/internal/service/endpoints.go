@@ -123,12 +123,17 @@ whose cluster_name is the service name. Addresses must be IP addresses, because 
 resolve host names in EDS.
 
 If a service discovery source manages the service, use --add to serve these endpoints alongside the
-discovered ones, or --instead to override the source until you run "ecpctl endpoints delete".`,
+discovered ones, or --instead to override the source until you run "ecpctl endpoints delete".
+
+If the new endpoints all fail a probe while the current ones work, the command asks before it writes
+them. Without a terminal, it only prints a notice.`,
 		Example: `  ecpctl endpoints put web 10.0.0.1:8080 10.0.0.2:8080
   ecpctl endpoints put -f endpoints.yaml`,
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(serviceNames)),
 	}
 	part := addPart(cmd)
+	f := &change.Flags{}
+	change.AddProbeFlag(cmd, f)
 	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		p, err := endpointsPlan(env, files, args)
@@ -136,7 +141,7 @@ discovered ones, or --instead to override the source until you run "ecpctl endpo
 			return err
 		}
 		done := &change.Result{Tenant: c.Tenant()}
-		err = change.PutEndpoints(cmd.Context(), env, c, p.Endpoints, part(), done)
+		err = change.PutEndpoints(cmd.Context(), env, c, f, p.Endpoints, part(), done)
 		return cli.ShowWritten(env, done.Endpoints, err)
 	})
 	return cmd

@@ -67,6 +67,8 @@ another backend, and --public exempts one from the login; both add to the earlie
 Run the command again to change the site. Without targets, it changes only the settings whose flags
 you give. With targets, it also selects an automatic certificate unless you give --secret or --no-tls.
 Either way, it keeps your own edits to the site's documents, such as a timeout or another rule.
+A proxy probes new targets, as for "ecpctl apply": if they fail while the current ones work, the
+command asks before it writes anything.
 
 The site consists of Gateway API documents, which --print shows and which apply --prune spares. They
 attach to the Gateway that has their ports, or else to default/expose, which is created if it is
@@ -86,6 +88,7 @@ for the certificate.`,
 	}
 	flags := cmd.Flags()
 	expect := change.AddFlags(cmd, &f.Flags)
+	change.AddProbeFlag(cmd, &f.Flags)
 	flags.Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	flags.Lookup("force").Usage = "overwrite conflicting edits, take the hostname from another route, and skip the safety checks"
 	flags.StringVar(&f.spec.Gateway, "gateway", "",
@@ -115,6 +118,9 @@ for the certificate.`,
 		f.namesAccessLog = flags.Changed("access-log")
 		f.namesSetting = f.namesTLS || slices.ContainsFunc([]string{"gateway", "bind", "http-port", "https-port", "access-log"}, flags.Changed)
 		if err := f.readOptions(flags); err != nil {
+			return err
+		}
+		if err := refuseStrayValue(env, cmd, c, f, args); err != nil {
 			return err
 		}
 		s, err := newChange(f, args)
@@ -216,17 +222,27 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		e.Patch.SiteChangeOptions = options
 		issuer := e.issuer(ctx)
 		discover(ctx, e.Env, e.Patch, issuer)
-		done, err = e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
-		if p := e.Patch.OIDCProviders[issuer]; p.NoGroupsScope && client.CodeOf(err) == wire.CodeUnknownField { // an older node
-			p.NoGroupsScope = false
-			e.Patch.OIDCProviders[issuer] = p
-			done, err = e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
-		}
+		err = e.f.Probed(ctx, e.Env, func(probe string) (err error) {
+			query.Probe = probe
+			done, err = e.patchSite(ctx, issuer, query)
+			return err
+		})
 	}
 	if err == nil {
 		e.Result = *done
 	}
 	return err
+}
+
+// patchSite sends the patch, without the part of the issuer's description that older nodes reject.
+func (e *exposure) patchSite(ctx context.Context, issuer string, query client.SiteOptions) (*wire.SiteChanged, error) {
+	done, err := e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
+	if p := e.Patch.OIDCProviders[issuer]; p.NoGroupsScope && client.CodeOf(err) == wire.CodeUnknownField {
+		p.NoGroupsScope = false
+		e.Patch.OIDCProviders[issuer] = p
+		return e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
+	}
+	return done, err
 }
 
 // sayChange prints the certificate steps and the change to the fleet.
@@ -256,7 +272,7 @@ func (e *exposure) sayChange() error {
 // sayActions prints the actions and notices that have not been printed yet.
 func (e *exposure) sayActions() {
 	for _, n := range e.Result.Notices {
-		e.Advise([]wire.FieldError{{Detail: n.Detail}}) // it skips repeated ones
+		e.Advise([]wire.FieldError{{Code: n.Code, Detail: n.Detail}}) // it skips repeated ones
 	}
 	for _, action := range e.Result.Actions[e.said:] {
 		e.Say("%s", cli.Clean(action))

@@ -90,7 +90,7 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		}
 		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
-	return env.AddVerbs(cmd, sitesCreate(env), sitesDelete(env))
+	return env.AddVerbs(cmd, sitesCreate(env), sitesDelete(env), sitesProbe(env))
 }
 
 // sitesCreate returns expose under another name, except that it never deletes a site.

@@ -1,0 +1,158 @@
+package change
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+)
+
+const (
+	// answerTimeout is how long a question waits, in case the terminal belongs to a script.
+	answerTimeout = 30 * time.Second
+	// backendTimeout is how long a write waits for a backend that is down, unless --wait has a timeout.
+	backendTimeout = 60 * time.Second
+	// probeInterval is the pause between two attempts at such a write.
+	probeInterval = 2 * time.Second
+)
+
+// AddProbeFlag adds --no-probe to a command that writes with [Flags.Probed].
+func AddProbeFlag(cmd *cobra.Command, f *Flags) {
+	cmd.Flags().BoolVar(&f.noProbe, "no-probe", false, "do not probe new backends, and do not ask before a change that may harm a site")
+}
+
+// Probed performs a write whose new backends a proxy probes. It calls write with a value for
+// [client.ChangeOptions.Probe], and again after each refusal that a person or time has overcome. A
+// refused attempt must write nothing.
+func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe string) error) error {
+	mode := f.probeMode(env)
+	wait := backendWait{limit: cmp.Or(f.Wait.Limit, backendTimeout)}
+	for {
+		err := write(mode)
+		wait.clearProgress(env)
+		if mode != "" && cli.Unsupported(err, cli.PartProbe) {
+			mode = ""
+			continue
+		}
+		refusal := probeRefusal(err)
+		if refusal == nil {
+			return err
+		}
+		env.SayFindings(refusal.Errors)
+		switch {
+		case mode == wire.ProbeWait && hasDownBackend(refusal):
+			err = wait.pause(ctx, env, refusal)
+		case mode == wire.ProbeRefuse:
+			mode, err = ask(ctx, env, refusal)
+		default:
+			err = notApplied(refusal, `the fleet's probe mode is "refuse"`)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// probeMode returns the parameter for the first attempt at a write.
+func (f *Flags) probeMode(env *cli.Env) string {
+	switch {
+	case f.DryRun:
+		return ""
+	case f.noProbe, f.Force, f.Strategy == "now":
+		return wire.ProbeOff
+	case f.inParts: // a refusal would leave the plan incomplete
+		return wire.ProbeReport
+	case f.atomic, f.Wait.Goal == WaitHealthy:
+		return wire.ProbeWait
+	case env.IsInteractive():
+		return wire.ProbeRefuse
+	default:
+		return wire.ProbeReport
+	}
+}
+
+// probeRefusal returns the response in err if the write was refused for its findings, or else nil.
+func probeRefusal(err error) *client.Error {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || errors.Is(err, client.ErrOutcomeUnknown) {
+		return nil
+	}
+	switch e.Code {
+	case wire.CodeBackendUnreachable, wire.CodeProtectionRemoved, wire.CodeTrafficRemoved:
+		return e
+	default:
+		return nil
+	}
+}
+
+// hasDownBackend reports whether waiting can help. A fleet whose probe mode is "refuse" also refuses
+// for other findings.
+func hasDownBackend(refusal *client.Error) bool {
+	return slices.ContainsFunc(refusal.Errors, func(e wire.FieldError) bool { return e.Code == wire.CodeBackendUnreachable })
+}
+
+// notApplied returns the error that ends a refused write. It omits the findings, which have been printed.
+func notApplied(refusal *client.Error, reason string) error {
+	out := *refusal
+	out.Detail = "the change was not applied, because " + reason
+	out.Errors = slices.DeleteFunc(slices.Clone(refusal.Errors), wire.FieldError.IsFinding)
+	return &out
+}
+
+// ask lets a person decide about a refused write, and returns the mode of the next attempt.
+func ask(ctx context.Context, env *cli.Env, refusal *client.Error) (mode string, err error) {
+	env.Note("Without an answer in %s, the change is applied, unless the fleet's probe mode forbids it.", answerTimeout)
+	answer, err := env.Confirm(ctx, "Apply anyway?", answerTimeout)
+	switch {
+	case err != nil:
+		return "", err
+	case answer == cli.Yes:
+		return wire.ProbeOff, nil
+	case answer == cli.No:
+		return "", notApplied(refusal, "you declined it")
+	}
+	env.Note("no answer; continuing as a script")
+	return wire.ProbeReport, nil
+}
+
+// backendWait paces the attempts at a write whose backend is down.
+type backendWait struct {
+	limit time.Duration
+	// until is zero before the first refusal.
+	until time.Time
+}
+
+// pause returns when the next attempt is due, or fails if the time is up.
+func (w *backendWait) pause(ctx context.Context, env *cli.Env, refusal *client.Error) error {
+	if w.until.IsZero() {
+		w.until = time.Now().Add(w.limit)
+		env.Note("waiting up to %s for the backend before applying the change", w.limit)
+	}
+	left := time.Until(w.until)
+	if left <= 0 {
+		err := notApplied(refusal, fmt.Sprintf("a backend is still down after %s", w.limit))
+		return &cli.ExitError{Code: cli.ExitRejected, Err: err}
+	}
+	env.Progress(fmt.Sprintf("the backend is down; %s left", left.Round(time.Second)))
+	select {
+	case <-time.After(min(left, probeInterval)):
+		return nil
+	case <-ctx.Done():
+		w.clearProgress(env)
+		return ctx.Err()
+	}
+}
+
+func (w *backendWait) clearProgress(env *cli.Env) {
+	if !w.until.IsZero() {
+		env.Progress("")
+	}
+}

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// StrayValue finds an argument that was probably meant as the value of the flag before it, as in
+// "--wait healthy" or "--compress true". Such flags take a value only after "=". It returns empty
+// strings if there is none.
+func (env *Env) StrayValue(cmd *cobra.Command, args []string) (flag, word string) {
+	for i := 1; i < len(env.args); i++ {
+		name, isFlag := strings.CutPrefix(env.args[i-1], "--")
+		word := env.args[i]
+		if isFlag && slices.Contains(args, word) && slices.Contains(optionalValues(cmd, name), word) {
+			return "--" + name, word
+		}
+	}
+	return "", ""
+}
+
+// optionalValues returns the words that a flag accepts after "=", if it also works without a value.
+func optionalValues(cmd *cobra.Command, name string) []string {
+	flag := cmd.Flag(name)
+	if flag == nil || flag.NoOptDefVal == "" {
+		return nil
+	}
+	values := []string{"true", "false"}
+	if wait, ok := flag.Value.(*Wait); ok {
+		values = append(values, wait.goals...)
+	}
+	return values
+}

@@ -1,0 +1,221 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/test/pty"
+)
+
+const (
+	refusedConnection = "shop.test /: 10.0.0.5:8088 refused the connection from proxy edge-1"
+	moveShop          = "expose shop.test 10.0.0.5:8088 --no-tls --fleet edge"
+)
+
+// probedWrites has one command for each route that probes.
+var probedWrites = []string{
+	moveShop, "apply -f - --fleet edge", "endpoints put web 10.0.0.5:8088 --add", "delete resource cluster web --fleet edge",
+}
+
+// probingNode responds to every write with one finding.
+type probingNode struct {
+	*canned
+	t *testing.T
+
+	mu    sync.Mutex
+	modes []string
+}
+
+// newProbingNode returns a node that refuses the writes with the given probe modes.
+func newProbingNode(t *testing.T, code wire.Code, refused ...string) *probingNode {
+	n := &probingNode{canned: newCanned(t), t: t}
+	n.onFunc("GET /tenants/default/certificates/shop.test", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+		problem(w, wire.CodeCertificateNotFound)
+	})
+	finding := wire.FieldError{Code: code, Detail: refusedConnection}
+	changed := &wire.Changed{Revision: 2, Notices: []wire.FieldError{finding}}
+	for route, result := range map[string]any{
+		"PATCH /tenants/default/fleets/edge/sites/shop.test": wire.SiteChanged{Change: changed},
+		"POST /tenants/default/apply":                        wire.Applied{Change: changed},
+		"POST /tenants/default/fleets/edge/changes":          changed,
+		"PUT /tenants/default/endpoints/web":                 wire.EndpointsWritten{Service: "web", Notices: changed.Notices},
+	} {
+		n.onFunc(route, func(w http.ResponseWriter, r *http.Request, _ []byte) {
+			mode := r.URL.Query().Get("probe")
+			if !r.URL.Query().Has("dry_run") {
+				n.mu.Lock()
+				defer n.mu.Unlock()
+				n.modes = append(n.modes, mode)
+			}
+			switch {
+			case !slices.Contains(refused, mode):
+				reply(w, http.StatusOK, result)
+			case code == wire.CodeInvalidParameter:
+				problem(w, code, wire.FieldError{Path: "query.probe"})
+			default:
+				problem(w, wire.CodeBackendUnreachable, finding)
+			}
+		})
+	}
+	return n
+}
+
+const oneCluster = `{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "web"}`
+
+func (n *probingNode) run(line string) *result {
+	n.t.Helper()
+	return ecpctl(n.t, n.url, oneCluster, strings.Fields(line)...)
+}
+
+// saw fails the test unless the writes had these modes.
+func (n *probingNode) saw(modes ...string) {
+	n.t.Helper()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !slices.Equal(n.modes, modes) {
+		n.t.Errorf("the writes had the modes %q, want %q", n.modes, modes)
+	}
+}
+
+// findsOnce fails the test unless the finding is printed exactly once, and on standard error.
+func (r *result) findsOnce() *result {
+	r.t.Helper()
+	if strings.Count(r.stderr, refusedConnection) != 1 || strings.Contains(r.out, refusedConnection) {
+		r.t.Errorf("the finding is not printed once:\n%s%s", r.out, r.stderr)
+	}
+	return r
+}
+
+func TestScriptsOnlyGetFindings(t *testing.T) {
+	t.Parallel()
+	for _, line := range append(probedWrites, "apply -f - --fleet edge --strict --fail-on-notice") {
+		n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeRefuse, wire.ProbeWait)
+		n.run(line).exits(cli.ExitDone).findsOnce().complains("notice: " + refusedConnection)
+		n.run(line + " --no-probe").exits(cli.ExitDone)
+		n.saw(wire.ProbeReport, wire.ProbeOff)
+	}
+	n := newProbingNode(t, wire.CodeProtectionRemoved)
+	n.run("apply -f - --fleet edge --dry-run --strict --fail-on-notice").exits(cli.ExitDone).findsOnce()
+	n.run(moveShop + " --force").exits(cli.ExitDone)
+	n.run(moveShop + " --strategy now").exits(cli.ExitDone)
+	n.saw(wire.ProbeOff, wire.ProbeOff)
+}
+
+func TestFleetThatRefusesScripts(t *testing.T) {
+	t.Parallel()
+	for _, line := range append(probedWrites, moveShop+" --wait=healthy") { // waiting cannot help a suspect backend
+		n := newProbingNode(t, wire.CodeBackendSuspect, wire.ProbeReport, wire.ProbeWait)
+		n.run(line).exits(cli.ExitFailed).findsOnce().complains("backend_unreachable", "not applied", "--no-probe")
+	}
+}
+
+func TestOlderNodesGetNoProbeParameter(t *testing.T) {
+	t.Parallel()
+	for _, line := range probedWrites {
+		n := newProbingNode(t, wire.CodeInvalidParameter, wire.ProbeReport, wire.ProbeOff)
+		n.run(line).exits(cli.ExitDone)
+		n.run(line + " --no-probe").exits(cli.ExitDone)
+		n.saw(wire.ProbeReport, "", wire.ProbeOff, "")
+	}
+}
+
+func TestWaitForABackendTimesOut(t *testing.T) {
+	t.Parallel()
+	n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeWait)
+	n.run("apply -f - --fleet edge --atomic --wait=100ms").exits(cli.ExitRejected).findsOnce().
+		complains("waiting up to 100ms", "still down after 100ms", "Nothing was written.")
+}
+
+func TestPersonIsAsked(t *testing.T) {
+	t.Setenv("CI", "")
+	for _, c := range []struct {
+		typed, says string
+		code        int
+		modes       []string
+	}{
+		{"\n", "Nothing was written.", cli.ExitFailed, []string{wire.ProbeRefuse}},
+		{"y\n", "[y/N] y", cli.ExitDone, []string{wire.ProbeRefuse, wire.ProbeOff}},
+		{"\x04", "continuing as a script", cli.ExitDone, []string{wire.ProbeRefuse, wire.ProbeReport}},
+	} {
+		n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeRefuse)
+		tty := pty.Open(t)
+		codes := make(chan int, 1)
+		go func() {
+			codes <- run(t.Context(), strings.Fields(moveShop+" --server "+n.url), tty.File, io.Discard, tty.File)
+		}()
+		tty.Await("Apply anyway? [y/N] ")
+		tty.Type(c.typed)
+		r := &result{t: t, code: <-codes}
+		r.stderr = tty.Screen()
+		r.exits(c.code).findsOnce().complains(c.says)
+		n.saw(c.modes...)
+	}
+}
+
+func TestSitesProbe(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	const route = "POST /tenants/default/fleets/edge/sites/shop.test/probe"
+	probe := func(flags ...string) *result {
+		return ecpctl(t, s.url, "", append([]string{"sites", "probe", "https://shop.test/"}, flags...)...)
+	}
+	works := wire.ProbeResult{Rule: "/", Backend: "10.0.0.5:8080", Status: 200, Detail: "responds with 200"}
+	fails := wire.ProbeResult{Rule: "/api", Backend: "10.0.0.5:8088", Failed: true, Detail: "refused the connection"}
+
+	s.on("GET /tenants/default/sites", 200, wire.Sites{})
+	probe().exits(cli.ExitFailed).complains("there is no site shop.test")
+	s.on("GET /tenants/default/sites", 200, wire.Sites{Items: []wire.Site{{Fleet: "edge"}}})
+	s.on(route, 200, wire.SiteProbe{Proxy: "edge-1", Results: []wire.ProbeResult{works}})
+	probe().exits(cli.ExitDone).prints("edge-1", "responds with 200")
+
+	s.on("GET /tenants/default/sites", 200, wire.Sites{Items: []wire.Site{{Fleet: "edge"}, {Fleet: "staging"}}})
+	probe().exits(cli.ExitUsage).complains("--fleet is required", "edge, staging")
+	s.on(route, 200, wire.SiteProbe{Proxy: "edge-1", Results: []wire.ProbeResult{works, fails}})
+	r := probe("--fleet", "edge", "-o", "json").exits(cli.ExitFailed).complains("1 of 2 probes failed")
+	if got := decode[wire.SiteProbe](r); len(got.Results) != 2 {
+		t.Errorf("the output is %+v", got)
+	}
+}
+
+func TestStrayValuesAreNoServices(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	p.writesNothing("", "expose shop.test --no-tls true").exits(cli.ExitUsage).complains("use --no-tls=true")
+	p.run("", moveShop).exits(cli.ExitDone)
+	for flags, want := range map[string]string{
+		"--compress --wait healthy":             "--wait=healthy",
+		"--compress true":                       "--compress=true",
+		"--compress false --print":              "--compress=false",
+		"10.0.0.5:8080 --no-tls --wait healthy": "--wait=healthy",
+	} {
+		p.writesNothing("", "expose shop.test "+flags).exits(cli.ExitUsage).complains("use " + want)
+	}
+	p.writesNothing("", "apply -f - --wait healthy").exits(cli.ExitUsage).complains("use --wait=healthy")
+
+	p.run("", "expose shop.test --no-tls healthy").exits(cli.ExitDone).prints("service healthy") // not a value of that flag
+	p.run("", "expose shop.test true --no-tls").exits(cli.ExitDone).prints("service true")
+	p.run("", "endpoints put true 10.0.0.5:8080").exits(cli.ExitDone)
+	p.run("", "expose shop.test --no-tls true").exits(cli.ExitDone).prints("service true")
+	service := `{apiVersion: v1, kind: Service, metadata: {name: "false"}, spec: {ports: [{port: 80}]}}`
+	p.run(service, applyToEdge).exits(cli.ExitDone)
+	p.run("", "expose shop.test --no-tls false").exits(cli.ExitDone).prints("service false")
+}
+
+func TestFindingsSuggestARevert(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	status := func(lastGood uint64) *result {
+		s.on("GET /tenants/default/fleets/edge/rollout", 200, wire.Rollout{
+			From: 4, To: 5, SiteCheck: &wire.SiteCheck{Result: wire.SiteCheckBroken, LastGood: lastGood},
+		})
+		return ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge").exits(cli.ExitDone)
+	}
+	status(4).complains("ecpctl revert 5 --fleet edge")
+	status(3).complains("rollout undo --fleet edge --to 3").keepsQuiet("ecpctl revert")
+}
