@@ -322,7 +322,11 @@ func (s *Server) renewCertificate(c *call) (*answer, error) {
 
 // deleteCertificate ends the renewals. The secret stays.
 func (s *Server) deleteCertificate(c *call) (*answer, error) {
+	fleet := c.query.Get("released_by")
+	if detail := checkOwnName(fleet); c.query.Has("released_by") && detail != "" {
+		return nil, refuseParameter("released_by", "%s", detail)
+	}
 	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{
-		DeleteCertificate: &fsmpb.DeleteCertificate{Tenant: c.param("tenant"), Name: c.param("certificate")},
+		DeleteCertificate: &fsmpb.DeleteCertificate{Tenant: c.param("tenant"), Name: c.param("certificate"), ReleasedBy: fleet},
 	}})
 }

@@ -52,12 +52,28 @@ func (s *Server) rollbackFleet(c *call) (*answer, error) {
 		return nil, err
 	}
 	command := &fsmpb.Command{Op: &fsmpb.Command_RollbackFleet{RollbackFleet: to}}
-	if again, err := s.changeBack(c, to); err != nil {
-		return nil, err
-	} else if again != nil {
+	st := s.deps.Cluster.State()
+	source, inMemory := st.Revision(to.Tenant, to.Fleet, to.To)
+	if !inMemory {
+		if source, err = s.archivedTarget(c, st, to); err != nil {
+			return nil, err
+		}
+	}
+	if !inMemory && source != nil {
+		again, err := s.changeBack(to, source)
+		if err != nil {
+			return nil, err
+		}
 		command.Op = &fsmpb.Command_ChangeFleet{ChangeFleet: again}
 	}
-	return s.change(c, raw, command, nil)
+	a, err := s.change(c, raw, command, nil)
+	if err != nil {
+		return nil, err
+	}
+	if body, ok := a.body.(*wire.Changed); ok {
+		s.renewAfterRollback(c, source, body)
+	}
+	return a, nil
 }
 
 // decodeRollback reads the body of a rollback.
@@ -76,21 +92,22 @@ func decodeRollback(raw []byte, to *fsmpb.RollbackFleet) error {
 	return d.Err()
 }
 
-// changeBack returns the change that restores a revision which only the archive still
-// has; nil when the state has it, so that a rollback can do it.
-func (s *Server) changeBack(c *call, to *fsmpb.RollbackFleet) (*fsmpb.ChangeFleet, error) {
-	st := s.deps.Cluster.State()
+// archivedTarget reads the target of a rollback from the archive. It returns nil if that cannot have it,
+// which leaves the refusal to Apply.
+func (s *Server) archivedTarget(c *call, st *fsm.State, to *fsmpb.RollbackFleet) (*fsm.Revision, error) {
 	f, ok := st.Fleet(to.Tenant, to.Fleet)
 	if !ok || to.To > f.GetRevision() || s.deps.Archive == nil {
-		return nil, nil
-	}
-	if _, ok := st.Revision(to.Tenant, to.Fleet, to.To); ok {
 		return nil, nil
 	}
 	past, err := s.deps.Archive.Revision(c.ctx, to.Tenant, to.Fleet, to.To)
 	if err != nil {
 		return nil, s.archiveRefusal(c, err)
 	}
+	return past, nil
+}
+
+// changeBack returns the change that restores a revision which only the archive still has.
+func (s *Server) changeBack(to *fsmpb.RollbackFleet, past *fsm.Revision) (*fsmpb.ChangeFleet, error) {
 	out := &fsmpb.ChangeFleet{
 		Tenant: to.Tenant, Fleet: to.Fleet, ExpectRevision: to.ExpectRevision,
 		Mode: fsmpb.ChangeFleet_REPLACE, Strategy: to.Strategy, Message: cmp.Or(to.Message, fmt.Sprintf("rollback to %d", to.To)),

@@ -20,7 +20,7 @@ func instantJSON(ns int64) time.Time {
 func revisionJSON(info *fsmpb.Revision) wire.Revision {
 	out := wire.Revision{
 		Revision: info.GetRevision(), Index: info.GetIndex(), At: instantJSON(info.GetAt()),
-		By: info.GetBy(), Message: info.GetMessage(), RollbackOf: info.GetRollbackOf(),
+		By: info.GetBy(), Message: info.GetMessage(), RollbackOf: info.GetRollbackOf(), RevertOf: info.GetRevertOf(),
 	}
 	out.Changed, out.Documents = changesJSON(info.GetChanged())
 	return out

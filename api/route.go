@@ -139,6 +139,10 @@ func tenantRoutes() []Route {
 		{post, tenantPath + "/diff", "diffResources", viewer, ScopeWithin, KindPlain, []string{"fleet", "create", "force", "content"}, (*Server).diffBundle},
 		{post, fleetPath + "/rollback", "rollbackFleet", operator, ScopeFleet, KindPlain, changing, (*Server).rollbackFleet},
 		{
+			post, fleetPath + "/revert", "revertRevision", operator, ScopeFleet, KindPlain,
+			with(changing, "probe"), probingOnRequest((*Server).revertRevision),
+		},
+		{
 			get, fleetPath + "/resources", "listResources", viewer, ScopeFleet, KindPlain,
 			with(listing, "type", "revision"), read(listResources),
 		},
@@ -236,7 +240,7 @@ func certificateRoutes() []Route {
 		{get, certificatesPath, "listCertificates", viewer, ScopeWithin, KindPlain, listing, read(listCertificates)},
 		{get, certificatePath, "getCertificate", viewer, ScopeWithin, KindPlain, reading, read(getCertificate)},
 		{put, certificatePath, "putCertificate", operator, ScopeFleet, KindPlain, nil, sealing((*Server).putCertificate)},
-		{del, certificatePath, "deleteCertificate", operator, ScopeFleet, KindPlain, nil, (*Server).deleteCertificate},
+		{del, certificatePath, "deleteCertificate", operator, ScopeFleet, KindPlain, []string{"released_by"}, (*Server).deleteCertificate},
 		{post, certificatePath + "/renew", "renewCertificate", operator, ScopeFleet, KindPlain, nil, (*Server).renewCertificate},
 	}
 }

@@ -124,8 +124,8 @@ func (t siteTenant) PutCertificate(ctx context.Context, name string, in wire.Man
 	return t.send(&fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
 }
 
-func (t siteTenant) DeleteCertificate(_ context.Context, name string) error {
-	command := &fsmpb.DeleteCertificate{Tenant: t.c.param("tenant"), Name: name}
+func (t siteTenant) ReleaseCertificate(_ context.Context, name, fleet string) error {
+	command := &fsmpb.DeleteCertificate{Tenant: t.c.param("tenant"), Name: name, ReleasedBy: fleet}
 	return t.send(&fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{DeleteCertificate: command}})
 }
 

@@ -45,7 +45,7 @@ type changeRequest struct {
 
 // translate rewrites a change's command for the fleet's latest revision in st.
 func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error) {
-	req, to := ch.request, ch.command
+	req := ch.request
 	if len(req.Enable) > 0 && st.FeatureLevel() < gateway.FeaturesLevel {
 		return notFinalized(gateway.FeaturesLevel, st)
 	}
@@ -58,13 +58,19 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 	if ch.plan, err = s.translations.Plan(c.ctx, st, req); err != nil {
 		return cmp.Or(ch.checkFleet(c, st), err)
 	}
+	return ch.rewriteCommand(st)
+}
+
+// rewriteCommand fills a change's command from its plan, and reviews the result.
+func (ch *changeRequest) rewriteCommand(st *fsm.State) error {
+	req, to := ch.request, ch.command
 	to.Mode, to.Translated = fsmpb.ChangeFleet_MERGE, ch.plan != nil
 	if ch.plan == nil {
 		to.Upsert, to.Delete, to.TranslatedFrom = req.Upsert, req.Delete, nil
 		if req.Replace {
 			to.Mode = fsmpb.ChangeFleet_REPLACE
 		}
-		return nil
+		return ch.runReview()
 	}
 	if err := checkDocumentLevel(st, ch.plan.Upsert); err != nil {
 		return err
@@ -74,10 +80,14 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 		return refuse(wire.CodeBodyTooLarge, "with its generated resources, the change has %d bytes, and the limit is %d; "+
 			"nothing was stored: apply fewer documents at a time, or split the fleet", size, maxTranslatedBytes)
 	}
-	if ch.review != nil {
-		return ch.review()
+	return ch.runReview()
+}
+
+func (ch *changeRequest) runReview() error {
+	if ch.review == nil {
+		return nil
 	}
-	return nil
+	return ch.review()
 }
 
 func isExtension(res *fsmpb.Resource) bool {

@@ -78,3 +78,9 @@ func (c *Client) RenewCertificate(ctx context.Context, name string) (*wire.Manag
 func (c *Client) DeleteCertificate(ctx context.Context, name string) (*wire.Deleted, error) {
 	return c.delete(ctx, c.ofTenant("certificates", name), "")
 }
+
+// ReleaseCertificate is like [Client.DeleteCertificate], for a certificate that a fleet's site has
+// stopped using. Reverting or rolling back that change restores the renewal. Older nodes reject it.
+func (c *Client) ReleaseCertificate(ctx context.Context, name, fleet string) (*wire.Deleted, error) {
+	return send[wire.Deleted](ctx, c, http.MethodDelete, c.ofTenant("certificates", name), queryOf("released_by", fleet), nil)
+}

@@ -13,7 +13,7 @@ import (
 
 const typePrefix = "type.googleapis.com/"
 
-// ChangeOptions holds the options for a change set or rollback.
+// ChangeOptions holds the options for a change set, rollback or revert.
 type ChangeOptions struct {
 	// DryRun returns the result without storing anything.
 	DryRun bool
@@ -45,6 +45,13 @@ func (c *Client) Rollback(
 	ctx context.Context, fleet string, in wire.Rollback, o ChangeOptions,
 ) (*wire.Changed, error) {
 	return send[wire.Changed](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "rollback"), o.query(), in)
+}
+
+// Revert creates a new revision that undoes the changes of one revision, and keeps those of later ones.
+func (c *Client) Revert(
+	ctx context.Context, fleet string, in wire.Revert, o ChangeOptions,
+) (*wire.Changed, error) {
+	return send[wire.Changed](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "revert"), o.query(), in)
 }
 
 // ResourceQuery selects resources of a fleet.

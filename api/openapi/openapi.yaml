@@ -429,6 +429,25 @@ paths:
           application/json: {schema: {$ref: '#/components/schemas/Rollback'}}
           application/yaml: {schema: {$ref: '#/components/schemas/Rollback'}}
       responses: *changedAnswers
+  /api/v1/tenants/{tenant}/fleets/{fleet}/revert:
+    parameters: [*tenant, *fleet]
+    post:
+      operationId: revertRevision
+      tags: [configuration]
+      summary: Undo one revision, and keep later ones
+      description: |
+        Creates a new revision that restores the documents and raw resources that one revision changed, and translates again. It has
+        the safety checks of a change set. Revisions that are no longer in memory are loaded from the archive, if configured.
+
+        Returns 409 `revert_conflict`, even with `force`, if a later revision changed one of them or depends on it, or if a path
+        would lose a protection that the reverted revision did not add. Without `probe`, no probe is sent, whatever the fleet's setting.
+      parameters: [*key, *dry_run, *force, *content, *probe]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/Revert'}}
+          application/yaml: {schema: {$ref: '#/components/schemas/Revert'}}
+      responses: *changedAnswers
   /api/v1/tenants/{tenant}/fleets/{fleet}/resources:
     parameters: [*tenant, *fleet]
     get:
@@ -1361,7 +1380,12 @@ paths:
       tags: [certificates]
       summary: Stop renewing a certificate
       description: The secret is kept.
-      parameters: [*key]
+      parameters:
+        - *key
+        - name: released_by
+          in: query
+          description: The fleet whose site has stopped using the certificate. Reverting or rolling back that change then restores the renewal.
+          schema: {type: string}
       responses:
         '200': *deleted
         default: *problem
@@ -3187,6 +3211,15 @@ components:
         message: {type: string, maxLength: 4096}
         expect_revision: {type: integer, minimum: 0}
         strategy: {$ref: '#/components/schemas/Strategy'}
+    Revert:
+      type: object
+      additionalProperties: false
+      required: [revision]
+      properties:
+        revision: {type: integer, minimum: 1, description: The revision to undo}
+        message: {type: string, maxLength: 4096}
+        expect_revision: {type: integer, minimum: 0}
+        strategy: {$ref: '#/components/schemas/Strategy'}
     Strategy:
       description: |
         The order in which proxies receive a change; defaults to `prove`. Presets: `prove` (one proxy per build, then all),
@@ -3335,6 +3368,10 @@ components:
         impact_truncated: {type: boolean, description: The change is too large to find all affected rules}
         restored: {type: integer, minimum: 1, description: The revision whose content an abort restores}
         reverted: *reverted
+        restored_certificates:
+          type: array
+          description: The managed certificates that a rollback or a revert renews again, because it restores their sites
+          items: {type: string}
     Impact:
       type: object
       additionalProperties: false
@@ -3380,6 +3417,7 @@ components:
         changed: {type: array, items: {$ref: '#/components/schemas/Change'}}
         documents: {type: array, description: Changed Gateway API documents, items: {$ref: '#/components/schemas/Change'}}
         rollback_of: {type: integer, minimum: 1}
+        revert_of: {type: integer, minimum: 1, description: The one revision whose changes this one undid}
         resources:
           type: object
           description: Resource counts by type; only when getting a single revision

@@ -62,6 +62,7 @@ var limitSections = []struct {
 		"xds.maxProxyStreams", "xds/session.MaxTypes", "xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize", "xds.maxNode",
 	}},
 	{"Sites", []string{
+		"api/internal/revert.maxSearchedRevisions",
 		"api.maxSiteRules", "api.maxListedBackends", "api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes",
 		"internal/gateway/policyapi.MaxBufferedSiteBytes",
 	}},

@@ -26,7 +26,8 @@ type Tenant interface {
 
 	PutIssuer(ctx context.Context, name string, in wire.IssuerPut) error
 	PutCertificate(ctx context.Context, name string, in wire.ManagedCertificatePut) error
-	DeleteCertificate(ctx context.Context, name string) error
+	// ReleaseCertificate deletes a certificate so that undoing the fleet's change can restore it.
+	ReleaseCertificate(ctx context.Context, name, fleet string) error
 }
 
 // CheckReferences checks the service and the secret that the change names.
@@ -194,6 +195,21 @@ func IsAutomatic(spec *wire.SiteSpec) bool {
 	return spec != nil && spec.TLS != nil && spec.TLS.Mode == wire.TLSAuto
 }
 
+// AutomaticHost returns the host of the site whose ListenerSet has an ID, if the site uses the secret
+// that a managed certificate of its own would have. Otherwise it returns "".
+func AutomaticHost(id string, documents Lookup) string {
+	if !strings.HasPrefix(id, "ListenerSet/") || !documents.find(id).isManaged() {
+		return ""
+	}
+	for _, l := range documents.find(id).Spec.Listeners {
+		s := site{l.Hostname, documents}
+		if secret, _ := s.secret(); secret == s.host && s.id("ListenerSet") == id {
+			return s.host
+		}
+	}
+	return ""
+}
+
 // stopRenewal deletes the site's managed certificate, unless a fleet uses its secret.
 func (c *Change) stopRenewal(ctx context.Context, t Tenant) error {
 	if c.DryRun {
@@ -208,7 +224,7 @@ func (c *Change) stopRenewal(ctx context.Context, t Tenant) error {
 		c.record("certificate %s is still renewed, because fleet %s uses it", c.Host, fleet)
 		return nil
 	}
-	if err := t.DeleteCertificate(ctx, c.Host); err != nil {
+	if err := t.ReleaseCertificate(ctx, c.Host, c.Fleet); err != nil {
 		return err
 	}
 	c.Result.CertificateDeleted = c.Host

@@ -36,6 +36,7 @@ type document struct {
 
 type listener struct {
 	Name, Protocol string
+	Hostname       string
 	Port           uint16
 	TLS            struct{ CertificateRefs []objectRef }
 }

@@ -19,6 +19,7 @@ const (
 	PartSecret         = "query.secret"
 	PartPrunePolicies  = "prune_policies"
 	PartPruneIngresses = "prune_ingresses"
+	PartReleasedBy     = "query.released_by"
 	PartServerName     = "tls_server_name"
 
 	partDryRun   = "query.dry_run"

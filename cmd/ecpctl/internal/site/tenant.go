@@ -55,8 +55,11 @@ func (t tenant) PutCertificate(ctx context.Context, name string, in wire.Managed
 	return err
 }
 
-func (t tenant) DeleteCertificate(ctx context.Context, name string) error {
-	_, err := t.c.DeleteCertificate(ctx, name)
+func (t tenant) ReleaseCertificate(ctx context.Context, name, fleet string) error {
+	_, err := t.c.ReleaseCertificate(ctx, name, fleet)
+	if cli.Unsupported(err, cli.PartReleasedBy) {
+		_, err = t.c.DeleteCertificate(ctx, name)
+	}
 	return unless(wire.CodeCertificateNotFound, err)
 }
 

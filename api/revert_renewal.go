@@ -1,0 +1,145 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/org/envoy-control-plane/api/internal/revert"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/site"
+)
+
+// Deleting a site also deletes its managed certificate, which is not part of any revision. A revert or
+// rollback that brings the site back would serve the secret until it expires.
+
+// renewal is the missing managed certificate of a restored site.
+type renewal struct {
+	host string
+	// spec is nil if it is unknown.
+	spec *fsmpb.CertificateSpec
+	// obstacle says why the renewal is not restored, or is "".
+	obstacle string
+}
+
+// findRenewals returns the renewals that are missing if some documents get their content in source.
+func (c *call) findRenewals(st *fsm.State, source *fsm.Revision, documents []string) (found []renewal) {
+	tenant, fleet := c.param("tenant"), c.param("fleet")
+	challenges := revert.Inputs(source).GetChallenges()
+	for _, id := range documents {
+		host := site.AutomaticHost(id, documentLookup(source))
+		if _, managed := st.Certificate(tenant, host); host == "" || managed {
+			continue
+		}
+		secret, _ := st.Secret(tenant, host)
+		stopped := secret.GetStoppedRenewal()
+		hadChallenge := slices.ContainsFunc(challenges, func(x *fsmpb.TranslationInputs_Challenge) bool { return x.GetSecret() == host })
+		wasRenewed := stopped != nil || hadChallenge || secret.GetBy() == fsm.ByCertificates
+		if !wasRenewed {
+			continue // an uploaded certificate that is named after the host
+		}
+		x := renewal{host: host, spec: stopped.GetSpec()}
+		_, hasIssuer := st.Issuer(tenant, x.spec.GetIssuer())
+		switch {
+		case stopped.GetFleet() != fleet || stopped.GetIndex() < source.Info.GetIndex():
+			x.obstacle = "it was stopped separately, or its secret has changed since"
+		case !hasIssuer:
+			x.obstacle = fmt.Sprintf("its issuer %s no longer exists", x.spec.GetIssuer())
+			x.spec = nil
+		case !c.has(""):
+			x.obstacle = "ordering it needs the role operator for the whole tenant"
+		}
+		found = append(found, x)
+	}
+	return found
+}
+
+func (x renewal) isRestorable() bool { return x.obstacle == "" }
+
+// restoreRenewals stores the managed certificates that have no obstacle. A failure becomes one.
+func (s *Server) restoreRenewals(c *call, renewals []renewal) {
+	for i, x := range renewals {
+		if !x.isRestorable() {
+			continue
+		}
+		put := &fsmpb.PutCertificate{Tenant: c.param("tenant"), Name: x.host, Spec: x.spec, KeepFleets: true}
+		if _, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: put}}); err != nil {
+			renewals[i].obstacle = problemOf(err).Detail
+		}
+	}
+}
+
+// reportRenewals adds the restored renewals to a response, and a command for each of the others.
+func (c *call) reportRenewals(st *fsm.State, body *wire.Changed, renewals []renewal) {
+	tenant := c.param("tenant")
+	for _, x := range renewals {
+		if x.isRestorable() {
+			body.RestoredCertificates = append(body.RestoredCertificates, x.host)
+			continue
+		}
+		usual, _ := onlyIssuer(st, tenant)
+		issuer := cmp.Or(x.spec.GetIssuer(), usual, "ISSUER")
+		body.Notices = append(body.Notices, wire.FieldError{Detail: fmt.Sprintf(
+			"the certificate of %s is no longer renewed (%s); to renew it again, run: ecpctl expose %s --issuer %s --fleet %s --tenant %s",
+			x.host, x.obstacle, wire.ShellWord(x.host), wire.ShellWord(issuer), c.param("fleet"), tenant)})
+	}
+}
+
+// renewAfterRollback restores the renewals that a rollback to source needs. That revision has their
+// challenge routes already, so the urgent part can come first.
+func (s *Server) renewAfterRollback(c *call, source *fsm.Revision, body *wire.Changed) {
+	if source == nil || len(body.Documents) == 0 || c.replayed {
+		return
+	}
+	var documents []string
+	for _, d := range body.Documents {
+		documents = append(documents, d.Name)
+	}
+	st := s.deps.Cluster.State()
+	renewals := c.findRenewals(st, source, documents)
+	if !body.DryRun {
+		s.restoreRenewals(c, renewals)
+	}
+	c.reportRenewals(st, body, renewals)
+}
+
+// renewBeforeRevert restores the renewals that a revert needs, unless the revert is going to fail or
+// is a dry run. They come first, because the translation adds their challenge routes.
+func (s *Server) renewBeforeRevert(c *call, raw []byte, x *revertChange) ([]renewal, error) {
+	dry, err := c.flag("dry_run")
+	if err != nil {
+		return nil, err
+	}
+	key, err := c.idempotency(raw)
+	if err != nil {
+		return nil, err
+	}
+	st, err := s.confirmed(c.ctx)
+	if err != nil {
+		return nil, err
+	}
+	if key != nil && !dry {
+		if first, err := c.replayOr(st, key, nil); first != nil {
+			return nil, err
+		}
+	}
+	ch := x.changeSet(c.ctx)
+	if err := cmp.Or(ch.checkFleet(c, st), ch.prepare(st)); err != nil {
+		return nil, err
+	}
+	var documents []string
+	for _, d := range ch.request.Documents {
+		documents = append(documents, d.ID())
+	}
+	renewals := c.findRenewals(st, x.plan.Before, documents)
+	if dry || !slices.ContainsFunc(renewals, renewal.isRestorable) {
+		return renewals, nil
+	}
+	if _, _, _, err := s.previewChange(c, ch, x.asCommand()); err != nil {
+		return nil, err
+	}
+	s.restoreRenewals(c, renewals)
+	return renewals, nil
+}

@@ -1,0 +1,517 @@
+package api_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/apitest"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+const (
+	revertPath    = fleetPath + "/revert"
+	sharedGateway = "Gateway/default/expose"
+	allowList     = `{"allow":["10.0.0.0/8"]}`
+)
+
+func newSitesRig(t *testing.T, options ...option) *rig {
+	t.Helper()
+	return newRig(t, append(options, withEnvoy, withSealer, withDirectory)...).withFleet()
+}
+
+// expose changes the site NAME.example.com, and returns the fleet's revision.
+func (r *rig) expose(name, body string) uint64 {
+	r.t.Helper()
+	return decoded[wire.SiteChanged](r.send(http.MethodPatch, fleetPath+"/sites/"+name+".example.com", body), 200).Change.Revision
+}
+
+func (r *rig) unexpose(name string) uint64 {
+	r.t.Helper()
+	return decoded[wire.SiteChanged](r.delete(fleetPath+"/sites/"+name+".example.com"), 200).Change.Revision
+}
+
+func (r *rig) revert(revision uint64, query string, header ...string) *reply {
+	r.t.Helper()
+	return r.post(revertPath+query, fmt.Sprintf(`{"revision":%d}`, revision), header...)
+}
+
+// wantConflict checks that not even force reverts a revision.
+func (r *rig) wantConflict(revision uint64, texts ...string) {
+	r.t.Helper()
+	index := r.ledger.state().Index()
+	for _, query := range []string{"", "?force=true", "?dry_run=true"} {
+		contains(r.t, r.revert(revision, query).refused(wire.CodeRevertConflict).Detail, texts...)
+	}
+	if r.ledger.state().Index() != index {
+		r.t.Error("a refused revert has written something")
+	}
+}
+
+func (r *rig) wantSites(names ...string) {
+	r.t.Helper()
+	var got []string
+	for _, s := range decoded[wire.Sites](r.get("/api/v1/tenants/default/sites"), 200).Items {
+		got = append(got, strings.TrimSuffix(s.Host, ".example.com"))
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, names) {
+		r.t.Fatalf("the sites are %q, want %q", got, names)
+	}
+}
+
+func (r *rig) specOf(name string) *wire.SiteSpec {
+	r.t.Helper()
+	return decoded[wire.Site](r.get(fleetPath+"/sites/"+name+".example.com"), 200).Spec
+}
+
+func (r *rig) wantContent(want *fsm.Revision) {
+	r.t.Helper()
+	if diff := fsm.Diff(want, r.latest()); diff != nil {
+		r.t.Fatalf("the latest revision differs in %v", diff)
+	}
+}
+
+func TestRevertKeepsLaterChanges(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.expose("a", plainSite)
+	moved := r.expose("a", `{"targets":["10.0.0.5:81"]}`)
+	r.expose("b", plainSite)
+	r.expose("a", `{"compress":true}`)
+	before := r.latest()
+
+	preview := decoded[wire.Changed](r.revert(moved, "?dry_run=true&content=true"), 200)
+	if r.latest() != before || len(preview.Documents) != 1 || preview.ImpactTotal != 1 {
+		t.Fatalf("the dry run gives %+v", preview)
+	}
+	r.post(revertPath, `{"revision":2,"expect_revision":3}`).refused(wire.CodeRevisionConflict)
+	key := []string{wire.HeaderIdempotencyKey, "once"}
+	const body = `{"revision":2,"expect_revision":4,"message":"typo","strategy":"now"}`
+	for range 2 {
+		if got := decoded[wire.Changed](r.post(revertPath, body, key...), 201); got.Revision != 5 {
+			t.Fatalf("the revert gives %+v", got)
+		}
+	}
+	r.wantSites("a", "b")
+	if spec := r.specOf("a"); spec.Targets[0] != "10.0.0.5:80" || !spec.Compress {
+		t.Errorf("the site is %+v", spec)
+	}
+	if got := decoded[wire.Revision](r.get(fleetPath+"/revisions/5"), 200); got.RevertOf != moved || got.Message != "typo" {
+		t.Errorf("the revision is %+v", got)
+	}
+	contains(t, r.get("/api/v1/tenants/default/history").is(200).raw, `"revert_of":2`)
+
+	r.revert(moved, "").is(200) // nothing is left to undo
+	r.revert(5, "").is(201)
+	r.wantContent(before)
+}
+
+func TestRevertRefusesBadRequests(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.revert(1, "").refused(wire.CodeRevisionNotFound)
+	r.expose("a", plainSite)
+	r.post(revertPath, "").refused(wire.CodeInvalid)
+	r.post(revertPath, `{}`).refused(wire.CodeInvalid, "revision")
+	r.revert(2, "").refused(wire.CodeRevisionNotFound)
+	r.post(fleetPath+"2/revert", `{"revision":1}`).refused(wire.CodeFleetNotFound)
+
+	r.revert(1, "").refused(wire.CodeWouldEmpty)
+	r.revert(1, "?force=true").is(201)
+	r.wantContent(nil)
+	r.revert(2, "").is(201)
+	r.wantSites("a")
+}
+
+func TestRevertNamesTheConflict(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.expose("other", plainSite)
+	created := r.expose("a", plainSite)
+	first := r.expose("a", `{"targets":["10.0.0.5:81"]}`)
+	second := r.expose("a", `{"targets":["10.0.0.5:82"]}`)
+	r.wantConflict(first, "revision 4 also changed ", "/default/a.example.com")
+	r.revert(second, "").is(201)
+	r.revert(first, "").is(201)
+
+	// The policy is a document of its own, which must not outlive the site, or return without it.
+	protected := r.expose("a", allowList)
+	r.wantConflict(created, "revision 7 changed SecurityPolicy/default/a.example.com, which needs ")
+	opened := r.expose("a", `{"allow":null}`)
+	r.unexpose("a")
+	r.wantConflict(opened, "SecurityPolicy/default/a.example.com needs ", "which revision 9 removed")
+	r.revert(protected, "").is(200)
+}
+
+func TestRevertSharesTheGateway(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	hasGateway := func() bool {
+		_, ok := r.latest().Resource(fsm.TypeDocument, sharedGateway)
+		return ok
+	}
+	r.expose("a", plainSite)
+	second := r.expose("b", `{"targets":["10.0.0.6:80"],"tls":{"mode":"none"},"access_log":["stdout"]}`)
+	r.revert(1, "").is(201) // it has created the Gateway
+	r.wantSites("b")
+	r.revert(second, "?force=true").is(201)
+	r.wantContent(nil)
+
+	r.expose("a", plainSite)
+	lastDeleted := r.unexpose("a")
+	r.expose("b", `{"targets":["10.0.0.6:80"],"tls":{"mode":"none"},"http_port":8080}`)
+	r.revert(lastDeleted, "").is(201)
+	r.wantSites("a", "b")
+
+	deleted := r.unexpose("a")
+	r.unexpose("b")
+	if hasGateway() {
+		t.Fatal("the Gateway has outlived its sites")
+	}
+	r.revert(deleted, "").is(201)
+	r.wantSites("a")
+
+	logged := r.expose("a", `{"access_log":["json"]}`)
+	r.expose("c", plainSite)
+	r.revert(logged, "").is(201)
+	r.wantSites("a", "c")
+}
+
+func TestRevertKeepsSitesOnLoopback(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.expose("a", plainSite)
+	bound := r.expose("a", `{"bind":"127.0.0.1"}`)
+	r.expose("b", plainSite)
+	r.wantConflict(bound, "ListenerSet/default/b.example.com would listen on 0.0.0.0 instead of 127.0.0.1")
+	deleted := r.unexpose("b")
+	r.revert(bound, "").is(201)
+	r.wantConflict(deleted, "ListenerSet/default/b.example.com would listen on 0.0.0.0")
+}
+
+func allowPolicy(kind, target string) string {
+	return `{"apiVersion":"gateway.envoyproxy.io/v1alpha1","kind":"SecurityPolicy","metadata":{"name":"office"},"spec":{` +
+		`"targetRefs":[{"group":"gateway.networking.k8s.io","kind":"` + kind + `","name":"` + target + `"}],` +
+		`"authorization":{"defaultAction":"Deny","rules":[{"action":"Allow","principal":{"clientCIDRs":["10.0.0.0/8"]}}]}}}`
+}
+
+func (r *rig) applyDocuments(fields string, objects ...string) uint64 {
+	r.t.Helper()
+	return decoded[wire.Changed](r.post(changePath, withDocuments(fields, objects...)), 201).Revision
+}
+
+func TestRevertKeepsTheProtectionOfLaterPaths(t *testing.T) {
+	t.Parallel()
+	r := newShop(t, plainListener)
+	protected := r.applyDocuments("", allowPolicy("Gateway", "public"))
+	added := r.applyDocuments("", httpRoute("admin", toWeb))
+	r.wantConflict(protected, "admin.example.com", "allow list")
+	r.revert(added, "").is(201)
+	r.revert(protected, "").is(201)
+
+	r = newSitesRig(t)
+	r.expose("a", plainSite)
+	protected = r.expose("a", allowList)
+	r.expose("b", plainSite)
+	added = r.expose("a", `{"path":["/admin=10.0.0.7:80"]}`)
+	r.wantConflict(protected, "a.example.com /admin", "allow list")
+	r.revert(added, "").is(201)
+	r.revert(protected, "").is(201)
+}
+
+func TestRevertKeepsTheProtectionOfRevivedPaths(t *testing.T) {
+	t.Parallel()
+	const (
+		dropAdmin  = `"delete_documents":["HTTPRoute/default/admin"],`
+		dropPolicy = `"delete_documents":["SecurityPolicy/default/office"],`
+	)
+	r := newShop(t, plainListener)
+	r.applyDocuments("", httpRoute("admin", toWeb), allowPolicy("Gateway", "public"))
+	deleted := r.applyDocuments(dropAdmin)
+	opened := r.applyDocuments(dropPolicy)
+	r.wantConflict(deleted, "admin.example.com", "allow list", "revision 2 last served it")
+	r.revert(opened, "").is(201)
+	r.revert(deleted, "").is(201)
+
+	// The site has been served again since, with more protection.
+	r = newSitesRig(t)
+	r.expose("other", plainSite)
+	r.expose("a", plainSite)
+	deleted = r.unexpose("a")
+	r.expose("a", `{"targets":["10.0.0.5:80"],"tls":{"mode":"none"},"allow":["10.0.0.0/8"]}`)
+	again := r.unexpose("a")
+	r.wantConflict(deleted, "a.example.com", "revision 4 last served it")
+	r.expose("b", plainSite)
+	r.revert(again, "").is(201)
+}
+
+func TestRevertRawResources(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy).withFleet()
+	routeTo := func(name string) string {
+		return `{"@type":"type.googleapis.com/envoy.config.route.v3.RouteConfiguration","name":"main","virtual_hosts":[` +
+			`{"name":"all","domains":["*"],"routes":[{"match":{"prefix":"/"},"route":{"cluster":"` + name + `"}}]}]}`
+	}
+	r.change(cluster("old", ""), routeTo("old"))
+	added := r.change(cluster("new", "")).Revision
+	moved := r.change(routeTo("new")).Revision
+	r.wantConflict(added, `revision 3 changed route "main", which needs cluster "new"`)
+	removed := decoded[wire.Changed](r.post(changePath, `{"delete":[{"type":"cluster","name":"old"}]}`), 201).Revision
+	r.wantConflict(moved, `route "main" needs cluster "old", which revision 4 removed`)
+	r.change(cluster("later", ""))
+	for _, revision := range []uint64{removed, moved, added} {
+		r.revert(revision, "").is(201)
+	}
+	first, _ := r.ledger.state().Revision("default", "edge", 1)
+	if diff := fsm.Diff(first, r.latest()); len(diff) != 1 || diff[0].GetName() != "later" {
+		t.Errorf("the result differs from revision 1 in %v", diff)
+	}
+}
+
+func TestRevertRollbackAndRetranslation(t *testing.T) {
+	t.Parallel()
+	r := newShop(t, plainListener)
+	r.applyDocuments("", httpRoute("b", toWeb))
+	rollback := decoded[wire.Changed](r.post(fleetPath+"/rollback", `{"to":1}`), 201).Revision
+	r.applyDocuments("", httpRoute("c", toWeb))
+	r.revert(rollback, "").is(201)
+	r.wantSites("b", "c", "shop")
+
+	r.storeOlderTranslation()
+	older := r.latest()
+	retranslation := decoded[wire.Changed](r.post(changePath, `{"retranslate":true}`), 201).Revision
+	undone := decoded[wire.Changed](r.revert(retranslation, ""), 201).Revision
+	r.wantContent(older)
+	r.revert(retranslation, "").is(200)
+	r.applyDocuments("", httpRoute("d", toWeb))
+	r.wantConflict(undone, "only translated the documents again")
+}
+
+func TestRevertRestoresOIDCProvider(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.expose("other", plainSite)
+	r.expose("a", `{"targets":["10.0.0.5:80"],"accept_terms":true,"oidc_issuer":"https://id.example.com","oidc_client_id":"app",`+
+		`"oidc_client_secret":"secret","oidc_allow":["email=ann@example.com"],"oidc_providers":{"https://id.example.com":{`+
+		`"authorization_endpoint":"https://id.example.com/auth","token_endpoint":"https://id.example.com/token",`+
+		`"jwks_uri":"https://id.example.com/keys"}}}`)
+	deleted := r.unexpose("a")
+	r.expose("b", plainSite)
+	r.revert(deleted, "").is(201)
+	contains(t, r.get(fleetPath+"/resources").is(200).raw, "https://id.example.com/token")
+}
+
+// fleetArchive has revisions by number, like a revisionArchive.
+type fleetArchive struct {
+	apitest.FakeArchive
+	revisions map[uint64]*fsm.Revision
+}
+
+func (a fleetArchive) Revision(ctx context.Context, tenant, fleet string, n uint64) (*fsm.Revision, error) {
+	return revisionArchive{rev: new(a.revisions[n])}.Revision(ctx, tenant, fleet, n)
+}
+
+func TestRevertArchivedRevision(t *testing.T) {
+	t.Parallel()
+	archive := fleetArchive{revisions: map[uint64]*fsm.Revision{}}
+	withArchive := newShop(t, plainListener, func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = archive })
+	r := newRigOn(t, newNode(withArchive.ledger), withEnvoy, withSealer)
+	r.put(fleetPath, `{"settings":{"revision_history_limit":1}}`).is(200)
+	archive.revisions[1] = r.latest()
+	for _, fields := range []string{
+		`"upsert":[` + cluster("raw", `,"type":"EDS","eds_cluster_config":{"eds_config":{"ads":{}},"service_name":"web"}`) + `],`,
+		`"delete":[{"type":"cluster","name":"raw"}],"delete_documents":["` + shopID + `"],`,
+		"", "",
+	} {
+		name := fmt.Sprint("site", len(archive.revisions))
+		revision := r.applyDocuments(`"strategy":"now",`+fields, httpRoute(name, toWeb))
+		archive.revisions[revision] = r.latest()
+	}
+	contains(t, r.revert(3, "").refused(wire.CodeRevisionNotFound).Detail, "there is no archive")
+	withArchive.revert(3, "").is(201)
+	r.wantSites("shop", "site1", "site3", "site4")
+	if raw, _ := r.latest().Resource(fsm.TypeCluster, "raw"); !fsm.Refers(raw, fsmpb.Reference_ENDPOINTS, "web") {
+		t.Errorf("the restored cluster is %v", raw)
+	}
+}
+
+func TestPlanRevert(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.expose("a", plainSite)
+	moved := r.expose("a", `{"targets":["10.0.0.5:81"]}`)
+	r.expose("b", plainSite)
+	change, err := r.server.PlanRevert(t.Context(), r.ledger.state(), "default", "edge", moved)
+	if err != nil || change.GetRevertOf() != moved || change.GetTranslatedFrom() != r.latest().Info.GetIndex() {
+		t.Fatal(change, err)
+	}
+	if result := r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}); !result.GetCreated() {
+		t.Fatal(result)
+	}
+	r.wantSites("a", "b")
+	r.post(changePath, `{"retranslate":true}`).is(200)
+
+	r.expose("a", `{"targets":["10.0.0.5:82"]}`)
+	_, err = r.server.PlanRevert(t.Context(), r.ledger.state(), "default", "edge", moved)
+	if err == nil || !strings.HasPrefix(err.Error(), "revision 5 also changed ") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestUndoingADeletionRestoresTheRenewal(t *testing.T) {
+	t.Parallel()
+	const (
+		host    = "a.example.com"
+		command = "ecpctl expose a.example.com --issuer default --fleet edge --tenant default"
+	)
+	upload := func(r *rig) {
+		r.send(http.MethodPut, secretsPath+"/"+host, tlsSecret(issued(t, host, "ca", time.Hour, host)))
+	}
+	for name, c := range map[string]struct {
+		// remove deletes the site.
+		remove func(*rig)
+		// notice is "" if the renewal returns.
+		notice string
+	}{
+		"deleted": {remove: func(r *rig) { r.unexpose("a") }},
+		"released by the client": {remove: func(r *rig) {
+			r.delete(fleetPath + "/sites/" + host + "?keep_certificate=true").is(200)
+			r.delete("/api/v1/tenants/default/certificates/" + host + "?released_by=edge").is(200)
+		}},
+		"stopped separately": {notice: "stopped separately", remove: func(r *rig) {
+			r.delete("/api/v1/tenants/default/certificates/" + host).is(200)
+			r.unexpose("a")
+		}},
+		"secret replaced": {notice: "secret has changed", remove: func(r *rig) {
+			r.unexpose("a")
+			upload(r)
+		}},
+	} {
+		for path, body := range map[string]string{revertPath: `{"revision":3}`, fleetPath + "/rollback": `{"to":2}`} {
+			t.Run(name+" "+body, func(t *testing.T) {
+				t.Parallel()
+				r := newSitesRig(t)
+				r.expose("other", plainSite)
+				r.expose("a", secureSite)
+				served := r.latest()
+				c.remove(r)
+				for _, dry := range []bool{true, false} {
+					var got wire.Changed
+					r.post(fmt.Sprint(path, "?dry_run=", dry), body).into(&got)
+					_, renewed := r.ledger.state().Certificate("default", host)
+					restores := c.notice == ""
+					if renewed != (restores && !dry) || slices.Contains(got.RestoredCertificates, host) != restores {
+						t.Fatalf("renewed: %v, the response is %+v", renewed, got)
+					}
+					if !restores {
+						contains(t, got.Notices, c.notice, command)
+					}
+				}
+				if c.notice == "" {
+					r.wantContent(served) // with the challenge route
+				}
+			})
+		}
+	}
+}
+
+func TestRevertOrdersNoCertificateUnasked(t *testing.T) {
+	t.Parallel()
+	const host = "a.example.com"
+	admin := newSitesRig(t)
+	isRenewed := func() bool {
+		_, ok := admin.ledger.state().Certificate("default", host)
+		return ok
+	}
+	admin.expose("other", plainSite)
+	admin.expose("a", secureSite)
+	deleted := admin.unexpose("a")
+	admin.post(revertPath, `{"revision":3,"expect_revision":2}`).refused(wire.CodeRevisionConflict)
+
+	r := newRigOn(t, newNode(admin.ledger), withSecret, withEnvoy, withSealer)
+	r.revert(deleted, "", "Authorization", mint(t, "viewer", "default", "viewer")).refused(wire.CodeForbidden)
+	ofFleet := mint(t, "operator", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })
+	got := decoded[wire.Changed](r.revert(deleted, "", "Authorization", ofFleet), 201)
+	contains(t, got.Notices, "operator for the whole tenant", "ecpctl expose a.example.com --issuer default")
+
+	// This deletion has not stopped the renewal.
+	admin.revert(admin.unexpose("a"), "").is(201)
+	if isRenewed() {
+		t.Error("the certificate is renewed")
+	}
+
+	admin.put(secretsPath+"/b.example.com", tlsSecret(issued(t, "b", "ca", 90*24*time.Hour, "b.example.com"))).is(201)
+	admin.expose("b", `{"targets":["10.0.0.5:80"],"tls":{"secret":"b.example.com"}}`)
+	if got = decoded[wire.Changed](admin.revert(admin.unexpose("b"), ""), 201); got.Notices != nil || got.RestoredCertificates != nil {
+		t.Errorf("an uploaded certificate gives %+v", got)
+	}
+}
+
+// TestRevertProperties reverts random revisions of a random history.
+func TestRevertProperties(t *testing.T) {
+	t.Parallel()
+	settings := []string{
+		`{"targets":["10.0.0.5:81"]}`, `{"targets":["10.0.0.5:82"]}`, `{"compress":true}`, `{"compress":null}`, allowList, `{"allow":null}`,
+		`{"path":["/api=10.0.0.7:80"]}`, `{"access_log":["stdout"]}`, `{"tls":{"mode":"auto"},"accept_terms":true}`, `{"tls":{"mode":"none"}}`,
+	}
+	var older, conflicts int
+	for seed := range testkit.Seeds(t, 4) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		r := newSitesRig(t, withoutNetwork)
+		siteOf := map[uint64]string{}
+		for range 40 {
+			name := string(rune('a' + random.IntN(4)))
+			before := r.latest()
+			_, exists := before.Resource(fsm.TypeDocument, "ListenerSet/default/"+name+".example.com")
+			switch {
+			case !exists:
+				r.expose(name, plainSite)
+			case random.IntN(5) == 0:
+				r.unexpose(name)
+			default:
+				r.expose(name, settings[random.IntN(len(settings))])
+			}
+			if r.latest() == before {
+				continue
+			}
+			latest := r.latest().Info.GetRevision()
+			siteOf[latest] = name
+			if random.IntN(4) == 0 {
+				r.revert(latest, "?force=true").is(201)
+				r.wantContent(before)
+				siteOf[latest+1] = name
+				continue
+			}
+
+			chosen := latest - random.Uint64N(min(latest, 6))
+			before = r.latest()
+			if reply := r.revert(chosen, "?force=true"); reply.status >= 300 {
+				reply.refused(wire.CodeRevertConflict)
+				conflicts++
+				continue
+			}
+			older++
+			siteOf[latest+1] = siteOf[chosen]
+			for _, c := range fsm.Diff(before, r.latest()) {
+				isOwn := strings.Contains(c.GetName(), "/"+siteOf[chosen]+".example.com") || c.GetName() == sharedGateway
+				if c.GetTypeUrl() == fsm.TypeDocument && !isOwn {
+					t.Fatalf("seed %d: reverting revision %d of site %s changes %s", seed, chosen, siteOf[chosen], c.GetName())
+				}
+			}
+			r.post(changePath, `{"retranslate":true}`).is(200)
+		}
+	}
+	if older == 0 || conflicts == 0 {
+		t.Errorf("%d reverts have succeeded, and %d had conflicts", older, conflicts)
+	}
+}
