@@ -57,8 +57,12 @@ func (s *Server) serveAccessLog(rpc grpc.ServerStream) error {
 	if err := wait(in.raw.Len()); err != nil { // the tenant was unknown before this message was read
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
+	add := func(message []byte) error { return to.Add(message, time.Now()) }
+	if isProbeLog(in.bytes()) {
+		add = func(message []byte) error { return s.addProbeLog(rpc.Context(), id, message) }
+	}
 	for {
-		if err := to.Add(in.bytes(), time.Now()); err != nil {
+		if err := add(in.bytes()); err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
 		if err := receiveAdmitted(rpc, &in, wait); errors.Is(err, io.EOF) {

@@ -326,6 +326,9 @@ func (f *fleet) viewOf(st *stream) *content.View {
 	if len(f.credentials.filled) > 0 && st.session.Secrets && f.views[n|filledView] != nil {
 		n |= filledView
 	}
+	if st.probeView != nil {
+		return st.probeView.of(f.views[n])
+	}
 	return f.views[n]
 }
 

@@ -24,6 +24,8 @@ type metrics struct {
 	reports     *prometheus.CounterVec
 	refused     *prometheus.CounterVec
 	kinds       []kindMetrics // by the order of the type; all that are not well known share the last one
+
+	probes, probeRequests *prometheus.CounterVec
 }
 
 // kindMetrics are the metrics of one type.
@@ -67,9 +69,14 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		reports: counter("ecp_xds_reports_total", "Proxy status reports from this node to the cluster, by outcome.", "outcome"),
 		refused: counter("ecp_xds_refused_total",
 			"xDS connections and streams rejected by TLS, identity or per-proxy limit checks.", "reason"),
+		probes: counter("ecp_xds_probes_total", "Backend probes for this node's proxies, by outcome: completed, unfinished, "+
+			"rejected, disconnected, silent or rate_limited.", "outcome"),
+		probeRequests: counter("ecp_xds_probe_requests_total",
+			"Requests in backend probes, by outcome: responded, unreachable, silent or unfinished.", "outcome"),
 	}
 	if reg != nil {
 		reg.MustRegister(m.streams, m.moved, m.fairShare, m.waiting, m.handshaking, m.pushes, m.pushBytes, m.acks, m.rejections, m.pushToAck, m.encoded, m.reports, m.refused)
+		reg.MustRegister(m.probes, m.probeRequests)
 	}
 	for _, k := range content.WellKnown {
 		m.kinds = append(m.kinds, m.labelled(k.Name()))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
@@ -44,6 +45,8 @@ type Server struct {
 	admission  *admission
 	conns      *conns
 	handover   *handover
+	// forwards limits the probes' log messages that are passed to other nodes.
+	forwards *rate.Limiter
 
 	// statusSlots bounds how many client status requests are answered at the same time.
 	statusSlots chan struct{}
@@ -101,6 +104,7 @@ func New(c Config, d Deps) *Server {
 	s.budget = newBudget(c.DecodeBudget)
 	s.conns = &conns{server: s, after: closeAfter}
 	s.handover = newHandover(s)
+	s.forwards = rate.NewLimiter(forwardRate, forwardRate)
 	s.admission = newAdmission(c.Admissions, s.metrics.waiting)
 	s.registerGauges()
 	return s

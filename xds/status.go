@@ -37,6 +37,8 @@ func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, err
 	case *fsmpb.Query_Standby:
 		s.setStandby(q.Standby)
 		return &fsmpb.Answer{}, nil
+	case *fsmpb.Query_Probe:
+		return s.answerProbe(ctx, q.Probe)
 	case *fsmpb.Query_Asked:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Asked{Asked: s.answerAsked(q.Asked)}}, nil
 	}

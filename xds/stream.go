@@ -46,6 +46,8 @@ type stream struct {
 	fresh bool
 	// logRole is guarded by hub.mu.
 	logRole logRole
+	// probeView is nil unless a probe is running. It is guarded by hub.mu.
+	probeView *probeView
 	// subscribedTypes are the type URLs subscribed to. The fan-out reads them without a lock.
 	subscribedTypes atomic.Pointer[[]string]
 	// inFleet, inEndpoints and inSecrets are the stream's indexes in streamLists; guarded by
@@ -66,6 +68,8 @@ type stream struct {
 	lastTarget uint64
 	// reason is why the server ended the stream, nil if it did not.
 	reason error
+	// probes is nil until the stream is first chosen for a probe.
+	probes *streamProbes
 
 	// instance identifies the Envoy process, if an agent started it. standby and heldVerdicts are
 	// explained in agent.go, and change under reporter.mu. heldVerdicts is nil unless the stream has
@@ -182,6 +186,9 @@ func (st *stream) tell(now time.Time) {
 			st.server.reporter.recovered(st, f.Kind, f.Revision)
 		case session.Started:
 			st.server.reporter.restarted(st)
+		case session.ProbeRejected:
+			st.endProbes(probeRejected)
+			st.log().Warn("proxy rejected a response with a probe", "type", f.Kind.Name(), "detail", f.Detail)
 		case session.HeartbeatRejected:
 			st.log().Warn("proxy rejected a heartbeat", "type", f.Kind.Name(), "bodies", f.Bodies, "detail", f.Detail)
 		}
@@ -201,6 +208,7 @@ func (st *stream) close() (reason error) {
 	if st.timer != nil {
 		st.timer.Stop()
 	}
+	st.endProbes(probeDisconnected)
 	unsettled := st.session.Close()
 	st.mu.Unlock()
 

@@ -35,8 +35,10 @@ type Content struct {
 	// sub is the subscription that gets this content, nil for derived contents. Frames are cached
 	// only if several streams hold it.
 	sub *Subscription
-	// TTL is the shortest time to live of all items, 0 if none has one.
+	// TTL is the shortest time to live of all items that are renewed, 0 if none has one.
 	TTL time.Duration
+	// probing means that some items belong to probes. Their times to live are never renewed.
+	probing bool
 	// unsatisfied: the proxy waits for one of the items.
 	unsatisfied bool
 
@@ -59,7 +61,9 @@ func newContent(k *Kind, items []*Item, exhaustive bool) *Content {
 	c := &Content{Kind: k, items: items, Exhaustive: exhaustive}
 	c.Base = c
 	for _, i := range items {
-		if i.ttl > 0 && (c.TTL == 0 || i.ttl < c.TTL) {
+		if i.probe {
+			c.probing = true
+		} else if i.ttl > 0 && (c.TTL == 0 || i.ttl < c.TTL) {
 			c.TTL = i.ttl
 		}
 		c.unsatisfied = c.unsatisfied || !i.Satisfies(k)

@@ -36,6 +36,9 @@ func (c *Content) unite(from *Content) *Content {
 		if had == nil || !had.Accepted() {
 			return // the proxy never accepted it
 		}
+		if had.probe {
+			return // nothing refers to it, and its removal must not wait behind a rejection
+		}
 		lost := now == nil && c.Exhaustive || now != nil && now.State == Absent
 		if lost && !c.occupies(had.binds) {
 			kept = append(kept, had)
@@ -106,7 +109,7 @@ func (c *Content) KeepingNewer(sent *Content, index uint64) *Content {
 	}
 	var kept []*Item
 	Walk(sent, c, func(had, now *Item) {
-		if had == nil || had.State != claimed || now == nil && !c.Exhaustive {
+		if had == nil || had.State != claimed || had.probe || now == nil && !c.Exhaustive {
 			return
 		}
 		// An equal resource from a later state is kept too: the versions in between may differ.
@@ -151,6 +154,7 @@ func Claimed(k *Kind, sub *Subscription, claims []Claim) *Content {
 			continue // a name that did not exist; the proxy is told again
 		}
 		i := &Item{Name: c.Name, Version: c.Version, hash: versionHash(c.Version), State: claimed}
+		i.probe = c.Version == probeVersion
 		if len(c.Version) > maxClaim {
 			i.Version = strings.Clone(strings.ToValidUTF8(c.Version[:maxClaim], ""))
 		}

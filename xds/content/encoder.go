@@ -25,7 +25,7 @@ type FrameKey struct {
 
 // of leaves out what makes no difference for a content.
 func (k FrameKey) of(to *Content) FrameKey {
-	k.TTL = k.TTL && to.TTL > 0
+	k.TTL = k.TTL && (to.TTL > 0 || to.probing)
 	return k
 }
 
@@ -51,6 +51,7 @@ func (e *Encoder) Frame(to *Content, key FrameKey) *Frame {
 func (e *Encoder) newFrame(to *Content, key FrameKey) *Frame {
 	p, evenEmpty := key.Protocol, key.EvenEmpty
 	f := &Frame{Protocol: p, To: to, key: key, ttl: key.TTL, diff: newDiff(key.From, to, key.Forced)}
+	f.OnlyProbes = f.onlyProbes()
 	if to.Kind.URL == fsm.TypeCluster {
 		if names := f.Needs()[fsm.TypeEndpoints]; len(names) > 0 {
 			f.Services = &Subscription{Names: names}

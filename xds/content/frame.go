@@ -40,6 +40,8 @@ type Frame struct {
 	// ttl: the frame has times to live. Heartbeat: it only renews them. NoBodies: it has no resource
 	// bodies.
 	ttl, Heartbeat, NoBodies bool
+	// OnlyProbes means that the frame only adds or removes resources of probes.
+	OnlyProbes bool
 
 	// afterRejections caches what AfterRejection returns; guarded by To.mu.
 	afterRejections map[*Content]*Content
@@ -130,7 +132,7 @@ func (f *Frame) AfterRejection(from *Content) *Content {
 	}
 	var unsure []*Item
 	for _, name := range sortedSet(f.names()) {
-		i := &Item{Name: name}
+		i := &Item{Name: name, probe: f.To.Find(name).IsProbe()}
 		if was := from.Find(name); was != nil {
 			*i = *was // the version accepted last
 		}

@@ -63,7 +63,8 @@ const maxHeartbeats = 8
 func (c *Content) heartbeatOf(key HeartbeatKey) []*Item {
 	var out []*Item
 	for _, i := range c.items {
-		if i.ttl == 0 || !i.Accepted() || !key.Sub.Wildcard && !c.Kind.OnDemand && !key.Sub.Has(i.Name) {
+		renewed := i.ttl > 0 && !i.probe
+		if !renewed || !i.Accepted() || !key.Sub.Wildcard && !c.Kind.OnDemand && !key.Sub.Has(i.Name) {
 			continue
 		}
 		if n := max(int64(i.ttl/c.TTL), 1); key.Through/n > key.After/n {

@@ -25,6 +25,8 @@ type Item struct {
 	State ItemState
 	// confidential means that body holds passwords or API keys.
 	confidential bool
+	// probe means that the resource belongs to a probe, and to no revision.
+	probe bool
 
 	body []byte
 	// ttl is how long a proxy keeps the resource without hearing of it, 0 for ever. ttlField is the

@@ -20,6 +20,8 @@ type Set struct {
 	needs func() map[string][]string
 	// lastRevision is the newest revision with this set.
 	lastRevision atomic.Uint64
+	// private sets, and their contents, belong to one stream.
+	private bool
 
 	mu       sync.Mutex
 	contents map[*Subscription]*Content
@@ -66,6 +68,7 @@ func (s *Set) Content(sub *Subscription) *Content {
 	}
 	c := s.contentOf(sub)
 	c.sub = sub
+	c.private = s.private
 	c.newestSet.Store(s)
 	s.contents[sub] = c
 	return c

@@ -44,6 +44,10 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 	}
 	delete(s.lateNacks, t)
 	delete(s.unsubscribed, t)
+	if r.Rejected && t.inFlight.frame.AddsProbe() {
+		s.rejectProbe(t, r)
+		return Outcome{}
+	}
 	done, size := t.finish(r.Rejected)
 	s.unanswered -= size
 	f := done.frame
@@ -62,7 +66,9 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 // ack processes the ACK of a response.
 func (s *Session) ack(t *typeState, done flight, now time.Time) {
 	f := done.frame
-	t.last.ackedVersion, t.last.ackedAt = f.Version, now
+	if !f.OnlyProbes {
+		t.last.ackedVersion, t.last.ackedAt = f.Version, now
+	}
 	// This response renewed the TTLs. However, the remaining TTLs of resources from an earlier
 	// stream are unknown. In that case renewedAt stays 0, and a heartbeat is due immediately.
 	if !t.resumed && (t.acked == nil || t.acked.TTL == 0) {

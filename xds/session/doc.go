@@ -14,6 +14,7 @@
 //	resend.go     sending rejected responses again
 //	stale.go      protecting a reconnecting proxy from a node that lags
 //	heartbeat.go  TTL renewal
+//	probe.go      keeping probes out of the proxy's status
 //	sync.go       the proxy's sync status, and why it is pending
 //
 // A response that the proxy NACKs is parked: its content is not sent again, the valid remainder of

@@ -5,7 +5,8 @@ import (
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
-// Fact is what a session has learnt about its proxy: a Rejected, Recovered, Started or HeartbeatRejected.
+// Fact is what a session has learnt about its proxy: a Rejected, Recovered, Started,
+// HeartbeatRejected or ProbeRejected.
 type Fact any
 
 // Rejected says that the proxy rejects a response.
@@ -30,6 +31,13 @@ type Started struct{}
 type HeartbeatRejected struct {
 	Kind   *content.Kind
 	Bodies bool
+	Detail string
+}
+
+// ProbeRejected says that the proxy rejects a response that adds a probe. The host must remove all
+// probes from the view before it calls Next.
+type ProbeRejected struct {
+	Kind   *content.Kind
 	Detail string
 }
 

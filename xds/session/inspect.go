@@ -65,6 +65,9 @@ func (t *typeState) inspect(should *content.Content) []*fsmpb.ResourceConfig {
 	var out []*fsmpb.ResourceConfig
 	has := t.proxyContent()
 	content.Walk(has, should, func(had, want *content.Item) {
+		if had.IsProbe() || want.IsProbe() {
+			return
+		}
 		if want == nil && (!should.Exhaustive || !had.Accepted()) {
 			return // unsubscribed or removed
 		}

@@ -34,7 +34,9 @@ func (s *Session) startMissed(t *typeState, gated *content.Frame, now time.Time)
 
 // afterSend records a response that was put in flight, and applies its effects on other types.
 func (s *Session) afterSend(t *typeState, f *content.Frame, now time.Time) {
-	t.last.sentVersion, t.last.sentAt = f.Version, unixNano(now)
+	if !f.OnlyProbes {
+		t.last.sentVersion, t.last.sentAt = f.Version, unixNano(now)
+	}
 	if h := s.histories.Of(t.kind); h != nil && s.Protocol == content.StateOfTheWorld && t.sub.Wildcard {
 		h.Remember(f.To)
 	}

@@ -193,6 +193,7 @@ func (m Moment) WaitingFor() string {
 	}
 	for _, t := range m.types {
 		switch {
+		case t.busyWithProbe() && !t.isParked():
 		case t.awaitsAnswer() && m.now.Sub(t.inFlight.since) >= m.config.GateTimeout && t.kind.Role != content.RoleFree:
 			waits = append(waits, t.kind.Name()+": acknowledgement (overdue; later updates are no longer held back)")
 		case t.awaitsAnswer():

@@ -45,7 +45,7 @@ type interest struct {
 }
 
 // activity records the last response that was sent and the last one that was ACKed, not counting
-// heartbeats. The fields are zero until the first such response.
+// heartbeats and probes. The fields are zero until the first such response.
 type activity struct {
 	sentVersion  string
 	sentAt       int64 // nanoseconds since the Unix epoch

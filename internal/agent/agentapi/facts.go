@@ -21,6 +21,8 @@ type Facts struct {
 	// Orders is set if the agent carries out orders. Order describes the latest one, until the next.
 	Orders bool         `json:"orders,omitempty"`
 	Order  *OrderResult `json:"order,omitempty"`
+	// Probes is set if the agent ignores the listeners and clusters of probes.
+	Probes bool `json:"probes,omitempty"`
 	// CannotOverlap is the reason why a second Envoy cannot run beside the active one, if there is one.
 	CannotOverlap string `json:"cannot_overlap,omitempty"`
 	// CertificateExpiry is the expiry of the certificate in Envoy's SDS file.
@@ -132,7 +134,9 @@ func (r SyncRequest) encode() ([]byte, error) {
 		// Each list may keep a quarter of the space, so that a long one does not displace the others.
 		if !shorten(&envoy.Clusters) && !shorten(&envoy.UnhealthyHosts) && !shorten(&exit.Log) &&
 			!shorten(&r.Facts.Problems) {
-			r.Facts = Facts{Truncated: true, Health: r.Facts.Health, Orders: r.Facts.Orders, Order: r.Facts.Order}
+			r.Facts = Facts{
+				Truncated: true, Health: r.Facts.Health, Orders: r.Facts.Orders, Order: r.Facts.Order, Probes: r.Facts.Probes,
+			}
 			return json.Marshal(r)
 		}
 	}

@@ -1,0 +1,249 @@
+package xds
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/probe"
+	"github.com/org/envoy-control-plane/internal/probe/probepb"
+	"github.com/org/envoy-control-plane/xds/content"
+)
+
+// Each probe leaves a listener of about 45 kB draining in Envoy, so a proxy's probes are limited to
+// probeRate a second, after a burst of probeBurst.
+const (
+	probeRate  = 2
+	probeBurst = 100
+)
+
+// probeOutcome is how a probe ended, as the metrics call it.
+type probeOutcome string
+
+const (
+	probeCompleted    probeOutcome = "completed"
+	probeUnfinished   probeOutcome = "unfinished"
+	probeRejected     probeOutcome = "rejected"
+	probeDisconnected probeOutcome = "disconnected"
+	probeSilent       probeOutcome = "silent"
+	probeRateLimited  probeOutcome = "rate_limited"
+)
+
+// probeFailures explains the outcomes without results.
+var probeFailures = map[probeOutcome]string{
+	probeRejected:     "rejected it",
+	probeDisconnected: "disconnected",
+	probeSilent:       "reported no request",
+	probeRateLimited:  "has reached its limit on probes",
+}
+
+// streamProbes is the state of a stream that has been chosen for a probe. It is guarded by stream.mu.
+type streamProbes struct {
+	limiter *rate.Limiter
+	running []*runningProbe
+	// lastEnded is the ID of the last probe, whose log entries may still arrive.
+	lastEnded string
+	// failed is set if the proxy rejected its last probe, or reported nothing.
+	failed bool
+	// agentCheckedAt is when the proxy's agent was last known to support probes.
+	agentCheckedAt time.Time
+}
+
+// runningProbe is a probe whose resources are in a stream's view.
+type runningProbe struct {
+	plan *probe.Plan
+	// ended receives the outcome if that is known before the time is up. Its capacity is 1.
+	ended chan probeOutcome
+}
+
+func (p *runningProbe) end(o probeOutcome) {
+	select {
+	case p.ended <- o:
+	default:
+	}
+}
+
+// probeView adds the resources of a stream's running probes to its view. It is guarded by hub.mu.
+type probeView struct {
+	resources []*fsmpb.Resource
+	// derived caches the result for base.
+	base, derived *content.View
+}
+
+func (p *probeView) of(base *content.View) *content.View {
+	if base == nil {
+		return nil
+	}
+	if base != p.base {
+		p.base = base
+		p.derived = base.Probing(p.resources)
+	}
+	return p.derived
+}
+
+// answerProbe answers an encoded question of package probe.
+func (s *Server) answerProbe(ctx context.Context, encoded []byte) (*fsmpb.Answer, error) {
+	var q probepb.Question
+	if err := proto.Unmarshal(encoded, &q); err != nil {
+		return nil, fsm.Refusal(fsm.CodeInvalid, "decode the probe: %v", err)
+	}
+	key := fleetKey{q.GetTenant(), q.GetFleet()}
+	var a probepb.Answer
+	switch {
+	case q.GetFind() != nil:
+		if stream := s.offerStream(ctx, key, q.GetFind().GetOptional()); stream != nil {
+			a.Answer = &probepb.Answer_Stream{Stream: stream}
+		}
+	case q.GetRun() != nil && q.GetRun().GetStream().GetNode() == s.config.NodeID:
+		report, err := s.runProbe(ctx, key, q.GetRun())
+		if err != nil {
+			return nil, err
+		}
+		a.Answer = &probepb.Answer_Report{Report: report}
+	case q.GetForward() != nil && s.deliverAttempts(key, q.GetForward()):
+		a.Answer = &probepb.Answer_Delivered{Delivered: true}
+	}
+	if a.Answer == nil {
+		return &fsmpb.Answer{}, nil
+	}
+	answer, err := proto.Marshal(&a)
+	return &fsmpb.Answer{Answer: &fsmpb.Answer_Probe{Probe: answer}}, err
+}
+
+// runProbe runs a probe on one of this node's streams.
+func (s *Server) runProbe(ctx context.Context, key fleetKey, run *probepb.Run) (*probepb.Report, error) {
+	if wait := run.GetWaitMs(); wait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(wait)*time.Millisecond)
+		defer cancel()
+	}
+	s.mu.Lock()
+	st := s.open[run.GetStream().GetNumber()]
+	s.mu.Unlock()
+	if st == nil || st.id != (Identity{key.tenant, key.fleet, run.GetStream().GetProxy()}) {
+		return s.reportProbe(probeDisconnected, nil), nil
+	}
+	if !st.admitProbe(ctx, run.GetOptional()) {
+		return s.reportProbe(probeRateLimited, nil), nil
+	}
+	plan, err := probe.NewPlan(run.GetRequests(), probe.Proxy{Revision: st.view.Load().Source, HasSecret: st.hasSecret})
+	if err != nil {
+		return nil, fsm.Refusal(fsm.CodeInvalid, "plan the probe: %v", err)
+	}
+	if plan.Done() {
+		return plan.Report(), nil
+	}
+	return s.reportProbe(st.probe(ctx, plan), plan), nil
+}
+
+// reportProbe counts a probe that has ended, and returns its report.
+func (s *Server) reportProbe(o probeOutcome, plan *probe.Plan) *probepb.Report {
+	s.metrics.probes.WithLabelValues(string(o)).Inc()
+	if failure, failed := probeFailures[o]; failed {
+		return &probepb.Report{Failure: failure}
+	}
+	report := plan.Report()
+	for _, r := range report.GetResults() {
+		s.metrics.probeRequests.WithLabelValues(probe.Outcome(r.GetOutcome()).String()).Inc()
+	}
+	return report
+}
+
+// probeState returns st.probes, and creates it if necessary; st.mu is held.
+func (st *stream) probeState() *streamProbes {
+	if st.probes == nil {
+		st.probes = &streamProbes{limiter: rate.NewLimiter(probeRate, probeBurst)}
+	}
+	return st.probes
+}
+
+// admitProbe reports whether the proxy's rate allows another probe. It waits unless that is optional.
+func (st *stream) admitProbe(ctx context.Context, optional bool) bool {
+	st.mu.Lock()
+	limiter := st.probeState().limiter
+	st.mu.Unlock()
+	if optional {
+		return limiter.Allow()
+	}
+	ctx, cancel := context.WithTimeout(ctx, probe.MaxQueueTime)
+	defer cancel()
+	return limiter.Wait(ctx) == nil
+}
+
+func (st *stream) hasSecret(name string) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.session.HasSecret(name)
+}
+
+// probe gives the proxy the resources of a plan, until it has all results or the context ends.
+func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOutcome) {
+	p := &runningProbe{plan: plan, ended: make(chan probeOutcome, 1)}
+	st.mu.Lock()
+	if st.closed {
+		st.mu.Unlock()
+		return probeDisconnected
+	}
+	st.setProbes(append(st.probeState().running, p))
+	st.mu.Unlock()
+	st.pump(false)
+
+	timeUp := errors.New("the probe's time is up")
+	ctx, cancel := context.WithTimeoutCause(ctx, probe.MaxTime, timeUp)
+	defer cancel()
+	select {
+	case outcome = <-p.ended:
+	case <-ctx.Done():
+		outcome = probeUnfinished
+	}
+
+	st.mu.Lock()
+	if errors.Is(context.Cause(ctx), timeUp) && !plan.Attempted() {
+		outcome = probeSilent
+	}
+	if outcome != probeUnfinished {
+		st.probes.failed = outcome != probeCompleted
+	}
+	st.probes.lastEnded = plan.ID
+	st.setProbes(slices.DeleteFunc(st.probes.running, func(other *runningProbe) bool { return other == p }))
+	st.mu.Unlock()
+	st.pump(false)
+	return outcome
+}
+
+// setProbes replaces the running probes, and updates the view; st.mu is held.
+func (st *stream) setProbes(running []*runningProbe) {
+	st.probes.running = running
+	if st.closed {
+		return
+	}
+	var view *probeView
+	if len(running) > 0 {
+		view = &probeView{}
+		for _, p := range running {
+			view.resources = append(view.resources, p.plan.Resources...)
+		}
+	}
+	h := st.server.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	st.probeView = view
+	st.view.Store(st.fleet.viewOf(st))
+}
+
+// endProbes ends all running probes; st.mu is held.
+func (st *stream) endProbes(o probeOutcome) {
+	if st.probes == nil {
+		return
+	}
+	for _, p := range st.probes.running {
+		p.end(o)
+	}
+	st.setProbes(nil)
+}
