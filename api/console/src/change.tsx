@@ -1,10 +1,11 @@
 // The editor page: enter documents and resources, preview the change, and apply it.
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { get, path, Problem, send } from "./api";
+import { get, path, Problem, query, send } from "./api";
 import { type ChangeSet, changeSet } from "./changeset";
 import { allChanges, Changes, Draining, Remarks } from "./diff";
 import { Editor } from "./editor";
 import { clusterExample, routeExample } from "./examples";
+import { isProbeRefusal, useProbedWrite } from "./findings";
 import { Impact } from "./impact";
 import { Button, Command, count, Trouble, useTitle, word } from "./parts";
 import { go, link, parameters } from "./route";
@@ -58,16 +59,17 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
   const { changed, error } = trial;
   const problem = error instanceof Problem ? error : undefined;
   const mistakes = problem && trial.set ? located(problem, trial.set) : [];
-  const apply = async () => {
-    try {
-      await send("POST", `${base}/changes?${forced}`, changeSet(text, { ...rest, message: message || undefined, expect_revision: changed!.revision }).yaml);
-    } catch (e) {
-      setRound(round + 1); // somebody else may have changed the fleet
+  const previewed = !!changed && trial.of === attempt;
+  const { apply, question } = useProbedWrite(`${forced} ${body}`, previewed, async (probe) => {
+    const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: changed!.revision });
+    const done = await send<Changed>("POST", query(base + "/changes", { force, probe }), yaml).catch((e) => {
+      if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
       throw e;
-    }
+    });
     drafts.delete(draft);
     go(link(tenant, "fleets", fleet));
-  };
+    return done.notices;
+  });
   const command = retranslate ? "retranslate" : remove?.type === "document" && !text ? `delete document ${word(remove.name)}` : "apply -f FILE";
   return (
     <main>
@@ -102,8 +104,9 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
               <option value="zones">zones: one zone at a time</option>
               <option value="now">now: all at once</option>
             </select></label>
-            <Button kind="main" work={apply} disabled={trial.of !== attempt}>Apply</Button>
+            <Button kind="main" work={apply} disabled={!previewed}>Apply</Button>
           </div>
+          {question}
         </section>
       )}
       <Command text={`ecpctl ${command} --fleet ${word(fleet)} --wait`} />

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { mayChange, path, Problem, query, send } from "./api";
 import { passable, Reach } from "./change";
 import { allChanges, Changes, Remarks } from "./diff";
+import { isProbeRefusal, useProbedWrite } from "./findings";
 import { Field, useDraft, useDryRun, useSubmit } from "./form";
 import { Advice } from "./health";
 import { useData } from "./live";
@@ -87,15 +88,15 @@ export function EditSite({ tenant, fleet, host }: { tenant: string; fleet: strin
 function useSiteWrite(method: string, url: string, body: SitePatch) {
   const request = url && url + JSON.stringify(body), [forced, setForced] = useState({ request: "", code: "" });
   const force = !!request && forced.request === request, [round, setRound] = useState(0);
-  const write = (dry_run: boolean, more?: SitePatch) => (
-    send<SiteChanged>(method, query(url, { dry_run, content: dry_run, force, create: method === "PATCH" }), { ...body, ...more }));
+  const write = (dry_run: boolean, more?: SitePatch, probe?: string) => (
+    send<SiteChanged>(method, query(url, { dry_run, content: dry_run, force, probe, create: method === "PATCH" }), { ...body, ...more }));
   const { result, error } = useDryRun(request && `${round} ${force} ${request}`, () => write(true));
   const code = force ? forced.code : error instanceof Problem ? error.code : "";
   const override = overrides[code] && (
     <label><input type="checkbox" name="force" checked={force} onChange={() => setForced({ request: force ? "" : request, code })} /> {overrides[code]}</label>
   );
-  const apply = (message?: string) => write(false, { message, expect_revision: result?.change?.revision }).catch((e) => {
-    setRound(round + 1); // somebody else may have changed the fleet
+  const apply = (message?: string, probe?: string) => write(false, { message, expect_revision: result?.change?.revision }, probe).catch((e) => {
+    if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
     throw e;
   });
   return { result, error, override, apply };
@@ -111,11 +112,13 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
   const ready = host && fleet && !lacksBackend && (mode !== "secret" || draft["tls.secret"].trim()) && JSON.stringify(patch) !== "{}";
   const { result, error: refusal, override, apply } = useSiteWrite("PATCH", ready ? sitePath(tenant, fleet, host) : "", patch);
   const [passwords, setPasswords] = useState<Record<string, string>>(), leave = () => go(link(tenant, "sites", fleet, host));
-  const { busy, error, onSubmit } = useSubmit(async () => {
-    const done = await apply(message || undefined);
+  const probed = useProbedWrite(JSON.stringify([fleet, host, patch]), !!result, async (probe) => {
+    const done = await apply(message || undefined, probe);
     if (done.passwords) setPasswords(done.passwords);
     else leave();
+    return done.change?.notices;
   });
+  const { busy, error, onSubmit } = useSubmit(probed.apply);
   if (passwords) return <Passwords passwords={passwords} close={leave} />;
 
   // Each field takes its own errors while the form is drawn; the preview shows the rest.
@@ -189,6 +192,7 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
         <Field label="Message (optional)">{(control) => <input {...control} value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} />}</Field>
         <Trouble error={error} />
         <div class="actions"><button class="main" disabled={busy || !result || !allChanges(result.change ?? {}).length && !result.actions?.length}>Apply</button></div>
+        {probed.question}
         {result?.change && <Changes changed={result.change.changed} documents={result.change.documents} />}
       </section>
     </form>

@@ -9,6 +9,7 @@ import { ClusterPage } from "./cluster";
 import { Events } from "./events";
 import { Expiries } from "./expiries";
 import { EditSite, NewSite } from "./expose";
+import { WrittenFindings } from "./findings";
 import { FleetPage } from "./fleet";
 import { Fleets } from "./fleets";
 import { follow, useData } from "./live";
@@ -72,6 +73,7 @@ function App() {
       </header>
       {!reachable.value && <p class="banner" role="status">This node is not responding, so the data may be out of date. The page will update when the node is back.</p>}
       {reachable.value && stale.value && <p class="banner" role="status">This node has no leader or is catching up, so the data may be out of date. Try the console of another node.</p>}
+      <WrittenFindings key={tenant} />
       <Page key={page + "/" + name} tenant={tenant} page={page} name={name} part={part} action={action} />
     </>
   );

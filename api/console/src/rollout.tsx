@@ -79,7 +79,8 @@ function Failure({ tenant, fleet, r }: { tenant: string; fleet: Fleet; r: Rollou
         <dl class="facts">
           {r.cause && <><dt>Cause</dt><dd><b>{r.cause}</b>{causes[r.cause] && `: ${causes[r.cause]}`}</dd></>}
           {r.lost && <><dt>Lost proxies</dt><dd>{r.lost.map((id, i) => <>{i > 0 && ", "}{proxy(id)}</>)}</dd></>}
-          {r.restored && <><dt>Restored</dt><dd>revision {r.restored}</dd></>}
+          {r.reverted_by && <><dt>Reverted by</dt><dd>revision {r.reverted_by}, which keeps all other changes</dd></>}
+          {r.restored && !r.reverted_by && <><dt>Restored</dt><dd>revision {r.restored}</dd></>}
           {r.reverted && <><dt>Reverted</dt><dd><a href={`${history}?from=${r.restored}&to=${r.reverted.at(-1)}`}>{revisions(r.restored! + 1, r.reverted.at(-1)!)}</a></dd></>}
         </dl>
       )}
@@ -91,11 +92,14 @@ function Failure({ tenant, fleet, r }: { tenant: string; fleet: Fleet; r: Rollou
 function Sites({ fleet, r }: { fleet: Fleet; r: Rollout }) {
   const check = r.site_check;
   if (!check || !r.from) return null;
+  const undoable = !!check.findings && r.state !== "Degraded";
+  const lastGood = check.last_good ?? r.from;
   return (
     <>
       <p>Site check: <Badge state={check.result} />{!check.findings && <small> {check.detail}</small>}</p>
       {check.findings && <ul>{check.findings.map((f) => <li><Badge state={f.result} /> <b>{f.site}</b> <code>{f.rule}</code>: {f.detail}</li>)}</ul>}
-      {check.findings && r.state !== "Degraded" && <Command text={`ecpctl rollout undo --fleet ${word(fleet.name)} --to ${check.last_good ?? r.from} --tenant ${word(fleet.tenant)}`} />}
+      {undoable && lastGood + 1 === r.to && <Command text={`ecpctl revert ${r.to} --fleet ${word(fleet.name)} --tenant ${word(fleet.tenant)}`} />}
+      {undoable && <Command text={`ecpctl rollout undo --fleet ${word(fleet.name)} --to ${lastGood} --tenant ${word(fleet.tenant)}`} />}
     </>
   );
 }
