@@ -219,3 +219,35 @@ func TestFindingsSuggestARevert(t *testing.T) {
 	status(4).complains("ecpctl revert 5 --fleet edge")
 	status(3).complains("rollout undo --fleet edge --to 3").keepsQuiet("ecpctl revert")
 }
+
+func TestRevertedRolloutSaysThatLaterChangesStay(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	for by, want := range map[uint64]string{
+		6: "rolled back to revision 4, which reverts revision 5",
+		7: "revision 7 reverts revision 5, and keeps the later changes",
+	} {
+		s.on("GET /tenants/default/fleets/edge/rollout", 200, wire.Rollout{To: 5, Restored: 4, Reverted: []uint64{5}, RevertedBy: by})
+		ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge").exits(cli.ExitDone).prints(want)
+	}
+}
+
+func TestProbeSetting(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	for _, step := range [][2]string{
+		{"a", ""},
+		{"a --probe refuse", "refuse"},
+		{"a --strategy canary", "refuse"},
+		{"a --replace", "refuse"},
+		{"a --replace --probe report", "report"},
+		{"b --probe off", "off"},
+	} {
+		written := decode[wire.FleetWritten](p.run("", "create fleet -o json "+step[0]).exits(cli.ExitDone))
+		stored := decode[wire.Fleet](p.run("", "get fleets -o json "+written.Name))
+		if written.Settings.Probe != step[1] || stored.Settings.Probe != step[1] {
+			t.Errorf("%q: the response has %+v, and the fleet %+v", step, written.Settings, stored.Settings)
+		}
+	}
+	p.writesNothing("", "create fleet a --probe wait").exits(cli.ExitUsage)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -39,6 +40,14 @@ func UndoAdvice(env *cli.Env, fleet string, r *wire.Rollout) string {
 		return rollback
 	}
 	return fmt.Sprintf("to undo only this revision: ecpctl revert %d --fleet %s%s\n%s", r.To, fleet, env.TenantFlag(), rollback)
+}
+
+// RevertedLine says how a failed rollout was undone. r.Reverted must not be empty.
+func RevertedLine(r *wire.Rollout) string {
+	if r.RevertedBy > r.To+1 { // without later revisions, a revert is the same as a rollback
+		return fmt.Sprintf("revision %d reverts revision %d, and keeps the later changes", r.RevertedBy, r.To)
+	}
+	return "rolled " + RollbackLine(r.Restored, slices.Max(r.Reverted))
 }
 
 // errBroken ends the wait for a rollout that has broken a site, or is held because another one has.

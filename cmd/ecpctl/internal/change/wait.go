@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -112,7 +111,7 @@ func FollowRollout(
 				err = fmt.Errorf("%w\n%s never received it", err, cli.Plural(spared, "proxy"))
 			}
 			if len(r.Reverted) > 0 {
-				err = fmt.Errorf("%w\nrolled %s", err, RollbackLine(r.Restored, slices.Max(r.Reverted)))
+				err = fmt.Errorf("%w\n%s", err, RevertedLine(r))
 			}
 			if r.Cause == wire.CauseLost || r.Cause == wire.CauseRestarted || r.Culprit > 0 {
 				err = fmt.Errorf("%w\nif the change was not the cause, run \"ecpctl rollout retry --fleet %s%s\"", err, fleet, env.TenantFlag())

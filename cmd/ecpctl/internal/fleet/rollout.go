@@ -84,7 +84,7 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 func rolloutDetail(env *cli.Env, t *cli.Table, fleet string, r *wire.Rollout) {
 	t.Line("fleet %s: revision %d to %d, %s, %s%s", fleet, r.From, r.To, strategyName(r.Strategy), r.State, cli.Prefixed(": ", r.Reason))
 	if len(r.Reverted) > 0 {
-		t.Line("rolled %s", change.RollbackLine(r.Restored, slices.Max(r.Reverted)))
+		t.Line("%s", change.RevertedLine(r))
 	}
 	if len(r.Lost) > 0 {
 		t.Line("lost proxies: %s", cli.Clean(strings.Join(r.Lost, ", ")))

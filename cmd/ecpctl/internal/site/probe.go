@@ -70,10 +70,6 @@ func fleetServing(ctx context.Context, c *client.Client, host string) (string, e
 }
 
 func printProbe(t *cli.Table, probe *wire.SiteProbe) {
-	if len(probe.Results) == 0 {
-		t.Line("the site has no backend to probe")
-		return
-	}
 	t.Row("RULE", "BACKEND", "PROXY", "RESULT", "DETAIL")
 	for _, r := range probe.Results {
 		result := "ok"
