@@ -345,6 +345,22 @@ func TestRevertArchivedRevision(t *testing.T) {
 	}
 }
 
+func TestSitesSuggestARevert(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	r.expose("a", plainSite)
+	r.expose("a", `{"targets":["10.0.0.5:81"]}`)
+	r.expose("a", `{"targets":["10.0.0.5:82"]}`)
+	r.expose("b", plainSite)
+	changes := decoded[wire.Site](r.get(fleetPath+"/sites/a.example.com"), 200).Changes
+	if len(changes) != 2 || changes[0].RevertOnly != "ecpctl revert 3 --fleet edge --tenant default" {
+		t.Fatalf("the changes are %+v", changes)
+	}
+	if older := changes[1]; older.RevertOnly != "" || !strings.HasPrefix(older.Revert, "ecpctl rollback") {
+		t.Errorf("the change with a conflict is %+v", older)
+	}
+}
+
 func TestPlanRevert(t *testing.T) {
 	t.Parallel()
 	r := newSitesRig(t)

@@ -3728,6 +3728,7 @@ components:
         detail: {type: string}
         revert: {type: string, description: 'The command that restores the state before the change, if there is one'}
         later_revisions: {type: integer, description: The number of later revisions that the command reverts too}
+        revert_only: {type: string, description: 'The command that undoes only this revision, unless a later one conflicts with it'}
     SiteBackend:
       type: object
       additionalProperties: false

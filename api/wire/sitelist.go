@@ -73,6 +73,8 @@ type SiteHistoryEntry struct {
 	// the fleet's LaterRevisions.
 	Revert         string `json:"revert,omitempty"`
 	LaterRevisions uint64 `json:"later_revisions,omitempty"`
+	// RevertOnly is the command that undoes only this revision, unless a later one conflicts with it.
+	RevertOnly string `json:"revert_only,omitempty"`
 }
 
 // Sites is a page of sites, worst first.

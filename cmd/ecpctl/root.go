@@ -65,6 +65,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 		section(root, "Rollout Commands:",
 			fleet.RolloutCommand(env),
 			fleet.RevisionsCommand(env),
+			change.RevertCommand(env),
 			fleet.RollbackCommand(env),
 			fleet.RetranslateCommand(env),
 		),

@@ -170,6 +170,9 @@ func (p *Plan) editedKeys() []key {
 	})
 }
 
+// IsEmpty reports whether later revisions have already undone the revision.
+func (p *Plan) IsEmpty() bool { return len(p.edits) == 0 }
+
 // Edits returns the documents and resources to store and to delete.
 func (p *Plan) Edits() (upsert []*fsmpb.Resource, remove []*fsmpb.ResourceKey) {
 	for _, k := range p.editedKeys() {

@@ -65,7 +65,7 @@ func (c *Cache) Get(ctx context.Context, tenant, name string, fleet explain.Flee
 	if err != nil {
 		return nil, err
 	}
-	e = entry{revision, &List{SiteList: list, touched: map[uint64]map[string]touch{}}}
+	e = entry{revision, &List{SiteList: list, touched: map[uint64]map[string]touch{}, revertible: map[uint64]bool{}}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.fleets.Remove(key)
@@ -84,8 +84,9 @@ type List struct {
 	order    atomic.Pointer[recentOrder]
 	backends sync.Map // cluster name to wire.SiteBackend
 
-	comparing sync.Mutex
-	touched   map[uint64]map[string]touch // by revision and host
+	comparing  sync.Mutex
+	touched    map[uint64]map[string]touch // by revision and host
+	revertible map[uint64]bool
 }
 
 // Backends is like [explain.Backends], but decodes a cluster only once, unless it has read endpoints or

@@ -130,15 +130,18 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 		if touched == nil { // an older revision must not get the blame for this one
 			break
 		}
-		if t, ok := touched[site.Host]; ok {
-			out = append(out, change{wire.SiteHistoryEntry{
-				Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later,
-				Revert: l.revert("rollback --fleet", l.Fleet, n-1),
-			}, rev.Info.GetRollbackOf() != 0, t.aspects == 0 || t.aspects&impact.Other != 0})
-			if r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1); r.GetState() == fsmpb.Rollout_DEGRADED {
-				out[len(out)-1].Revert = "" // it would restore a failed revision
-			}
+		t, ok := touched[site.Host]
+		if !ok {
+			continue
 		}
+		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
+		// No command may restore a failed revision.
+		if r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1); r.GetState() != fsmpb.Rollout_DEGRADED {
+			entry.Revert = l.revert("rollback --fleet", l.Fleet, n-1)
+			entry.RevertOnly = l.revertOnly(list, n)
+		}
+		undoes := rev.Info.GetRollbackOf() != 0 || rev.Info.GetRevertOf() != 0
+		out = append(out, change{entry, undoes, t.aspects == 0 || t.aspects&impact.Other != 0})
 	}
 	return out
 }

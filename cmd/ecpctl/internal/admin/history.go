@@ -95,6 +95,7 @@ type eventData struct {
 	Changed    []wire.Change `json:"changed"`
 	Documents  []wire.Change `json:"documents"`
 	RollbackOf json.Number   `json:"rollback_of"`
+	RevertOf   json.Number   `json:"revert_of"`
 	Service    string        `json:"service"`
 	Name       string        `json:"name"` // of what the kind begins with
 	Source     string        `json:"source"`
@@ -162,6 +163,8 @@ func describeEvent(e wire.Event) string {
 	}
 	add(len(d.Documents) > maxNamed, "%d more", len(d.Documents)-maxNamed)
 	add(d.RollbackOf != "" && d.RollbackOf != "0", "rollback to %s", d.RollbackOf)
+	revert := "revert of revision " + d.RevertOf.String() // also the default message
+	add(d.RevertOf != "" && d.RevertOf != "0" && d.Message != revert, "%s", revert)
 	add(d.Step > 0, "revision %s, step %d of %d", d.To, d.Step, d.Steps)
 	add(e.Kind == "secrets_resealed", "%d re-encrypted with key %s", d.Count, d.KeyID)
 	add(e.Kind == "state_reverted", "new epoch %s, events lost: %d", d.Identity.Epoch, d.Identity.Revert.LostEvents)

@@ -40,6 +40,7 @@ type Flags struct {
 	diff         bool   // the dry run is for "ecpctl diff", which viewers may run
 	exitCode     bool   // of "ecpctl diff"
 	RollbackTo   uint64 // the revision that a rollback restores
+	revertOf     uint64 // the revision that a revert undoes
 }
 
 // AddFlags adds the flags of all commands that make a revision.

@@ -141,10 +141,15 @@ func stampsOf(ctx context.Context, c *client.Client, fleet string, first, last u
 // ReportLeftovers prints and returns the endpoints and secrets that were applied with a fleet's
 // revisions after the given one and are still live. A failure is only a warning, because the
 // rollback itself has succeeded.
-func ReportLeftovers(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) (found []Leftover) {
+func ReportLeftovers(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) []Leftover {
+	return reportLeftovers(ctx, env, c, fleet, revision+1, math.MaxUint64)
+}
+
+// reportLeftovers is like ReportLeftovers, for the revisions from first through last.
+func reportLeftovers(ctx context.Context, env *cli.Env, c *client.Client, fleet string, first, last uint64) (found []Leftover) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
-	undone, err := stampsOf(ctx, c, fleet, revision+1, math.MaxUint64)
+	undone, err := stampsOf(ctx, c, fleet, first, last)
 	if err == nil {
 		found, err = findLeftovers(ctx, c, undone, nil)
 	}

@@ -59,12 +59,19 @@ func Revise(
 		if f.RollbackTo > 0 && len(changed.Changed)+len(changed.Documents) > 0 {
 			env.Say("rolled %s", RollbackLine(f.RollbackTo, changed.Revision-1))
 		}
+		if f.revertOf > 0 && len(changed.Changed)+len(changed.Documents) > 0 {
+			env.Say("reverted revision %d", f.revertOf)
+		}
 	}
+	sayRestoredCertificates(env, changed)
 	if f.Wait.On && !f.DryRun {
 		done.Status, err = Await(ctx, env, c, f.Fleet, changed.Revision, f.Wait)
 	}
 	if f.RollbackTo > 0 && ctx.Err() == nil {
 		done.Leftovers = ReportLeftovers(ctx, env, c, f.Fleet, f.RollbackTo)
+	}
+	if f.revertOf > 0 && ctx.Err() == nil {
+		done.Leftovers = reportLeftovers(ctx, env, c, f.Fleet, f.revertOf, f.revertOf)
 	}
 	if !env.WantsTable() {
 		if failed := env.Show(done, nil); failed != nil {

@@ -247,10 +247,10 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	}
 	if c := s.LastChange; c != nil {
 		t.Row("Last change:", fmt.Sprintf("%s %s at %s%s", c.Kind, c.Name, cli.FormatTime(c.At), cli.Prefixed(": ", c.Detail)))
-		if c.Revert != "" {
-			t.Row("To revert:", cli.Advice(c.Revert))
+		if command := cmp.Or(c.RevertOnly, c.Revert); command != "" {
+			t.Row("To revert:", cli.Advice(command))
 		}
-		if c.LaterRevisions > 0 {
+		if c.LaterRevisions > 0 && c.RevertOnly == "" {
 			t.Row("Warning:", "that also reverts "+cli.Plural(int(c.LaterRevisions), "later revision")+"; preview it with --dry-run")
 		}
 	}

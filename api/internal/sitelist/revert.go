@@ -1,0 +1,30 @@
+package sitelist
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/org/envoy-control-plane/api/internal/revert"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+var errNotInMemory = errors.New("the revision is not in memory")
+
+// revertOnly returns the command that undoes a single revision, or "" if later ones conflict with it
+// or have undone it. It plans each revert once, because consoles poll. The plan is not translated, so
+// the command may still refuse to remove a protection.
+func (l *Live) revertOnly(list *List, number uint64) string {
+	list.comparing.Lock()
+	defer list.comparing.Unlock()
+	possible, known := list.revertible[number]
+	if !known {
+		archived := func(uint64) (*fsm.Revision, error) { return nil, errNotInMemory }
+		plan, err := revert.New(revert.History{State: l.State, Tenant: l.Tenant, Fleet: l.Fleet, Archived: archived}, number)
+		possible = err == nil && !plan.IsEmpty()
+		list.revertible[number] = possible
+	}
+	if !possible {
+		return ""
+	}
+	return fmt.Sprintf("ecpctl revert %d --fleet %s --tenant %s", number, l.Fleet, l.Tenant)
+}
