@@ -61,7 +61,8 @@ function Incident({ site: { traffic: t, rules = [], backends, last_change: last 
       {failing.length > mostRules && <p>and {count(failing.length - mostRules, "other rule")}</p>}
       {problems.map((b) => <p key={b.cluster}><Advice text={b.problem!} /></p>)}
       {last && <p>Last change before the failure: <ChangeText change={last} />.</p>}
-      {last?.revert && <><p>To revert it{!!last.later_revisions && `, together with ${count(last.later_revisions, "later revision")}`}:</p><Command text={last.revert} /></>}
+      {last?.revert_only && <><p>To revert it:</p><Command text={last.revert_only} /></>}
+      {last?.revert && !last.revert_only && <><p>To revert it{!!last.later_revisions && `, together with ${count(last.later_revisions, "later revision")}`}:</p><Command text={last.revert} /></>}
     </section>
   );
 }
