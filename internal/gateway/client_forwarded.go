@@ -25,7 +25,7 @@ import (
 // trusted CIDRs, it gives up on a list of more than 20 entries, which any visitor can send.
 //
 // There are two defenses. An early mutation rewrites the header so that Envoy can read it. A filter then
-// checks whether Envoy has done so, for the routes whose policies need the address. The filter does not
+// checks whether Envoy has done so, for the routes that have an address rule. The filter does not
 // rely on the mutation: a CEL expression that fails has an empty result, which leaves the header alone.
 
 const forwardedFor = "x-forwarded-for"
@@ -81,14 +81,12 @@ func (l *listener) addressHeader() addressHeader {
 
 func (h addressHeader) isList() bool { return h.hops > 0 || len(h.trusted) > 0 }
 
-// mustBeReadable reports whether a setting refuses a request whose header is unreadable. If every address
-// is trusted, as by default for Ingresses, the client is the first entry, which some visitors' own proxies
-// set to "unknown". Any visitor can choose that entry anyway, so only address rules refuse then.
+// mustBeReadable reports whether a setting refuses a request whose header is unreadable. Only address
+// rules do. Such requests are common where some clients pass fewer load balancers than others, so a rate
+// limit counts them as the load balancer's, and an authorization server still decides about them.
 func (h addressHeader) mustBeReadable(s *setting) bool {
-	if h.name == "" || !s.checksAddress {
-		return false
-	}
-	return s.name == policyapi.FeatureAuthorization || !slices.Contains(h.trusted, "0.0.0.0/0")
+	isAddressRule := s.name == policyapi.FeatureAuthorization && s.checksAddress
+	return h.name != "" && isAddressRule
 }
 
 // guardClientAddress adds both defenses to a complete connection manager. The mutation comes last, since

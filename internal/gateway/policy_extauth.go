@@ -33,8 +33,7 @@ func (g *generator) extAuthSlot() *hcmv3.HttpFilter {
 
 func (b *builder) extAuth(p *policy, spec *policyapi.SecurityPolicySpec) *setting {
 	auth, at := spec.ExtAuth, specOf(p.id).field("extAuth")
-	// The server learns the client's address, and may exempt some networks from its login.
-	s := &setting{name: policyapi.FeatureExtAuth, sendsPath: auth.HTTP != nil, checksAddress: true}
+	s := &setting{name: policyapi.FeatureExtAuth, sendsPath: auth.HTTP != nil}
 	timeout := cmp.Or(b.positiveDuration(p, at.field("timeout"), auth.Timeout), loginTimeout)
 	var refs []policyapi.BackendRef
 	if auth.HTTP != nil {

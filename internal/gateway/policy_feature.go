@@ -98,7 +98,7 @@ type setting struct {
 	sendsPath bool
 	// otherUpgrades means that upgrades other than WebSocket are allowed; see [generator.guardUpgrades].
 	otherUpgrades bool
-	// checksAddress means that the client's address may decide whether a request is admitted.
+	// checksAddress means that an authorization rule or a rate limit depends on the client's address.
 	checksAddress bool
 	// hashesAddress means that the client's address chooses the endpoint, also for a TCPRoute or TLSRoute.
 	hashesAddress bool

@@ -59,12 +59,15 @@ func readable(port int, name string, lines ...string) (calls []call) {
 	return calls
 }
 
-// unreadable returns requests that fail only where the client's address matters.
+// unreadable returns requests that fail only where an address rule applies.
 func unreadable(port int, name string, lines ...string) (calls []call) {
-	for _, host := range []string{"allow", "deny", "limit", "login"} {
+	for _, host := range []string{"allow", "deny"} {
 		calls = append(calls, forwardedBy(port, host, "403", name, lines...))
 	}
-	return append(calls, forwardedBy(port, "total", "a", name, lines...), forwardedBy(port, "open", "a", name, lines...))
+	for _, host := range []string{"limit", "login", "total", "open"} {
+		calls = append(calls, forwardedBy(port, host, "a", name, lines...))
+	}
+	return calls
 }
 
 func (policies) ForwardedAddress() []scenario {
