@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"net/http"
 	"regexp/syntax"
 	"slices"
@@ -61,13 +60,18 @@ func (g *generator) guardPaths(t *routeTable, l *listener, hostname string) (fir
 // filtersDependOnPath reports whether a request could evade a filter by matching another path. Filters
 // that only modify requests for "/" do not count: every site of `ecpctl expose` has one.
 func filtersDependOnPath(matches []compiledMatch) bool {
-	var differ, somePath, evadable, policiesDiffer bool
+	var filtersDiffer, policiesDiffer, somePath, evadable bool
+	first := matches[0].protection
 	for _, m := range matches {
-		policiesDiffer = policiesDiffer || m.protection.policies != matches[0].protection.policies
-		differ, somePath = differ || m.protection.key != matches[0].protection.key, somePath || !m.anyPath
-		evadable = evadable || m.protection.raw || m.protection.blocks || m.protection.key != "" && !m.anyPath
+		p := m.protection
+		filtersDiffer = filtersDiffer || p.key != first.key
+		policiesDiffer = policiesDiffer || p.policies != first.policies
+		somePath = somePath || !m.anyPath
+		filtersSomePaths := p.key != "" && !m.anyPath
+		evadable = evadable || p.hasRawFilter || p.blocks || filtersSomePaths
 	}
-	return somePath && (differ && evadable || policiesDiffer)
+	canEvadeFilter := filtersDiffer && evadable
+	return somePath && (canEvadeFilter || policiesDiffer)
 }
 
 // ingressAccess reports whether a hostname has several paths and routes for Ingresses, and if so, whether its
@@ -79,16 +83,17 @@ func (l *listener) ingressAccess(hostname string, matches []compiledMatch) (conv
 	}
 	uniform = true
 	for pattern := range covering(hostname) {
-		var first *protection
+		access := map[string]bool{}
 		expanded := false
 		for _, r := range l.routes[pattern] {
 			expanded = expanded || r.expanded != nil
 			label := r.object.GetLabels()[kinds.LabelIngressAccess]
-			converted, uniform = converted || label != "", uniform && label == kinds.UniformAccess
-			for i := 0; uniform && i < len(r.matches); i++ {
-				if p := r.matches[i].protection; !p.blocks {
-					first = cmp.Or(first, p)
-					uniform = !p.raw && p.access == first.access
+			converted = converted || label != ""
+			uniform = uniform && label == kinds.UniformAccess
+			for i := 0; uniform && i < len(r.branches); i++ {
+				if p := r.rules[i].protection(); !p.blocks {
+					access[r.branches[i][0].policies.describeAccess()] = true
+					uniform = !p.hasRawFilter && len(access) == 1
 				}
 			}
 		}

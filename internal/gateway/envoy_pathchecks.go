@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"slices"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
@@ -27,8 +29,8 @@ type pathChecks struct {
 	// allParameters means that any semicolon could evade a regular expression with an unknown rest:
 	// "/admin;.css" would match `.*\.css`, and "/admin;x/y" would not match "/admin/.+".
 	allParameters bool
-	// lastAdmission is the index of the last match that may deny a request, or -1.
-	lastAdmission int
+	// lastRestricted is the index of the last match that may deny a request, or -1.
+	lastRestricted int
 
 	// refusals has the encoded routes by the index of the match that they precede, and size counts their bytes.
 	refusals map[int][]byte
@@ -39,17 +41,18 @@ type pathChecks struct {
 
 // newPathChecks prepares the checks for a hostname. converted means that it has routes for Ingresses.
 func (g *generator) newPathChecks(l *listener, matches []compiledMatch, converted bool) *pathChecks {
-	c := &pathChecks{g: g, matches: matches, allowed: l.allowedSpellings(), lastAdmission: -1, refusals: map[int][]byte{}}
+	c := &pathChecks{g: g, matches: matches, allowed: l.allowedSpellings(), lastRestricted: -1, refusals: map[int][]byte{}}
 	c.scopes = make([]spelling.Scope, len(matches))
 	mayDeny := converted // a blocked Ingress denies without a filter
 	hasRegex := false
 	for i, m := range matches {
 		c.scopes[i] = g.scopeOf(m.match)
 		p := m.protection
-		if p.denies || len(p.admission) > 0 {
-			c.lastAdmission = i
+		if p.controlsAccess() {
+			c.lastRestricted = i
 		}
-		mayDeny = mayDeny || p.raw || p.guarded || p.denies || p.limited && m.ignoresParameters
+		limitsRegex := p.limited && m.ignoresParameters
+		mayDeny = mayDeny || p.controlsAccess() || limitsRegex
 		hasRegex = hasRegex || m.ignoresParameters
 	}
 	c.allParameters = mayDeny && hasRegex
@@ -59,10 +62,9 @@ func (g *generator) newPathChecks(l *listener, matches []compiledMatch, converte
 // addTo adds the checks to the same matches with other spellings.
 func (c *pathChecks) addTo(respelled []compiledMatch) {
 	for i, m := range c.matches {
-		// To nginx, "/public;x" is not below /public, so that rule must not take it from a login on "/".
-		// It gets its routes without other spellings back.
-		if i < c.lastAdmission && c.firstLater(i, m.protection.bypasses) >= 0 {
-			respelled[i] = m
+		hasSpellings := len(respelled[i].routes) > len(m.routes)
+		if hasSpellings && i < c.lastRestricted && c.firstLater(i, m.protection.isWeakerThan) >= 0 {
+			respelled[i].routes = c.limitParameters(i, respelled[i].routes)
 		}
 		if m.protection.forwards {
 			c.keepWithin(i)
@@ -86,6 +88,32 @@ func (c *pathChecks) addTo(respelled []compiledMatch) {
 	}
 }
 
+// limitParameters returns the routes for an open match i below a protected one, given those with other
+// spellings. To nginx, "/public;x" is not below /public, so it must not be forwarded past a login on "/".
+// Only a session ID is safe to remove instead, since servlet containers also send it as a cookie.
+func (c *pathChecks) limitParameters(i int, respelled []byte) []byte {
+	m, scope := c.matches[i], c.scopes[i]
+	if m.protection.public || m.protection.rewritesByRegex {
+		return m.routes
+	}
+	withParameters := scope.WithParameters()
+	paths, sessionID := scope.WithSessionID()
+	var host routev3.VirtualHost
+	c.g.err = cmp.Or(c.g.err, proto.Unmarshal(respelled, &host))
+	for _, e := range host.Routes {
+		action := e.GetRoute()
+		replacesParameters := action.GetRegexRewrite() != nil
+		if replacesParameters || e.Match.GetSafeRegex().GetRegex() != withParameters {
+			continue
+		}
+		e.Match.PathSpecifier = &routev3.RouteMatch_SafeRegex{SafeRegex: spellingsMatcher(paths)}
+		if action != nil {
+			action.RegexRewrite = &matcherv3.RegexMatchAndSubstitute{Pattern: spellingsMatcher(sessionID), Substitution: `\1`}
+		}
+	}
+	return c.g.marshal(&host)
+}
+
 // keepWithin refuses the requests for the match i that a backend may read as outside its scope.
 func (c *pathChecks) keepWithin(i int) {
 	m := c.matches[i]
@@ -96,7 +124,7 @@ func (c *pathChecks) keepWithin(i int) {
 		}
 	}
 	mayHideHost := m.protection.rewritesByRegex && !c.allowed.RepeatedSlashes
-	if mayHideHost && c.lastAdmission >= 0 {
+	if mayHideHost && c.lastRestricted >= 0 {
 		c.refuseBefore(i, withPath(m.match, spellingsMatcher(c.scopes[i].RepeatedSlash())))
 	}
 }

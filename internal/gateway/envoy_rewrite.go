@@ -13,30 +13,36 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
-// maxAnalyzedReferences is the number of escapes in a substitution up to which [checkRewrite] is precise.
-// Each reference to a group may repeat the pattern twice.
-const maxAnalyzedReferences = 16
+// These are numbers of escapes in a substitution. Up to maxRepeatedReferences, a check may repeat the
+// pattern twice for each. Beyond maxAnalyzedReferences, comparing them with each other takes too long.
+const (
+	maxRepeatedReferences = 16
+	maxAnalyzedReferences = 64
+)
 
 // checkRewrite returns the matcher for the paths in which a valid rewrite may create a dot segment, or nil
-// if there are none. If the rewrite is too complex, those are all paths with two dots in a row.
+// if there are none. If the rewrite is complex, it matches only paths with two dots in a row.
 func checkRewrite(r policyapi.RegexReplacement) *matcherv3.RegexMatcher {
-	twoDots := &matcherv3.RegexMatcher{Regex: `.*\.\..*`}
-	if cheapToParse(r.Pattern) != r.Pattern || strings.Count(r.Substitution, `\`) > maxAnalyzedReferences {
-		return twoDots
+	references := strings.Count(r.Substitution, `\`)
+	cheap := cheapToParse(r.Pattern)
+	re, err := syntax.Parse(cheap, syntax.Perl)
+	if err != nil || references > maxAnalyzedReferences {
+		return regexMatcher(spelling.TwoDots)
 	}
-	re, err := syntax.Parse(r.Pattern, syntax.Perl)
-	if err != nil {
-		return twoDots
+	if cheap == r.Pattern && references <= maxRepeatedReferences {
+		pattern := spelling.CreatesDotSegment(re, r.Substitution)
+		if pattern == "" {
+			return nil
+		}
+		if checked, err := checkPattern(pattern); err == nil {
+			return checked.matcher
+		}
 	}
-	pattern := spelling.CreatesDotSegment(re, r.Substitution)
+	pattern := spelling.IsolatesTwoDots(re, r.Substitution)
 	if pattern == "" {
 		return nil
 	}
-	checked, err := checkPattern(pattern)
-	if err != nil {
-		return twoDots
-	}
-	return checked.matcher
+	return regexMatcher(pattern)
 }
 
 // unvariedStart matches the start of a path that is the same with parameters and other escapes.

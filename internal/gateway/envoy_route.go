@@ -202,7 +202,7 @@ func (g *generator) resolveFilters(t *routeTable, l *listener, br branch) branch
 }
 
 func (br branch) forwards() bool {
-	return len(br.shares) > 0 && !br.filters.unresolved && br.filters.redirect == nil && br.filters.extension.status == 0
+	return len(br.shares) > 0 && !br.filters.blocks()
 }
 
 // envoyRoutes completes a route that has only its names and match.

@@ -92,7 +92,7 @@ func (l *listener) mayDeny() bool {
 		l.client != nil && l.client.access || l.validator != nil {
 		return true
 	}
-	denies := func(x *rule) bool { return x.protection().raw || x.protection().blocks }
+	denies := func(x *rule) bool { return x.protection().hasRawFilter || x.protection().blocks }
 	for _, routes := range l.routes {
 		for _, r := range routes {
 			// The controller invalidates the backends of a route whose policy it cannot store.

@@ -54,7 +54,8 @@ func isOtherUpgrade(c *routev3.RouteAction_UpgradeConfig) bool { return c.Upgrad
 
 // Except for WebSocket, an older Envoy forwards the bytes that follow a request for an upgrade without
 // waiting for the 101. A backend that ignores the upgrade reads them as the next request, which no rule
-// has checked. So where the rules of a hostname differ in protection, only newer Envoys allow such upgrades.
+// has checked. So if a rule lacks the access control of another one for its hostname, only newer Envoys
+// allow such upgrades there.
 //
 // All proxies get the same resources. Each compares its own version once per connection, and records the
 // result in the filter state. A connection without that state counts as one of an older Envoy.
@@ -81,20 +82,19 @@ func (rp *routePolicies) otherUpgrades() string {
 
 // guardUpgrades applies that rule to the matches of a hostname, whose routes it may replace.
 func (g *generator) guardUpgrades(t *routeTable, matches []compiledMatch) {
-	first := slices.IndexFunc(matches, func(m compiledMatch) bool { return m.upgradePolicy != "" && m.protection.forwards })
-	if first < 0 {
+	if !slices.ContainsFunc(matches, func(m compiledMatch) bool { return m.upgradePolicy != "" }) {
 		return
 	}
-	p := matches[first].protection
-	if !slices.ContainsFunc(matches, func(m compiledMatch) bool { return p.lacks(m.protection) || m.protection.lacks(p) }) {
-		return
-	}
-	t.checksVersion = true
+	strictest := combineAccessControl(matches)
 	pending := 0
 	for i, m := range matches {
-		if m.upgradePolicy == "" || g.exceeds(pending) { // the caller's charge then fails
+		if m.upgradePolicy == "" || !m.protection.bypasses(strictest) {
 			continue
 		}
+		if g.exceeds(pending) { // the caller's charge then fails
+			return
+		}
+		t.checksVersion = true
 		g.usesNewer(specOf(m.upgradePolicy).field("httpUpgrade"), lint.PausedUpgrade)
 		var host routev3.VirtualHost
 		g.err = cmp.Or(g.err, proto.Unmarshal(m.routes, &host))
@@ -102,6 +102,20 @@ func (g *generator) guardUpgrades(t *routeTable, matches []compiledMatch) {
 		matches[i].routes = g.marshal(&host)
 		pending += len(matches[i].routes)
 	}
+}
+
+// combineAccessControl returns a protection with the access control of all matches.
+func combineAccessControl(matches []compiledMatch) *protection {
+	all := &protection{}
+	for _, m := range matches {
+		if p := m.protection; p.protects() {
+			all.denies = all.denies || p.denies
+			all.accessChecks = append(all.accessChecks, p.accessChecks...)
+		}
+	}
+	slices.Sort(all.accessChecks)
+	all.accessChecks = slices.Compact(all.accessChecks)
+	return all
 }
 
 // splitByVersion turns off the upgrades other than WebSocket, and precedes each route that had any with

@@ -13,31 +13,29 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// protection summarizes the filters of a rule and its backends.
+// protection summarizes the filters and policies of a rule and its backends.
 type protection struct {
 	// at is the rule.
 	at Location
 	// key is equal for rules with the same filters, and empty for a rule that only forwards.
 	key string
-	// raw means that a raw filter, such as a login, may deny a request.
-	raw bool
-	// blocks means that some requests are redirected or fail, instead of reaching a backend. denies means
-	// that they are not redirected, and forwards that others may reach a backend.
-	blocks, denies, forwards bool
+	// policies is equal for rules with the same policies, and empty if those enable no filter.
+	policies string
+
+	// forwards means that requests may reach a backend. blocks means that the rule itself responds to
+	// some, and denies that it does so with anything but a redirect.
+	forwards, blocks, denies bool
+	// accessChecks identifies each login, address rule and raw filter. conditions identifies each limit and
+	// each change of a request header, which a backend may rely on. Both are sorted.
+	accessChecks, conditions []string
+
+	// hasRawFilter means that the rule has a raw or unresolved filter, which could be a login.
+	hasRawFilter bool
 	// refusesMalformed means that an Ingress uses the rule to keep malformed escapes from its regular
 	// expressions. That is no protection of a resource.
 	refusesMalformed bool
 	// rewritesByRegex means that a regular expression rewrites the path.
 	rewritesByRegex bool
-	// admission identifies each login, address rule and raw filter. conditions identifies each limit and
-	// each change of a request header, which a backend may rely on. Both are sorted.
-	admission, conditions []string
-	// policies is equal for rules with the same policies, and empty if those enable no filter.
-	policies string
-	// guarded means that a policy may deny a request.
-	guarded bool
-	// access describes the policies that may deny a request, without their names.
-	access string
 	// limited means that a policy has a rate limit.
 	limited bool
 	// asksServer means that an authorization server decides, and sendsPath that it is an HTTP server,
@@ -47,21 +45,37 @@ type protection struct {
 	public bool
 }
 
+// controlsAccess reports whether a rule may deny a request.
+func (p *protection) controlsAccess() bool { return p.denies || len(p.accessChecks) > 0 }
+
 // protects reports whether a rule has a protection that another one could lack.
 func (p *protection) protects() bool {
-	hasChecks := len(p.admission) > 0 || len(p.conditions) > 0
-	return !p.refusesMalformed && (p.blocks || p.denies || hasChecks)
+	if p.refusesMalformed {
+		return false
+	}
+	return p.controlsAccess() || p.blocks || len(p.conditions) > 0
 }
 
 // bypasses reports whether a rule forwards requests that another one's access control may deny.
 func (p *protection) bypasses(other *protection) bool {
-	return p.forwards && (other.denies || !includes(p.admission, other.admission))
+	hasItsChecks := includes(p.accessChecks, other.accessChecks)
+	return p.forwards && (other.denies || !hasItsChecks)
+}
+
+// isWeakerThan reports whether a rule bypasses another one, without an access check of its own instead.
+func (p *protection) isWeakerThan(other *protection) bool {
+	hasOwnCheck := !includes(other.accessChecks, p.accessChecks)
+	return p.bypasses(other) && (p.public || !hasOwnCheck)
 }
 
 // lacks reports whether a rule forwards requests without a login, address rule, limit, block or request
 // header of another one.
 func (p *protection) lacks(other *protection) bool {
-	return p.bypasses(other) || p.forwards && (other.blocks || !includes(p.conditions, other.conditions))
+	if !p.forwards {
+		return false
+	}
+	hasItsConditions := includes(p.conditions, other.conditions)
+	return p.bypasses(other) || other.blocks || !hasItsConditions
 }
 
 // includes reports whether a sorted list has all items of another.
@@ -74,26 +88,29 @@ func includes(all, some []string) bool {
 
 // with returns the protection of a rule that has policies, which may be nil.
 func (p *protection) with(rp *routePolicies) *protection {
-	if rp == nil || len(rp.filters) == 0 && rp.invalid == "" && rp.set[skipLoginSlot] == nil {
+	if rp == nil {
+		return p
+	}
+	public, invalid := rp.set[skipLoginSlot] != nil, rp.invalid != ""
+	if len(rp.filters) == 0 && !invalid && !public {
 		return p
 	}
 	both := *p
-	both.public = rp.set[skipLoginSlot] != nil
-	both.policies, both.guarded = rp.digest, rp.guarded || rp.invalid != ""
+	both.public = public
+	both.policies = rp.digest
 	both.limited = rp.filters[generated.RateLimitFilter] != nil || rp.filters[generated.ClientLimitFilter] != nil
-	both.access = rp.invalid
-	if rp.invalid != "" {
+	if invalid {
 		both.denies = true
 		both.forwards = false
 	}
-	both.admission, both.conditions = slices.Clone(p.admission), slices.Clone(p.conditions)
+	both.accessChecks = slices.Clone(p.accessChecks)
+	both.conditions = slices.Clone(p.conditions)
 	for _, s := range rp.settings {
 		both.asksServer = both.asksServer || s.name == policyapi.FeatureExtAuth
 		both.sendsPath = both.sendsPath || s.sendsPath
 		switch {
 		case s.restricts():
-			both.access += fmt.Sprintln(s.name, s.summary, s.secrets)
-			both.admission = append(both.admission, s.identity())
+			both.accessChecks = append(both.accessChecks, s.identity())
 		case s.name == policyapi.FeatureRateLimit || s.name == policyapi.FeatureBodyLimit:
 			both.conditions = append(both.conditions, s.identity())
 		}
@@ -101,9 +118,23 @@ func (p *protection) with(rp *routePolicies) *protection {
 	for _, name := range rp.strip {
 		both.conditions = append(both.conditions, "strip "+name)
 	}
-	slices.Sort(both.admission)
+	slices.Sort(both.accessChecks)
 	slices.Sort(both.conditions)
 	return &both
+}
+
+// describeAccess describes the policies that may deny a request, without their names. rp may be nil.
+func (rp *routePolicies) describeAccess() string {
+	if rp == nil {
+		return ""
+	}
+	description := rp.invalid
+	for _, s := range rp.settings {
+		if s.restricts() {
+			description += fmt.Sprintln(s.name, s.summary, s.secrets)
+		}
+	}
+	return description
 }
 
 // identity is equal for the uses of one setting. Its summary tells it from what remains of it on a
@@ -117,24 +148,26 @@ func (x *rule) protection() *protection {
 		return x.summary
 	}
 	p := &protection{at: x.at}
-	p.refusesMalformed = x.filters.extension.status == http.StatusBadRequest && x.route.object.GetLabels()[kinds.LabelIngressAccess] != ""
+	isOfIngress := x.route.object.GetLabels()[kinds.LabelIngressAccess] != ""
+	p.refusesMalformed = isOfIngress && x.filters.extension.status == http.StatusBadRequest
 	all := []*filters{&x.filters}
 	for _, w := range x.backends {
 		if w.filters != nil {
 			all = append(all, w.filters)
 		}
 	}
-	p.blocks = x.invalid != nil || len(x.backends) == 0
-	p.forwards = !p.blocks && !x.filters.blocks()
+	hasBackends := x.invalid == nil && len(x.backends) > 0
+	redirects := x.invalid == nil && x.filters.redirect != nil
+	p.forwards = hasBackends && !x.filters.blocks()
+	p.blocks = !hasBackends || slices.ContainsFunc(all, (*filters).blocks)
+	p.denies = !hasBackends && !redirects
 	filtered := false
 	for _, f := range all {
-		p.raw = p.raw || f.unresolved || f.raw != nil
-		p.blocks = p.blocks || f.redirect != nil || f.extension.status != 0
-		p.denies = p.denies || f.unresolved || f.extension.status != 0
+		p.denies = p.denies || f.denies()
+		p.hasRawFilter = p.hasRawFilter || f.unresolved || f.raw != nil
 		p.rewritesByRegex = p.rewritesByRegex || f.extension.pattern != nil
 		filtered = filtered || len(f.specs) > 0
 	}
-	p.denies = p.denies || x.invalid != nil || len(x.backends) == 0 && x.filters.redirect == nil
 	if filtered || p.blocks {
 		specs := []any{p.blocks}
 		for _, f := range all {
@@ -152,7 +185,7 @@ func (x *rule) protection() *protection {
 // addChecks lists the raw filters and header changes of a rule. Those of its backends apply to only some
 // requests, so only a rule with the same filters throughout counts as having them too.
 func (p *protection) addChecks(own *filters, backends []*filters) {
-	p.admission = slices.Clone(own.raw)
+	p.accessChecks = slices.Clone(own.raw)
 	for _, f := range own.request {
 		for _, h := range f.Set {
 			p.conditions = append(p.conditions, "set "+strings.ToLower(string(h.Name))+" "+h.Value)
@@ -169,17 +202,18 @@ func (p *protection) addChecks(own *filters, backends []*filters) {
 	}
 	for _, f := range backends {
 		if len(f.raw) > len(own.raw) {
-			p.admission = append(p.admission, p.key)
+			p.accessChecks = append(p.accessChecks, p.key)
 		}
 		if len(f.request) > len(own.request) || f.rewrite.Hostname != own.rewrite.Hostname {
 			p.conditions = append(p.conditions, p.key)
 		}
 	}
-	slices.Sort(p.admission)
+	slices.Sort(p.accessChecks)
 	slices.Sort(p.conditions)
 }
 
 // blocks reports whether the filters keep every request from the backends.
-func (f *filters) blocks() bool {
-	return f.unresolved || f.redirect != nil || f.extension.status != 0
-}
+func (f *filters) blocks() bool { return f.denies() || f.redirect != nil }
+
+// denies reports whether the filters fail every request, or respond to it directly.
+func (f *filters) denies() bool { return f.unresolved || f.extension.status != 0 }

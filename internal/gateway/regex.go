@@ -76,14 +76,14 @@ func checkPattern(pattern string) (checkedRegex, error) {
 }
 
 // cheapToParse returns a pattern that is valid exactly if the given one is, and has about the same size.
-// It differs only if ignoring case would be slow, and then has the harmless flag U instead of i.
+// It differs only if ignoring case would be slow, and then has the harmless flag s instead of i.
 func cheapToParse(pattern string) string {
 	if regexcost.ParseSteps(pattern) <= maxRegexSteps {
 		return pattern
 	}
 	return regexToken.ReplaceAllStringFunc(pattern, func(token string) string {
 		if token[0] == '(' {
-			return strings.ReplaceAll(token, "i", "U")
+			return strings.ReplaceAll(token, "i", "s")
 		}
 		return token
 	})

@@ -152,7 +152,7 @@ func (r *route) protector(l *listener) *policy {
 }
 
 func (r *route) hasRawFilter() bool {
-	return slices.ContainsFunc(r.rules, func(x *rule) bool { return x.protection().raw })
+	return slices.ContainsFunc(r.rules, func(x *rule) bool { return x.protection().hasRawFilter })
 }
 
 // hostnames returns the hostnames in the spec of a route.

@@ -34,7 +34,7 @@ func newerSettings() map[Newer]availability {
 		BodySizeLimit:  {"1.40", "buffers request bodies that have no Content-Length in order to limit them"},
 		WeakETag:       {"1.38", "removes the ETag of the responses that it compresses"},
 		RetryAfter:     {"1.40", "omits Retry-After if the rules of a rate limit have different rates"},
-		PausedUpgrade:  {"1.39.3", "refuses upgrades other than WebSocket on a host whose paths differ in protection"},
+		PausedUpgrade:  {"1.39.3", "refuses upgrades other than WebSocket on paths that lack the access control of others on their host"},
 	}
 }
 

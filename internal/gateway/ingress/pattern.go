@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/org/envoy-control-plane/internal/envoy/regexcost"
+	"github.com/org/envoy-control-plane/internal/gateway/spelling"
 )
 
 // nginx matches a path after decoding it. Envoy decodes only letters, digits and "-._~". So wherever a
@@ -204,10 +205,7 @@ func (p *pattern) print(re *syntax.Regexp) string {
 // class returns the expression for one of the characters in some ranges, or for its escape.
 func (p *pattern) class(ranges []rune) string {
 	const digits = "0123456789abcdef"
-	has := func(r rune) bool {
-		i, found := slices.BinarySearch(ranges, r)
-		return found || i%2 == 1
-	}
+	has := func(r rune) bool { return spelling.InClass(ranges, r) }
 	var plain []byte
 	var lows []string            // each distinct set of second digits
 	highs := map[string][]byte{} // the first digits by that set

@@ -21,6 +21,24 @@ type piece struct {
 // CreatesDotSegment matches the paths in which a rewrite may create the segment "." or "..". The result
 // is empty if there are none. The substitution must be valid for the pattern, which is modified.
 func CreatesDotSegment(pattern *syntax.Regexp, substitution string) string {
+	return checkGroups(pattern, substitution, suspectEdges)
+}
+
+// TwoDots matches the paths with two dots in a row.
+const TwoDots = anyText + `\.\.` + anyText
+
+// IsolatesTwoDots replaces [CreatesDotSegment] where that is too large. It does not repeat the pattern,
+// and matches only the paths with two dots in a row that the rewrite may turn into a segment.
+func IsolatesTwoDots(pattern *syntax.Regexp, substitution string) string {
+	return checkGroups(pattern, substitution, suspectPairs)
+}
+
+// groupCheck returns the expressions for the paths in which a group may yield a dot segment. before and
+// after surround the group in the pattern, and left and right in the substitution.
+type groupCheck func(group *syntax.Regexp, before, after []*syntax.Regexp, left, right side) []string
+
+// checkGroups joins the results of a check for each text that a rewrite copies.
+func checkGroups(pattern *syntax.Regexp, substitution string, check groupCheck) string {
 	limitToASCII(pattern)
 	match := &syntax.Regexp{Op: syntax.OpCapture, Sub: []*syntax.Regexp{pattern}}
 	replacement := parseSubstitution(match, substitution)
@@ -58,15 +76,33 @@ func CreatesDotSegment(pattern *syntax.Regexp, substitution string) string {
 			before, after, _ := surroundings(whole, p.group)
 			left := slices.Clone(result[:i])
 			slices.Reverse(left)
-			choices = append(choices, suspectEdges(p.group, before, after, neighbours(left), neighbours(result[i+1:]))...)
+			choices = append(choices, check(p.group, before, after, neighbours(left), neighbours(result[i+1:]))...)
 		}
 	}
 	slices.Sort(choices)
 	return strings.Join(slices.Compact(choices), "|")
 }
 
-// suspectEdges returns the expressions for the paths that have dots at an edge of a group. before and
-// after surround the group in the pattern, and left and right in the substitution.
+// suspectPairs is the [groupCheck] for two dots at an edge of a group, wherever that is in the path.
+// Unless the group can cut both sides of them off, they start or end a segment already.
+func suspectPairs(group *syntax.Regexp, before, after []*syntax.Regexp, left, right side) []string {
+	if !mayContain(group, '.') {
+		return nil
+	}
+	cutsLeft := left.open && !endsSegment(before)
+	cutsRight := right.open && !startsSegment(after)
+	switch {
+	case cutsLeft && cutsRight:
+		return []string{TwoDots}
+	case cutsLeft:
+		return []string{anyText + `\.\.` + segmentEnd}
+	case cutsRight:
+		return []string{anyText + anySlash + `\.\.` + anyText}
+	}
+	return nil
+}
+
+// suspectEdges is the [groupCheck] for the paths that have dots at an edge of a group.
 func suspectEdges(group *syntax.Regexp, before, after []*syntax.Regexp, left, right side) (choices []string) {
 	hasDots := mayContain(group, '.')
 	if left.open && (hasDots || left.literalDot) && !endsSegment(before) {
@@ -267,10 +303,15 @@ func mayContain(re *syntax.Regexp, char rune) bool {
 	case syntax.OpLiteral:
 		return slices.Contains(re.Rune, char)
 	case syntax.OpCharClass:
-		i, isBound := slices.BinarySearch(re.Rune, char)
-		return isBound || i%2 == 1
+		return InClass(re.Rune, char)
 	}
 	return isAnyCharacter(re) || slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return mayContain(sub, char) })
+}
+
+// InClass reports whether a character is in the ranges of a parsed character class.
+func InClass(ranges []rune, char rune) bool {
+	i, isBound := slices.BinarySearch(ranges, char)
+	return isBound || i%2 == 1
 }
 
 // limitToASCII removes the characters that no path has from an expression. Printing a class takes time

@@ -72,11 +72,18 @@ func TestCreatesDotSegment(t *testing.T) {
 				t.Errorf("the check is %q", guard)
 			}
 			refuses, rewrite := whole(guard), regexp.MustCompile(c.pattern)
+			refusesPairs := whole(IsolatesTwoDots(parse(t, c.pattern), c.substitution))
 			template := reference.ReplaceAllString(c.substitution, "$${$1}")
 			eachText("/p", []string{"/", ".", "-", "a"}, 6, func(path string) {
 				result := rewrite.ReplaceAllString(path, template)
 				if !hasDotSegment(path) && hasDotSegment(result) && !refuses.MatchString(path) {
 					t.Fatalf("%s becomes %s, but passes %s", path, result, guard)
+				}
+				// Single dots, which a rewrite could join, are beyond the simpler check.
+				hasOnlyPair := strings.Count(path, ".") == 2 && strings.Contains(path, "..")
+				isolatesPair := hasOnlyPair && !hasDotSegment(path) && slices.Contains(strings.Split(result, "/"), "..")
+				if isolatesPair && !strings.ContainsAny(c.substitution, ".?") && !refusesPairs.MatchString(path) {
+					t.Fatalf("%s becomes %s, but passes %s", path, result, refusesPairs)
 				}
 			})
 			for _, path := range []string{"/p", "/p/", "/p/v1..v2", "/p/.well-known/a", "/p/a.b/[...slug].js", "/p/Inc.", "/p/..data/...main", "/p-a.b/c", "/p.js"} {
@@ -85,6 +92,15 @@ func TestCreatesDotSegment(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestIsolatesTwoDots(t *testing.T) {
+	for pattern, harmless := range map[string]bool{`^/files(.*)$`: true, `^/files/(.*)-a$`: true, `^/files/a(.*)b$`: false} {
+		refuses := whole(IsolatesTwoDots(parse(t, pattern), `/\1`))
+		if refuses.MatchString("/files/a..b") == harmless || refuses.MatchString("/files/.a/Inc.") {
+			t.Errorf("the check for %s is %s", pattern, refuses)
+		}
 	}
 }
 

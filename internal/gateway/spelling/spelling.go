@@ -62,6 +62,19 @@ func (s Scope) WithParameters() string {
 	return pattern
 }
 
+// WithSessionID is like [Scope.WithParameters], but the only parameter that it allows in the start is a
+// servlet container's session ID at the end of the path. sessionID matches the paths with that parameter,
+// and its group is the rest of the path.
+func (s Scope) WithSessionID() (paths, sessionID string) {
+	const parameter = `;jsessionid=[!-.0-~]*`
+	start := "/" + respell(s.Start, "/")
+	rest := parameter
+	if s.Rest == Subpaths {
+		rest += "|/" + anyText
+	}
+	return start + "(?:" + rest + ")?", "^(" + start + ")" + parameter + "$"
+}
+
 // Spellings matches every path that a backend may read as one in the scope, unless the path has a
 // hidden parent segment. It also matches the paths of the scope itself.
 func (s Scope) Spellings() string {

@@ -24,7 +24,7 @@ func (policies) Attachment() []scenario {
 	var precedence []call
 	for url, n := range map[string]int{
 		"http://x.test/": 11, "http://listener.test/": 12, "http://set.test/": 13, "http://entry.test/": 14,
-		"http://entry.test/route": 15, "http://x.test/route": 15, "http://x.test/route/rule": 16,
+		"http://entry.test/route": 15, "http://x.test/route": 15, "http://x.test/route/rule": 16, "http://x.test/route/rule;x": 16,
 	} {
 		precedence = append(precedence, admitsOnly(url, fmt.Sprint("127.0.0.", n))...)
 	}
@@ -56,8 +56,7 @@ target: all#open` + policy("gateway", "Gateway/edge", 11) + policy("listener", "
 			SecurityPolicy/route#0 Accepted=True Overridden=True
 			SecurityPolicy/rule#0 Accepted=True !Overridden=True
 			SecurityPolicy/set parents=1`,
-		// Backends disagree on whether the policy of the route or that of the rule covers /route/rule;x.
-		calls: slices.Concat(precedence, gets("x.test", "b", "/open", "/open/;x/route"), gets("x.test", "400", "/route/rule;x", "/;x/route")),
+		calls: slices.Concat(precedence, gets("x.test", "b", "/open", "/open/;x/route"), gets("x.test", "400", "/;x/route")),
 		refused: []refusal{
 			{policy("a-second", "own", 1), "Conflicted: SecurityPolicy/default/route also targets"},
 			{policy("x", "own#absent", 1), "TargetNotFound"},

@@ -231,7 +231,40 @@ rules: [{name: rest, to: a}, {name: closed, matches: [{path: {value: /@me}}], to
 target: app#rest
 authorization: {rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.0/8]}}]}` + denied,
 		await: gets("x.test", "403", "/@me"),
-		calls: append(gets("x.test", "400", "/%40me", "/@me;a"), unchanged("x.test", "/a%2Fb")...),
+		calls: append(gets("x.test", "403", "/%40me", "/@me;a"), unchanged("x.test", "/a%2Fb")...),
+	}, {
+		name: "an open rule with a filter below a closed one",
+		documents: passThroughGateway + `--- HTTPRoute below
+rules:
+- {name: closed, to: a}
+- {matches: [{path: {value: /public}}, {path: {type: Exact, value: /@me}}], to: a, filters: [` + mark + `]}
+- {name: limited, matches: [{path: {value: /limited}}], to: a}
+- matches: [{path: {value: /old}}]
+  to: a
+  filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /new}}}]
+--- BackendTrafficPolicy limited
+target: below#limited
+rateLimit: {local: {rules: [{limit: {requests: 1000, unit: Second}}]}}
+--- SecurityPolicy closed
+target: below#closed
+authorization: {defaultAction: Deny}`,
+		await: gets("x.test", "403", "/"),
+		calls: slices.Concat(
+			unchanged("x.test", "/public/a;jsessionid=1", "/limited/a;jsessionid=1", "/%40me"),
+			[]call{
+				rewrite("/public;jsessionid=1?a=b", "/public?a=b"), rewrite("/@me;jsessionid=1", "/@me"),
+				rewrite("/limited;jsessionid=1", "/limited"), rewrite("/old;x/a", "/new/a"),
+			},
+			gets("x.test", "400", "/public;x", "/public;jsessionid=1/a"),
+		),
+	}, {
+		name: "a complex rewrite",
+		documents: passThroughGateway + `--- HTTPRouteFilter complex
+urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: "^/files(.*)$", substitution: '/a/\1?` + strings.Repeat(`\1`, 16) + `'}}}
+--- HTTPRoute app
+rules: [{to: a, filters: [` + fmt.Sprintf(rewriting, "complex") + `]}]`,
+		await: gets("x.test", "400", "/files../admin"),
+		calls: gets("x.test", "a", "/files/a..b", "/files/..data"),
 	}, {
 		name: "a direct response for a regular expression",
 		documents: passThroughGateway + `--- HTTPRouteFilter closed

@@ -86,6 +86,9 @@ target: %[1]s%[3]s
 		documents: httpGateway +
 			site("policy", ", to: upgrading", "") + "--- SecurityPolicy admin\ntarget: policy#admin\n" + closed +
 			site("redirect", ", filters: [{type: RequestRedirect, requestRedirect: {hostname: b.test}}]", "") +
+			site("header", ", to: upgrading, filters: ["+mark+"]", "") +
+			site("absent", "", "") +
+			site("strictest", ", to: upgrading", "#admin") + "--- SecurityPolicy strictest\ntarget: strictest#admin\n" + admitted +
 			site("uniform", ", to: upgrading", "#root") + "--- SecurityPolicy uniform\ntarget: uniform\n" + admitted,
 		await: []call{{url: "http://policy.test/", want: "200"}, {url: "http://policy.test/admin", want: "403"}},
 		then: func(t *testing.T, f *fleet) {
@@ -100,7 +103,10 @@ target: %[1]s%[3]s
 			for _, c := range []struct{ host, path, protocol, want string }{
 				{"policy.test", "/ignore", "SPDY/3.1", ignored},
 				{"policy.test", "/switch", "SPDY/3.1", switched},
-				{"redirect.test", "/ignore", "spdy/3.1", ignored},
+				{"absent.test", "/ignore", "spdy/3.1", ignored},
+				{"redirect.test", "/switch", "spdy/3.1", "101 echo"},
+				{"header.test", "/switch", "spdy/3.1", "101 echo"},
+				{"strictest.test", "/admin/switch", "spdy/3.1", "101 echo"},
 				{"policy.test", "/ignore", "websocket", "200"},
 				{"policy.test", "/switch", "websocket", "101 echo"},
 				{"uniform.test", "/switch", "spdy/3.1", "101 echo"},
