@@ -82,6 +82,7 @@ func TestLateGuestPaths(t *testing.T) {
 			{path("default/app", undated, regex, loose, "/(.*)"), path("team/guest", undated, regex, loose, "/shop/(.+)")},
 			{path("default/app", undated, regex, loose, "/v1/(.*)"), path("team/guest", undated, regex, loose, "/(css|images)/(.*)")},
 			{path("default/app", undated, "", "Prefix", "/login"), path("team/guest", undated, "", "Exact", "/login/help")},
+			{path("default/app", undated, "", "Prefix", "/login"), path("team/guest", undated, "", "Exact", "/login")},
 			{path("default/app", undated, "", "Prefix", "/API"), path("team/guest", undated, "", "Prefix", "/api")},
 			{path("default/app", undated, "", "Prefix", "/api"), path("team/guest", undated, "", "Prefix", "/API")},
 		} {
@@ -90,6 +91,28 @@ func TestLateGuestPaths(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestOlderGuestKeepsItsPath checks a path that a newer Ingress of the host's owner has too.
+func TestOlderGuestKeepsItsPath(t *testing.T) {
+	site := ingressYAML("default/site", 9, "", "x.test", "/", "-")
+	guest := ingressYAML("team/guest", 5, "", "x.test", "/shop", "-")
+	duplicate := ingressYAML("default/duplicate", 1, "", "x.test", "/shop", "-")
+	for name, c := range map[string]struct {
+		changes         [][]string
+		upgraded, keeps bool
+	}{
+		"upgraded":              {[][]string{{site, guest, duplicate}, nil}, true, true},
+		"together":              {[][]string{{site, guest, duplicate}}, false, true},
+		"earlier":               {[][]string{{site}, {guest}, {duplicate}}, false, true},
+		"earlier, and upgraded": {[][]string{{site, guest}, {duplicate}}, true, true},
+		"later":                 {[][]string{{site, duplicate}, {guest}}, false, false},
+	} {
+		got := describeRevisions(t, c.changes, c.upgraded)
+		if strings.Contains(got, "team/guest/0/0 forward") != c.keeps {
+			t.Errorf("%s: want that the guest keeps its path: %t, got:\n%s", name, c.keeps, got)
+		}
+	}
 }
 
 // describeRevisions returns the routes and findings after some changes. It checks that a replay of

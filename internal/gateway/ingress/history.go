@@ -15,7 +15,7 @@ import (
 //
 //   - a host, an alias or the host of a redirect: "x.test";
 //   - the path of an authentication server on a host: "x.test/oauth2/auth";
-//   - a protected path of a guest that the owner of the host has too: "x.test Prefix /admin";
+//   - a path of a guest that the owner of the host has too: "x.test Prefix /admin";
 //   - any path of a guest, or its protection, which may take requests from the owner: see [host.guestName];
 //   - the choice of a certificate for a host below another namespace's wildcard: "x.test *.test".
 
@@ -116,6 +116,11 @@ func (c *converter) forgetGuest(h *host, l *location) {
 	if name := h.guestName(l, guestPath); !c.owners[name].Shared {
 		delete(c.owners, name)
 	}
+}
+
+// wasServed reports whether the previous conversion has served a guest's path.
+func (c *converter) wasServed(h *host, guest *location) bool {
+	return !guest.source.isIn(h.owner) && guest.source.isIn(c.History.Owner(h.guestName(guest, guestPath)))
 }
 
 // arrivedLate decides a conflict between a guest's location and a path of the owner. It reports whether

@@ -178,7 +178,7 @@ func (c *converter) addPath(h *host, l *location) {
 		h.claims[l.claim()], h.paths = l, append(h.paths, l)
 		return
 	}
-	if c.guestKeeps(h, l, winner) {
+	if ownerHasIt && c.guestKeeps(h, l, winner, c.wasServed(h, l)) {
 		h.claims[l.claim()] = l
 		h.paths[slices.Index(h.paths, winner)] = l
 		winner, l = l, winner

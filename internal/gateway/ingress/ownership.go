@@ -171,7 +171,8 @@ func (c *converter) dropIntruders(h *host, locations []*location) []*location {
 		victim := c.findVictim(h, l, highest[start], kept)
 		isOpen := !l.source.controlsAccess()
 		for _, guest := range ofGuests {
-			if isOpen && hasPrefixFold(guest.pattern.start, start) && c.guestKeeps(h, guest, l) {
+			opensGuest := isOpen && guest.source.controlsAccess() && hasPrefixFold(guest.pattern.start, start)
+			if opensGuest && c.guestKeeps(h, guest, l, false) {
 				victim = guest
 			}
 		}
@@ -201,15 +202,15 @@ func (c *converter) dropIntruders(h *host, locations []*location) []*location {
 	return kept
 }
 
-// guestKeeps reports whether a guest's protected path outranks a newer one of the owner. It does only if
-// they have met without history: the guest may have been there first, and an earlier release has served it.
-func (c *converter) guestKeeps(h *host, guest, l *location) bool {
+// guestKeeps reports whether a guest's path outranks one of a newer Ingress of the owner. It does if the
+// guest is known to have been there first, or if they meet without history, where only the age is known.
+func (c *converter) guestKeeps(h *host, guest, l *location, wasFirst bool) bool {
 	isContested := l.source.isIn(h.owner) && l.source.isNewerThan(guest.source)
-	if !isContested || !guest.source.controlsAccess() {
+	if !isContested {
 		return false
 	}
 	candidates := []string{guest.source.Ingress.Namespace, h.owner}
-	if c.settled[h.name] {
+	if c.settled[h.name] && !wasFirst {
 		slices.Reverse(candidates)
 	}
 	namespace, _ := c.chooseOwner(h.name+" "+guest.pathType+" "+guest.declared, candidates...)
@@ -244,13 +245,19 @@ func (c *converter) findVictim(h *host, l, highest *location, later []*location)
 }
 
 // yieldsToPrefix reports whether a location is a guest's Exact path that loses to the same path of the
-// owner, and adds the finding.
+// owner, whose access control it would evade, and adds the finding.
 func (c *converter) yieldsToPrefix(h *host, l *location) bool {
 	if l.pathType != exact || l.source.isIn(h.owner) {
 		return false
 	}
 	winner := h.claims[claim{l.declared, false}]
-	if winner == nil || !winner.source.isIn(h.owner) || !c.arrivedLate(h, l, guestPath) {
+	if winner == nil || !winner.source.isIn(h.owner) {
+		return false
+	}
+	// Requests never move to a path that has lost, unless the guest adds it again.
+	hasLost := c.History.Owner(h.guestName(l, guestPath)) == h.owner
+	mustYield := hasLost || winner.source.controlsAccess()
+	if !mustYield || !c.arrivedLate(h, l, guestPath) {
 		return false
 	}
 	effect := Partial

@@ -19,11 +19,12 @@ import (
 const maxNamed = 5
 
 // otherController matches the annotations that other Ingress controllers read or write, on an Ingress or
-// on its Service. Those for a Service's own load balancer say nothing about the Ingress.
+// on its Service. Those for a Service's own load balancer say nothing about the Ingress. Nor does
+// cloud.google.com/neg, which GKE adds to every Service; its status appears once a load balancer uses it.
 var otherController = regexp.MustCompile(`^(` +
 	`([^/]*\.)?(ingress\.[^/]*|konghq\.com|haproxy[^/]*|traefik[^/]*|projectcontour\.io|nginx\.(org|com)|apisix[^/]*|higress\.io|zalando\.org)/|` +
 	`kubernetes\.io/ingress\.|` +
-	`(beta\.)?cloud\.google\.com/(backend-config|neg|app-protocols)|` +
+	`(beta\.)?cloud\.google\.com/(backend-config|neg-status|app-protocols)|` +
 	`networking\.gke\.io/(managed-certificates|v1beta1\.FrontendConfig))`)
 
 // foreignAnnotation returns the first annotation of another controller that is not harmless, or "".

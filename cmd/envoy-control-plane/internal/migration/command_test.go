@@ -169,7 +169,7 @@ func TestVerdicts(t *testing.T) {
 		"the oldest's validation":    {one("") + older(secure(app("b/b", "/api", "~auth-tls-secret: ca"))), "ready ready", ""},
 		"a site's certificate":       {secure(one("")) + older(app("b/b", "/oauth2", "")), "ready ready", ""},
 		"a guest's protection":       {one("") + app("b/a", "/a", "") + app("b/b", "/b", "~auth-tls-secret: ca"), "ready blocked blocked", "b/b cannot apply"},
-		"the owner has the path":     {secure(one("")) + app("a/b", "/b", "") + older(app("b/b", "/b", "")), "ready ready partial", "prefers this older one"},
+		"an older guest's path":      {secure(one("")) + app("a/b", "/b", "") + older(app("b/b", "/b", "")), "ready ready ready", "b/b takes them"},
 		"same path":                  {older(one("")) + app("a/b", "/", allow), "ready ready", "gets no requests"},
 		"same path and age":          {one("") + app("a/b", "/", allow), "ready blocked", "which is older"},
 		"sticky canary":              {one("~affinity: cookie") + app("a/b", "/", "~canary: true, "+allow), "ready partial", "no effect on a canary"},

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -67,32 +68,122 @@ func (in *input) controllerConfigMaps() []*corev1.ConfigMap {
 	return kept
 }
 
-// selectConfigMap sets the ConfigMap of the installation that serves some classes. It never guesses,
-// because another one would lack the allow list or the login for all Ingresses.
+// selectConfigMap sets the ConfigMap of the installation that serves some classes. It fails if that is
+// in doubt, because another one would lack the allow list or the login for all Ingresses.
 func (in *input) selectConfigMap(classes []string) error {
 	if len(in.configMaps) == 0 {
 		in.warnings = append(in.warnings, "the input has no ConfigMap with the label app.kubernetes.io/name: ingress-nginx; "+
 			"add it, because it can have an allow list or a login for all Ingresses")
 		return nil
 	}
-	candidates := in.controllerConfigMaps()
-	var matched []string
-	for _, class := range in.ingressClasses {
-		if slices.Contains(classes, class.Name) {
-			matched = append(matched, class.Name)
-			candidates = slices.DeleteFunc(candidates, func(c *corev1.ConfigMap) bool { return !sameInstallation(c.ObjectMeta, class) })
-		}
+	candidates, err := in.configMapsOf(classes)
+	if err != nil {
+		return err
 	}
-	switch len(candidates) {
-	case 0:
-		return fmt.Errorf("no ConfigMap of ingress-nginx belongs to the installation of the IngressClass %s; the input has %s; "+
-			"select the classes of one installation with --class, and add its ConfigMap", strings.Join(matched, " and "), in.describe(in.configMaps))
-	case 1:
+	if len(candidates) == 1 {
 		in.ConfigMap = candidates[0]
 		return nil
 	}
-	return fmt.Errorf("the input has several ConfigMaps of ingress-nginx: %s; keep only that of the controller that you replace, "+
-		`or add the output of "kubectl get ingressclass -o yaml", and select its class with --class`, in.describe(candidates))
+	const advice = `select the classes of one installation with --class, and add the output of "kubectl get ingressclass -o yaml"`
+	in.ConfigMap = cmp.Or(in.namedAfter(classes, candidates), usualAmongEquals(candidates))
+	if in.ConfigMap == nil {
+		return fmt.Errorf("the input has several ConfigMaps of ingress-nginx: %s; keep only that of the controller that you replace, or %s",
+			in.describe(candidates), advice)
+	}
+	others := slices.DeleteFunc(candidates, func(c *corev1.ConfigMap) bool { return c == in.ConfigMap })
+	in.warnings = append(in.warnings, fmt.Sprintf("the settings are those of the ConfigMap %s, and not of %s; to be sure of the right one, %s",
+		in.describe([]*corev1.ConfigMap{in.ConfigMap}), in.describe(others), advice))
+	return nil
+}
+
+// configMapsOf returns the ConfigMaps that belong to the IngressClasses of some classes, or all of them
+// if the input has none of those.
+func (in *input) configMapsOf(classes []string) (found []*corev1.ConfigMap, _ error) {
+	all := in.controllerConfigMaps()
+	for _, class := range in.ingressClasses {
+		if !slices.Contains(classes, class.Name) {
+			continue
+		}
+		own := slices.DeleteFunc(slices.Clone(all), func(c *corev1.ConfigMap) bool { return !sameInstallation(c.ObjectMeta, class) })
+		if len(own) == 0 {
+			return nil, fmt.Errorf("no ConfigMap of ingress-nginx belongs to the installation of the IngressClass %s; the input has %s; "+
+				"select the classes of one installation with --class, and add its ConfigMap", class.Name, in.describe(in.configMaps))
+		}
+		found = append(found, own...)
+	}
+	if found == nil {
+		return all, nil
+	}
+	return slices.DeleteFunc(all, func(c *corev1.ConfigMap) bool { return !slices.Contains(found, c) }), nil
+}
+
+// qualifier returns what distinguishes a name from the defaults: "internal" for nginx-internal, and ""
+// for nginx and ingress-nginx.
+func qualifier(name string) string {
+	isCommon := func(word string) bool { return word == "ingress" || word == "nginx" }
+	return strings.Join(slices.DeleteFunc(strings.Split(name, "-"), isCommon), "-")
+}
+
+// isNamedAfter reports whether the chart or the Helm release of a ConfigMap is named after a class.
+func isNamedAfter(c *corev1.ConfigMap, class string) bool {
+	if qualifier(class) == "" { // releases in different namespaces often have the default name
+		return kinds.HasNginxName(c.Labels)
+	}
+	names := []string{qualifier(c.Labels["app.kubernetes.io/name"]), qualifier(c.Labels["app.kubernetes.io/instance"])}
+	return slices.Contains(names, qualifier(class))
+}
+
+// namedAfter returns the only candidate that is named after some classes, and after no other class of an
+// Ingress. It returns nil if there is none.
+func (in *input) namedAfter(classes []string, candidates []*corev1.ConfigMap) *corev1.ConfigMap {
+	named := slices.Clone(candidates)
+	for _, class := range classes {
+		if class != kinds.NoIngressClass {
+			named = slices.DeleteFunc(named, func(c *corev1.ConfigMap) bool { return !isNamedAfter(c, class) })
+		}
+	}
+	if len(named) != 1 {
+		return nil
+	}
+	for _, x := range in.Ingresses {
+		isOther := !slices.Contains(classes, x.Class()) && qualifier(x.Class()) != ""
+		if isOther && isNamedAfter(named[0], x.Class()) {
+			return nil
+		}
+	}
+	return named[0]
+}
+
+// usualAmongEquals returns one of some candidates that all control access in the same way, or nil. That
+// is the one with the usual label, which several must not have.
+func usualAmongEquals(candidates []*corev1.ConfigMap) *corev1.ConfigMap {
+	var usual *corev1.ConfigMap
+	for _, c := range candidates {
+		if !maps.Equal(accessSettings(c), accessSettings(candidates[0])) {
+			return nil
+		}
+		if !kinds.HasNginxName(c.Labels) {
+			continue
+		}
+		if usual != nil {
+			return nil
+		}
+		usual = c
+	}
+	return cmp.Or(usual, candidates[0])
+}
+
+// accessSettings returns the keys of a ConfigMap that concern access and are turned on, with their values.
+func accessSettings(c *corev1.ConfigMap) map[string]string {
+	settings := map[string]string{}
+	for key, value := range c.Data {
+		value = strings.TrimSpace(value)
+		isOn := value != "" && value != "false"
+		if isOn && kinds.IsAccessKey(key) {
+			settings[key] = value
+		}
+	}
+	return settings
 }
 
 func (in *input) describe(configMaps []*corev1.ConfigMap) string {

@@ -30,6 +30,9 @@ func TestInstallations(t *testing.T) {
 		return component("default-backend", pages)
 	}
 	usual, _ := installation("ingress-nginx", "nginx", "ingress-nginx", allowList)
+	renamed, _ := installation("public", "nginx", "ingress-nginx", "")
+	internal, _ := installation("ingress-nginx", "internal", "ingress-nginx", allowList)
+	ofInternal := one("kubernetes.io/ingress.class: internal")
 	all := public + publicClass + office + officeClass
 	for name, c := range map[string]struct {
 		input, classes string
@@ -40,7 +43,14 @@ func TestInstallations(t *testing.T) {
 		"the first installation":    {all, "nginx", false, `hsts: "false"`},
 		"only nameOverride":         {office, "internal", false, allowList},
 		"an aliased chart":          {public + publicClass + aliased + officeClass, "internal", false, allowList},
-		"no IngressClasses":         {public + office, "internal", true, "kubectl get ingressclass"},
+		"no IngressClasses":         {public + office, "private", true, "kubectl get ingressclass"},
+		"a release with the name":   {public + office, "nginx-internal", false, allowList},
+		"the default names":         {office + public, "nginx,_", false, `hsts: "false"`},
+		"the skipped one":           {office + public, "nginx", false, "and not of default/internal-controller"},
+		"the name of another class": {renamed + internal + ofInternal, "nginx", true, "several ConfigMaps"},
+		"only _":                    {public + office, "_", true, "several ConfigMaps"},
+		"the same access rules":     {office + usual, "private", false, "those of the ConfigMap default/nginx-controller"},
+		"both, with the same rules": {office + officeClass + usual + publicClass, "nginx,internal", false, allowList},
 		"both installations":        {all, "nginx,internal", true, "one installation"},
 		"only the other one":        {public + officeClass, "internal", true, "add its ConfigMap"},
 		"no labels":                 {public + unlabelled, "internal", false, "has access rules, but is not read"},
@@ -75,7 +85,8 @@ func TestIngressesWithoutAClass(t *testing.T) {
 		"with a class":                {one("kubernetes.io/ingress.class: nginx") + iap, "", ""},
 		"the old prefix":              {one("ingress.kubernetes.io/ssl-redirect: false"), "", warning},
 		"Google's status":             {one("ingress.kubernetes.io/backends: x"), "", refusal},
-		"Google's endpoint groups":    {one("") + annotated("cloud.google.com/neg: x"), "", refusal},
+		"Google's endpoint groups":    {one("") + annotated("cloud.google.com/neg-status: x"), "", refusal},
+		"every Service on GKE":        {one("") + annotated(`cloud.google.com/neg: '{"ingress":true}'`), "", warning},
 		"a Service's allow list":      {one("") + annotated("ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/8"), "", refusal},
 	} {
 		for _, command := range []string{"check", "convert", "convert --gateway-only"} {
