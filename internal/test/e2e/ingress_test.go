@@ -79,7 +79,7 @@ func TestIngressesFromFiles(t *testing.T) {
 		}
 	}
 
-	out := s.ecpctl(4, appIngress("app", "/", "down", ""), append(apply, "--wait=healthy")...)
+	out := s.ecpctl(4, appIngress("app", "/", "down", ""), append(apply, "--wait=healthy", "--no-probe")...)
 	if !strings.Contains(out, "rolled back to revision 1") {
 		t.Fatal(out)
 	}
@@ -89,7 +89,7 @@ func TestIngressesFromFiles(t *testing.T) {
 	})
 
 	// This rollback would remove the allow list.
-	out = s.ecpctl(3, appIngress("app", "/", "down", "~allowlist-source-range: 127.0.0.1"), append(apply, "--wait=healthy")...)
+	out = s.ecpctl(3, appIngress("app", "/", "down", "~allowlist-source-range: 127.0.0.1"), append(apply, "--wait=healthy", "--no-probe")...)
 	if !strings.Contains(out, "was not rolled back") || s.visit() != http.StatusServiceUnavailable {
 		t.Fatal(out)
 	}

@@ -170,7 +170,7 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`bindings get web-team`), before: "ecpctl bindings put web-team --group web --role viewer --tenant default"},
 	{is: regexp.MustCompile(`token get ci`), before: "JWT_SECRET= ecpctl token create --subject ci --role viewer"},
 	{
-		is:     regexp.MustCompile(`sites (get|delete) app.localhost`),
+		is:     regexp.MustCompile(`sites (get|probe|delete) app.localhost`),
 		before: "ecpctl expose app.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
 	},
 	{is: regexp.MustCompile(`issuers delete trial`), before: "ecpctl issuers put trial --accept-terms"},

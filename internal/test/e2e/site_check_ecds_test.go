@@ -59,7 +59,7 @@ func TestBrokenSiteBehindECDSRollsBack(t *testing.T) {
 	s.keepVisiting(reports, 100*time.Millisecond)
 
 	wrongPort := fmt.Sprintf(discoveredManager, s.port, "1")
-	out := s.ecpctl(4, wrongPort, "apply", "-f", "-", "--fleet", "edge", "--wait=healthy")
+	out := s.ecpctl(4, wrongPort, "apply", "-f", "-", "--fleet", "edge", "--wait=healthy", "--no-probe")
 	if !strings.Contains(out, "app.localhost /") {
 		t.Errorf("the output does not name the broken rule:\n%s", out)
 	}

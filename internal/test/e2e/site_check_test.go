@@ -117,7 +117,7 @@ func TestBrokenSiteRollsBack(t *testing.T) {
 	s.makeErrors()
 
 	// This rollback would remove the allow list.
-	out := s.ecpctl(3, "", "expose", "app.localhost", "127.0.0.1:1", "--no-tls", "--allow", "127.0.0.0/8", "--wait=healthy")
+	out := s.ecpctl(3, "", "expose", "app.localhost", "127.0.0.1:1", "--no-tls", "--allow", "127.0.0.0/8", "--wait=healthy", "--no-probe")
 	if !strings.Contains(out, "rollout undo --fleet edge --to 7") || s.visit() != http.StatusServiceUnavailable {
 		t.Fatal(out)
 	}

@@ -110,15 +110,6 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 			t.Fatalf("the tutorial has %q, but the README has %q", second[i].command, want)
 		}
 	}
-	// The README ends with the tutorial's last rollback, which runs only there to keep the revision numbers.
-	first, rollback := first[:len(first)-2], first[len(first)-2:]
-	for _, step := range rollback {
-		if !slices.ContainsFunc(second, func(other guideStep) bool {
-			return other.command == strings.TrimPrefix(step.command, "bin/") && slices.Equal(other.output, step.output)
-		}) {
-			t.Fatalf("the tutorial lacks the README's step %q", step)
-		}
-	}
 	s, kill := newTerminal(t), ""
 	for _, step := range slices.Concat(first, second[setup:]) {
 		switch text := step.command; {
@@ -137,13 +128,8 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 			spread := guideStep{command: "ecpctl rollout status --fleet edge -o json", output: []string{`"spread"`}}
 			testkit.Eventually(t, spread.command, func() error { return s.try(spread, 0) })
 			err = s.try(step, 4)
-		case strings.HasPrefix(text, "for "): // unlike a person's shell, this one stops at the first failure
-			visitors := s.command("set +e\n" + text)
-			visitors.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-			err = visitors.Run()
-			t.Cleanup(func() { _ = syscall.Kill(-visitors.Process.Pid, syscall.SIGKILL) })
 		case strings.Contains(text, ":10088"):
-			err = s.try(step, 4)
+			err = step.check(decline(t, s.command(text)), nil)
 		case strings.Contains(text, "--wait"), strings.HasPrefix(text, "git "):
 			err = s.try(step, 0)
 		default: // a read, which a person would not type within milliseconds
