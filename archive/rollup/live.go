@@ -6,6 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	"github.com/org/envoy-control-plane/internal/probe/probename"
 	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
@@ -189,7 +190,8 @@ func responsesOf(class byte) traffic.Metric { return traffic.Responses1xx + traf
 // agentHealth is the stat prefix of the agent's health URL, whose responses are not traffic.
 const agentHealth = "ecp_agent_health"
 
-// isInternal reports whether a name belongs to Envoy itself or to its connection to the control plane.
+// isInternal reports whether a name belongs to Envoy itself, to its connection to the control plane, to
+// its agent or to a probe.
 func isInternal(kind traffic.Kind, name []byte) bool {
 	switch string(name) {
 	case xdscluster.Name:
@@ -197,7 +199,8 @@ func isInternal(kind traffic.Kind, name []byte) bool {
 	case "admin", "async-client":
 		return kind == traffic.HTTPListener
 	}
-	return len(name) == 0 || string(name) == "ecp_agent_gate" || string(name) == agentHealth
+	ofAgent := string(name) == "ecp_agent_gate" || string(name) == agentHealth
+	return len(name) == 0 || ofAgent || probename.Is(name)
 }
 
 // addFamily adds the samples of an encoded family, if live traffic uses it.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
 // series is one metric of a proxy with its labels: the sums of the present interval and, for a
@@ -27,7 +29,7 @@ type series struct {
 	bounds         []float64
 	counts         []uint64 // in each bucket
 
-	admin    bool // of Envoy's admin port or the agent's health URL
+	admin    bool // of Envoy's admin port, the agent's health URL or a probe
 	failures bool // counts answers with 5xx
 }
 
@@ -168,9 +170,13 @@ func newSeries(f family, metric []byte) *series {
 	}
 	text, _ := json.Marshal(labels) // strings always marshal
 	prefix := labels["envoy.http_conn_manager_prefix"]
+	ofProbe := false
+	for _, value := range labels {
+		ofProbe = ofProbe || probename.Is(value)
+	}
 	return &series{
-		name: string(f.name), kind: f.kind, labels: string(text), stored: f.stored, budget: budgetOf(f.name),
-		admin: prefix == "admin" || prefix == agentHealth, failures: labels["envoy.response_code_class"] == "5",
+		name: string(f.name), kind: f.kind, labels: string(text), stored: f.stored && !ofProbe, budget: budgetOf(f.name),
+		admin: prefix == "admin" || prefix == agentHealth || ofProbe, failures: labels["envoy.response_code_class"] == "5",
 	}
 }
 

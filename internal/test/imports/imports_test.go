@@ -39,6 +39,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agent/agentapi", "./internal/envoy/sdsfile",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/gateway/policyapi", "./internal/envoy/xdscluster", "./internal/wait",
+			"./internal/probe/probename",
 			"github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml", "golang.org/x/sys",
 			"google.golang.org/protobuf/encoding/protowire", "google.golang.org/protobuf/internal",
 		},

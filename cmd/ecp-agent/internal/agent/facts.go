@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/overlap"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
 const (
@@ -35,7 +36,7 @@ func (a *Agent) facts(ctx context.Context) (f agentapi.Facts, rejections []strin
 	f = agentapi.Facts{
 		AgentVersion: build.Version(), AgentUptimeSeconds: seconds(time.Since(a.started)),
 		InstalledEnvoyVersion: a.installed, CertificateExpiry: a.state.Certificate.NotAfter, Crashes: a.crashes,
-		Orders: true, Order: a.state.Order.result(),
+		Orders: true, Order: a.state.Order.result(), Probes: true,
 	}
 	for _, problem := range a.problemsLocked() {
 		f.Problems = append(f.Problems, envoy.Printable(strings.ReplaceAll(problem, "\n", "; "), maxProblem))
@@ -104,7 +105,8 @@ func envoyFacts(ctx context.Context, i *Instance) *agentapi.Envoy {
 // a cluster.
 func countHost(e *agentapi.Envoy, cluster, address, flags string) {
 	// The xDS cluster has no health checks, and the nodes know who is connected.
-	if cluster == xdscluster.Name || cluster == overlap.GateName || len(e.Clusters) >= maxClusters {
+	internal := cluster == xdscluster.Name || cluster == overlap.GateName || probename.Is(cluster)
+	if internal || len(e.Clusters) >= maxClusters {
 		return
 	}
 	if address == "" || len(e.Clusters) == 0 {

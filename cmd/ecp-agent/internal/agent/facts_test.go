@@ -21,6 +21,8 @@ func TestCountHost(t *testing.T) {
 		{"shop", "10.0.0.1:80", "healthy"},
 		{"shop", "10.0.0.2:80", "/failed_active_hc/active_hc_timeout"},
 		{"shop", "10.0.0.3:80", "/degraded_active_hc"},
+		{"ecp_probe_tmp_a_0_driver", "", ""},
+		{"ecp_probe_tmp_a_0_driver", "@ecp_probe_tmp_a", "/failed_active_hc"},
 		{"empty", "", ""},
 	} {
 		countHost(&got, host[0], host[1], host[2])

@@ -182,7 +182,7 @@ func (a *Agent) notReady(ctx context.Context, i *Instance) string {
 		return "starting: Envoy rejected a listener or its routes"
 	case warming:
 		return "starting: a listener is waiting for its configuration"
-	case !slices.ContainsFunc(listeners, func(name string) bool { return !envoy.IsAgents(name) }):
+	case !slices.ContainsFunc(listeners, func(name string) bool { return !envoy.IsInternal(name) }):
 		return "starting: Envoy has no listener"
 	}
 	return ""

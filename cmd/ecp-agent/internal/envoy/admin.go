@@ -155,7 +155,7 @@ func (a Admin) Connections(ctx context.Context) (uint64, error) {
 	}
 	var total uint64
 	for name, n := range stats {
-		if IsAgents(strings.TrimPrefix(name, "listener.")) {
+		if IsInternal(strings.TrimPrefix(name, "listener.")) {
 			continue
 		}
 		// Each connection is also counted for its thread. The admin interface uses the main thread, and

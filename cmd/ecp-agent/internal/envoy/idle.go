@@ -6,13 +6,16 @@ import (
 	"context"
 	"strings"
 	"time"
+
+	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
 // HealthName names the listener of the health URL, its statistics and its route configuration.
 const HealthName = "ecp_agent_health"
 
-// IsAgents reports whether the name of a listener, or the prefix of its statistics, is one of the agent's.
-func IsAgents(name string) bool { return strings.HasPrefix(name, "ecp_agent_") }
+// IsInternal reports whether the name of a listener, or the prefix of its statistics, belongs to the
+// agent or to a probe.
+func IsInternal(name string) bool { return strings.HasPrefix(name, "ecp_agent_") || probename.Is(name) }
 
 // idleAfter is how long an Envoy must have had no traffic to be idle.
 const idleAfter = 5 * time.Second
@@ -37,7 +40,7 @@ func (d *Idleness) Check(ctx context.Context, admin Admin) (idle bool, inFlight 
 	var httpConnections, finished uint64
 	for name, n := range stats {
 		switch _, scope, _ := strings.Cut(name, "."); {
-		case IsAgents(scope), strings.HasPrefix(name, "http.admin.downstream_"), strings.HasPrefix(name, "http.async-client."):
+		case IsInternal(scope), strings.HasPrefix(name, "http.admin.downstream_"), strings.HasPrefix(name, "http.async-client."):
 		case strings.HasSuffix(name, ".downstream_cx_active"):
 			httpConnections += n
 		case strings.HasSuffix(name, ".downstream_rq_active"):

@@ -38,6 +38,8 @@ func TestIdleness(t *testing.T) {
 		"http.admin.downstream_rq_active: 1":                {idle: true},
 		"http.ecp_agent_health.downstream_rq_completed: 1":  {idle: true},
 		"listener.ecp_agent_health.downstream_cx_active: 1": {idle: true},
+		"http.ecp_probe_tmp.downstream_rq_active: 1":        {idle: true},
+		"listener.ecp_probe_tmp.downstream_cx_active: 1":    {idle: true},
 		"http.web.downstream_rq_completed: 1":               {},
 		"tcp.db.downstream_cx_total: 1":                     {},
 		"http.web.downstream_rq_active: 2":                  {inFlight: 2},

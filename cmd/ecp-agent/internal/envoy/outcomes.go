@@ -41,7 +41,7 @@ func (a Admin) Outcomes(ctx context.Context) (map[string]Outcomes, error) {
 	listeners := map[string]Outcomes{}
 	for name, n := range stats {
 		m := outcomeStat.FindStringSubmatch(name)
-		if m == nil || m[1] == "admin" || m[1] == "admin.main_thread" || IsAgents(m[1]) {
+		if m == nil || m[1] == "admin" || m[1] == "admin.main_thread" || IsInternal(m[1]) {
 			continue
 		}
 		o := listeners[m[1]]

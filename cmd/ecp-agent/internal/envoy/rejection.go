@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
+	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
 // kind is a class of xDS resources. Envoy counts a rejection for all subscriptions of its type, but
@@ -104,6 +105,8 @@ func (r *Rejections) observe(stats map[string]uint64, log Log, now time.Time) (c
 		}
 		last.count = u.rejected
 		corrected := u.accepted.After(last.at) || all[k.parent].accepted.After(last.at)
+		// The nodes withdraw a rejected probe, and send the rest of its update again.
+		corrected = corrected || strings.Contains(last.reason, probename.Prefix)
 		// Secrets are never resent, so another secret's update must not hide one that is unusable.
 		last.stands = u.rejected > 0 && (!corrected || u.empty && k.name == "secrets")
 		if next[k.name] = last; last.stands {

@@ -35,6 +35,9 @@ func TestRejections(t *testing.T) {
 		"corrected before the check": {
 			{stats{cds + "rejected": 1, cds + "time": base + 12}, rejectionLine(at(11), "Cluster", "bad"), ""},
 		},
+		"a probe is withdrawn in the same millisecond": {
+			{stats{cds + "rejected": 1, cds + "time": base + 11}, rejectionLine(at(11), "Cluster", "ecp_probe_tmp_a_0: bad"), ""},
+		},
 		"without a log, the resend decides": {
 			{stats{cds + "rejected": 1, cds + "time": base + 10}, "", ""},
 			{stats{cds + "rejected": 2, cds + "time": base + 10}, "", "clusters: its log has no reason"},

@@ -20,13 +20,13 @@ func (r Responses) Since(earlier Responses) Responses {
 }
 
 // Responses returns the counts since Envoy started, without the admin interface, Envoy's own
-// requests and the agent's listeners.
+// requests, probes and the agent's listeners.
 func (a Admin) Responses(ctx context.Context) (Responses, error) {
 	stats, err := a.usedStats(ctx, `^http\..*\.downstream_rq_(completed|5xx)$`)
 	var r Responses
 	for name, n := range stats {
 		switch scope, class, _ := strings.Cut(name, ".downstream_rq_"); {
-		case scope == "http.admin", scope == "http.async-client", strings.HasPrefix(scope, "http.ecp_agent_"):
+		case scope == "http.admin", scope == "http.async-client", IsInternal(strings.TrimPrefix(scope, "http.")):
 		case class == "5xx":
 			r.Errors += n
 		default:

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+
+	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
 type address struct {
@@ -50,6 +52,7 @@ func Inspect(ctx context.Context, envoy Admin) (b Baseline, obstacles []string, 
 	var static struct{ Configs []state }
 	var dynamic struct {
 		Configs []struct {
+			Name    string
 			Active  state `json:"active_state"`
 			Warming state `json:"warming_state"`
 		}
@@ -62,6 +65,10 @@ func Inspect(ctx context.Context, envoy Admin) (b Baseline, obstacles []string, 
 	}
 	all := static.Configs
 	for _, d := range dynamic.Configs {
+		// A probe's listener is temporary, and a second Envoy never gets it.
+		if probename.Is(d.Name) {
+			continue
+		}
 		if all = append(all, d.Active, d.Warming); d.Active.Listener != nil {
 			b.Listeners = append(b.Listeners, d.Active.Listener.Name)
 		}
