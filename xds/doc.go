@@ -17,6 +17,8 @@
 //     again.
 //  5. When no further response is due, the stream wakes the callers that wait for it (progress.go).
 //
+// A probe (probe.go) temporarily adds clusters and a listener to the view of one stream.
+//
 // These invariants hold in addition to those of package session:
 //
 //   - A node that may lag behind a reconnecting proxy never sends it an older version than it

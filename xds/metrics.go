@@ -70,7 +70,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		refused: counter("ecp_xds_refused_total",
 			"xDS connections and streams rejected by TLS, identity or per-proxy limit checks.", "reason"),
 		probes: counter("ecp_xds_probes_total", "Backend probes for this node's proxies, by outcome: completed, unfinished, "+
-			"rejected, disconnected, silent or rate_limited.", "outcome"),
+			"rejected, unavailable, silent or rate_limited.", "outcome"),
 		probeRequests: counter("ecp_xds_probe_requests_total",
 			"Requests in backend probes, by outcome: responded, unreachable, silent or unfinished.", "outcome"),
 	}

@@ -27,20 +27,20 @@ const (
 type probeOutcome string
 
 const (
-	probeCompleted    probeOutcome = "completed"
-	probeUnfinished   probeOutcome = "unfinished"
-	probeRejected     probeOutcome = "rejected"
-	probeDisconnected probeOutcome = "disconnected"
-	probeSilent       probeOutcome = "silent"
-	probeRateLimited  probeOutcome = "rate_limited"
+	probeCompleted   probeOutcome = "completed"
+	probeUnfinished  probeOutcome = "unfinished"
+	probeRejected    probeOutcome = "rejected"
+	probeUnavailable probeOutcome = "unavailable"
+	probeSilent      probeOutcome = "silent"
+	probeRateLimited probeOutcome = "rate_limited"
 )
 
 // probeFailures explains the outcomes without results.
 var probeFailures = map[probeOutcome]string{
-	probeRejected:     "rejected it",
-	probeDisconnected: "disconnected",
-	probeSilent:       "reported no request",
-	probeRateLimited:  "has reached its limit on probes",
+	probeRejected:    "rejected it",
+	probeUnavailable: "disconnected, or is no longer suitable",
+	probeSilent:      "reported no request",
+	probeRateLimited: "has reached its limit on probes",
 }
 
 // streamProbes is the state of a stream that has been chosen for a probe. It is guarded by stream.mu.
@@ -49,7 +49,7 @@ type streamProbes struct {
 	running []*runningProbe
 	// lastEnded is the ID of the last probe, whose log entries may still arrive.
 	lastEnded string
-	// failed is set if the proxy rejected its last probe, or reported nothing.
+	// failed is set if the proxy logged nothing for its last probe, for example because it rejected it.
 	failed bool
 	// agentCheckedAt is when the proxy's agent was last known to support probes.
 	agentCheckedAt time.Time
@@ -126,8 +126,9 @@ func (s *Server) runProbe(ctx context.Context, key fleetKey, run *probepb.Run) (
 	s.mu.Lock()
 	st := s.open[run.GetStream().GetNumber()]
 	s.mu.Unlock()
-	if st == nil || st.id != (Identity{key.tenant, key.fleet, run.GetStream().GetProxy()}) {
-		return s.reportProbe(probeDisconnected, nil), nil
+	id := Identity{key.tenant, key.fleet, run.GetStream().GetProxy()}
+	if st == nil || st.id != id || st.view.Load() == nil {
+		return s.reportProbe(probeUnavailable, nil), nil
 	}
 	if !st.admitProbe(ctx, run.GetOptional()) {
 		return s.reportProbe(probeRateLimited, nil), nil
@@ -186,9 +187,9 @@ func (st *stream) hasSecret(name string) bool {
 func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOutcome) {
 	p := &runningProbe{plan: plan, ended: make(chan probeOutcome, 1)}
 	st.mu.Lock()
-	if st.closed {
+	if st.closed || !st.at(time.Now()).CanProbe() {
 		st.mu.Unlock()
-		return probeDisconnected
+		return probeUnavailable
 	}
 	st.setProbes(append(st.probeState().running, p))
 	st.mu.Unlock()
@@ -207,9 +208,7 @@ func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOut
 	if errors.Is(context.Cause(ctx), timeUp) && !plan.Attempted() {
 		outcome = probeSilent
 	}
-	if outcome != probeUnfinished {
-		st.probes.failed = outcome != probeCompleted
-	}
+	st.probes.failed = !plan.Attempted()
 	st.probes.lastEnded = plan.ID
 	st.setProbes(slices.DeleteFunc(st.probes.running, func(other *runningProbe) bool { return other == p }))
 	st.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 	penaltyWhole = 15 * time.Millisecond
 	// An earlier revision may lack secrets that the probe needs.
 	penaltyBehind = 30 * time.Millisecond
-	// A proxy that has rejected a probe, for example because it is not on Linux, will do so again.
+	// A proxy that has failed to probe, for example because it is not on Linux, is likely to fail again.
 	penaltyFailed      = 60 * time.Millisecond
 	penaltyRateLimited = 120 * time.Millisecond
 )
@@ -34,7 +34,7 @@ const (
 	// maxCandidates is how many suitable streams are compared.
 	maxCandidates = 32
 	// lookupTimeout is how long a node waits for the others before it offers a stream.
-	lookupTimeout = 300 * time.Millisecond
+	lookupTimeout = 700 * time.Millisecond
 	// agentCheckTTL is how long an agent is assumed not to have been downgraded.
 	agentCheckTTL = time.Minute
 )

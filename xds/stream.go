@@ -208,7 +208,7 @@ func (st *stream) close() (reason error) {
 	if st.timer != nil {
 		st.timer.Stop()
 	}
-	st.endProbes(probeDisconnected)
+	st.endProbes(probeUnavailable)
 	unsettled := st.session.Close()
 	st.mu.Unlock()
 

@@ -14,8 +14,9 @@ const (
 	maxFailures = 3
 	// patience is how long a name may take to resolve, a connection to open, or a backend to respond.
 	patience = 5 * time.Second
-	// timerSlack allows for the rounding of Envoy's timers and durations.
-	timerSlack = 50 * time.Millisecond
+	// timerSlack allows for a busy Envoy, whose timeouts expire early by the durations in its log. A
+	// second attempt would outlast the probe.
+	timerSlack = time.Second
 )
 
 // progress is what is known about one request.
@@ -46,7 +47,7 @@ func (r *progress) add(a *probepb.Attempt, now time.Time) {
 	if a.GetCause() != probepb.Attempt_NO_ADDRESS {
 		r.failures++
 	}
-	outOfTime := now.Sub(r.began) >= patience-timerSlack
+	outOfTime := now.Sub(r.began) >= patience || duration >= patience-timerSlack
 	result := Result{Outcome: Unreachable, Reason: r.backend.explain(a)}
 	switch {
 	case a.GetCause() == probepb.Attempt_RESPONDED:

@@ -14,7 +14,7 @@ import (
 
 const (
 	// findTimeout is how long the search for a proxy waits for nodes that do not respond.
-	findTimeout = 2 * time.Second
+	findTimeout = 3 * time.Second
 	// returnTime is how long before the caller's deadline a node answers with partial results.
 	returnTime = 100 * time.Millisecond
 
