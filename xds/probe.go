@@ -16,11 +16,14 @@ import (
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
-// Each probe leaves a listener of about 45 kB draining in Envoy, so a proxy's probes are limited to
-// probeRate a second, after a burst of probeBurst.
+// Each probe leaves a listener of about 45 kB draining in Envoy.
 const (
-	probeRate  = 2
+	// probeBurst is the number of probes that a proxy sends in a burst. Further ones are limited to a
+	// rate.
 	probeBurst = 100
+	// probeRate is the number of probes that a proxy sends each second after a burst. Further ones use
+	// another proxy or wait, except that those of a write which has already happened are skipped.
+	probeRate = 2
 )
 
 // probeOutcome is how a probe ended, as the metrics call it.

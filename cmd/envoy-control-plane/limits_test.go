@@ -76,6 +76,9 @@ var limitSections = []struct {
 		"internal/requestlog.maxReadRate", "internal/requestlog.maxLag", "internal/requestlog.maxMessageBytes",
 		"internal/requestlog.maxProxyStreams",
 	}},
+	{"Probes", []string{
+		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxQueueTime", "internal/probe.MaxTime", "internal/probe.maxRequests",
+	}},
 	{"Agent connections", []string{
 		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",
 		"internal/agent/agentserver.maxPending", "internal/agent/agentserver.hostRate", "internal/agent/agentserver.tokenRate",

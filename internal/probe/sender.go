@@ -18,9 +18,10 @@ const (
 	// returnTime is how long before the caller's deadline a node answers with partial results.
 	returnTime = 100 * time.Millisecond
 
-	// MaxQueueTime is how long a probe waits for a proxy that has used up its rate.
+	// MaxQueueTime is the time that a probe waits for a proxy that has used up its rate. It then has no
+	// result.
 	MaxQueueTime = 30 * time.Second
-	// MaxTime is how long a proxy keeps a probe whose results do not arrive.
+	// MaxTime is the time that a proxy takes for a probe. Unfinished requests then have no result.
 	MaxTime = 8 * time.Second
 )
 

@@ -11,7 +11,7 @@ import (
 // layers are the directories of internal, as docs/reference/source-tree.md shows them. Each may import
 // only those after it.
 var layers = []string{
-	"test", "kubernetes", "agent", "requestlog", "traffic", "revision", "site", "gateway", "envoy", "keys",
+	"test", "kubernetes", "agent", "requestlog", "traffic", "probe", "revision", "site", "gateway", "envoy", "keys",
 	"pki", "orphan", "restore", "divergence", "atomicfile", "ssrf", "wait",
 }
 
