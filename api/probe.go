@@ -229,7 +229,7 @@ func (s *Server) probeAfterWrite(c *call) {
 	}
 }
 
-// runProbes probes fleets at the same time, and records the findings. A probe without a result has none.
+// runProbes probes fleets at the same time, and records the findings.
 func (s *Server) runProbes(c *call, probes []fleetProbe, limit time.Duration) {
 	if len(probes) == 0 {
 		return

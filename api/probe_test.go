@@ -325,7 +325,7 @@ func TestProbeSettingsOfFleet(t *testing.T) {
 	}
 }
 
-func TestProbeWithoutResultHoldsNothing(t *testing.T) {
+func TestProbeWithoutResult(t *testing.T) {
 	t.Parallel()
 	r, backends := newProbingRig(t, targets("10.0.0.5:200"))
 	backends.err = probe.ErrNoResult
@@ -333,6 +333,7 @@ func TestProbeWithoutResultHoldsNothing(t *testing.T) {
 		t.Errorf("refused is %t, with the findings %q", refused, findings)
 	}
 	r.post(exposedPath+"/probe", "").refused(wire.CodeNoProbe)
+	r.patchSite("?probe=refuse", "{"+targets("127.0.0.1:80")+"}").refused(wire.CodeBackendUnreachable) // a loop needs no result
 }
 
 func TestProbeOfNewSite(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/proto"
@@ -95,12 +94,10 @@ func (b *backend) sample(others []*backend) []address {
 }
 
 func (b *backend) request(a address) probe.Request {
-	endpoint := proto.CloneOf(a.endpoint)
-	endpoint.HealthStatus = corev3.HealthStatus_UNKNOWN
 	cluster := proto.CloneOf(b.settings)
 	cluster.LoadAssignment = &endpointv3.ClusterLoadAssignment{
 		ClusterName: b.name,
-		Endpoints:   []*endpointv3.LocalityLbEndpoints{{LbEndpoints: []*endpointv3.LbEndpoint{endpoint}}},
+		Endpoints:   []*endpointv3.LocalityLbEndpoints{{LbEndpoints: []*endpointv3.LbEndpoint{a.endpoint}}},
 	}
 	return probe.Request{Host: b.host, Path: b.path, Route: b.route, Cluster: cluster}
 }

@@ -3,7 +3,6 @@ package preflight
 import (
 	"cmp"
 	"net"
-	"slices"
 	"strconv"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
@@ -14,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -27,7 +25,7 @@ type cluster struct {
 	// addresses is empty only for a service without usable endpoints.
 	addresses []address
 	labels    map[string]bool
-	// settings has no addresses, and nothing that chooses between them.
+	// settings is the cluster without its addresses.
 	settings *clusterv3.Cluster
 	// connection identifies the settings that decide whether a connection works.
 	connection string
@@ -40,8 +38,8 @@ type address struct {
 	endpoint *endpointv3.LbEndpoint
 }
 
-// cluster returns nil for a cluster that cannot be probed: it is in the proxies' bootstrap, only they
-// know its addresses, or it needs a secret that they do not have yet.
+// cluster returns nil for a cluster that cannot be probed: it is in the proxies' bootstrap, or only they
+// know its addresses.
 func (c *config) cluster(name string) *cluster {
 	known, found := c.clusters[name]
 	if !found {
@@ -53,11 +51,8 @@ func (c *config) cluster(name string) *cluster {
 
 func (c *config) readCluster(name string) *cluster {
 	res, stored := c.Revision.Resource(fsm.TypeCluster, name)
-	isNewSecret := func(ref *fsmpb.Reference) bool {
-		return ref.GetKind() == fsmpb.Reference_SECRET && !c.usesSecret(ref.GetName())
-	}
 	settings := &clusterv3.Cluster{}
-	if !stored || slices.ContainsFunc(res.GetReferences(), isNewSecret) || !c.decode(res.GetBody(), settings) {
+	if !stored || !c.decode(res.GetBody(), settings) {
 		return nil
 	}
 
@@ -70,12 +65,11 @@ func (c *config) readCluster(name string) *cluster {
 		if !revision.FromUs(eds.GetEdsConfig()) || !c.decode(c.endpoints(out.service), assignment) {
 			return nil
 		}
-		settings.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC}
 	}
 	if !out.addAddresses(assignment) || len(out.addresses) == 0 && out.service == "" {
 		return nil
 	}
-	removeBalancing(settings)
+	settings.LoadAssignment = nil
 	removeHTTPFilters(settings)
 	out.connection = connectionOf(settings)
 	return out
@@ -114,20 +108,6 @@ func labelOf(a *corev3.Address) string {
 		return net.JoinHostPort(socket.GetAddress(), strconv.Itoa(int(socket.GetPortValue())))
 	}
 	return a.GetPipe().GetPath()
-}
-
-// removeBalancing removes the addresses, and every setting that could keep requests from the only one.
-func removeBalancing(c *clusterv3.Cluster) {
-	c.LoadAssignment = nil
-	c.EdsClusterConfig = nil
-	c.HealthChecks = nil
-	c.OutlierDetection = nil
-	c.LbPolicy = clusterv3.Cluster_ROUND_ROBIN
-	c.LbConfig = nil
-	c.LbSubsetConfig = nil
-	c.CommonLbConfig = nil
-	c.LoadBalancingPolicy = nil
-	c.PreconnectPolicy = nil
 }
 
 // removeHTTPFilters removes a cluster's own HTTP filters. They expect the work of the listener's

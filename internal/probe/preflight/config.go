@@ -25,8 +25,6 @@ var errTooLarge = errors.New("the revision is too large")
 type config struct {
 	Fleet
 
-	// served is what the proxies have now. A probe may use only its secrets.
-	served Fleet
 	reader *revision.Reader
 	work   int
 
@@ -34,9 +32,8 @@ type config struct {
 	hosts     []*host
 	bySite    map[string][]*host
 
-	// These are filled on demand.
-	clusters    map[string]*cluster
-	usedSecrets map[string]bool
+	// clusters is filled on demand.
+	clusters map[string]*cluster
 }
 
 // host is one domain of a virtual host on one listener.
@@ -52,10 +49,8 @@ type host struct {
 	rules []*rule
 }
 
-func newConfig(f, served Fleet) *config {
-	c := &config{Fleet: f, served: served, bySite: map[string][]*host{}}
-	c.clusters = map[string]*cluster{}
-	c.usedSecrets = map[string]bool{}
+func newConfig(f Fleet) *config {
+	c := &config{Fleet: f, bySite: map[string][]*host{}, clusters: map[string]*cluster{}}
 	c.reader = revision.NewReader(f.Revision, c.charge)
 	for l := range c.reader.Listeners() {
 		// The gRPC clients that use an API listener connect to the backends themselves.
@@ -113,17 +108,6 @@ func (c *config) versionsOf(h *host) []*host {
 		}
 	}
 	return append(same, other...)
-}
-
-// usesSecret reports whether the proxies already receive a secret. They cannot fetch any other.
-func (c *config) usesSecret(name string) bool {
-	used, known := c.usedSecrets[name]
-	if !known {
-		users := c.served.State.FleetsUsing(c.Tenant, fsmpb.Reference_SECRET, []string{name})
-		used = slices.Contains(users[name], c.Name)
-		c.usedSecrets[name] = used
-	}
-	return used
 }
 
 // changedClusters returns the clusters whose settings or endpoints differ, and whether any rule can

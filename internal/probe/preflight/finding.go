@@ -87,11 +87,12 @@ type observation struct {
 }
 
 // Run sends the plan's probe, and returns the findings, worst first. An optional probe is skipped if
-// the proxy is busy with others. The error wraps [probe.ErrNoResult] if nothing is known.
+// the proxy is busy with others. If it has no result, the error says why, and the findings are those
+// that need no request, such as a loop.
 func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]Finding, error) {
 	report, err := p.send(ctx, sender, optional)
 	if err != nil {
-		return nil, err
+		report = &probe.Report{Results: make([]probe.Result, len(p.requests))}
 	}
 	var findings []Finding
 	for _, t := range p.trials {
@@ -100,7 +101,7 @@ func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]F
 		}
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
-	return findings, nil
+	return findings, err
 }
 
 func (p *Plan) send(ctx context.Context, sender probe.Sender, optional bool) (*probe.Report, error) {

@@ -97,7 +97,7 @@ func (c *config) isProxyAddress(ip netip.Addr) bool {
 	if ip.IsLoopback() || ip.IsUnspecified() {
 		return true
 	}
-	for proxy := range c.served.State.ProxiesOf(c.Tenant, c.Name) {
+	for proxy := range c.State.ProxiesOf(c.Tenant, c.Name) {
 		for _, stream := range proxy.GetStreams() {
 			if peer, err := netip.ParseAddrPort(stream.GetPeer()); err == nil && peer.Addr().Unmap() == ip {
 				return true

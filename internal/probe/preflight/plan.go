@@ -2,8 +2,7 @@
 //
 // A new backend is judged beside its predecessor: whatever served the same path before. Only a change
 // that loses something which works is down or suspect, so a new site, or a fix during an outage, is
-// never held. Only a loop is always down, since it harms the proxy's other sites. A probe without a
-// result has no findings.
+// never held. Only a loop is always down, since it harms the proxy's other sites.
 //
 // Planning reads two revisions and contacts nobody. Package probe sends the requests. There is no
 // state, so any goroutine may call these functions.
@@ -23,7 +22,7 @@ const MaxRequests = 100
 // Fleet is the configuration of a fleet's proxies at one time.
 type Fleet struct {
 	Tenant, Name string
-	// State has the endpoints, the secrets and the connected proxies.
+	// State has the endpoints and the connected proxies.
 	State *fsm.State
 	// Revision is nil for a fleet without resources.
 	Revision *fsm.Revision
@@ -98,8 +97,8 @@ func forRules(change Change, limit int, wanted func(probe.Rule) bool) *Plan {
 	if !mayMatter {
 		return nil
 	}
-	before := newConfig(change.Before, change.Before)
-	after := newConfig(change.After, change.Before)
+	before := newConfig(change.Before)
+	after := newConfig(change.After)
 	p := newPlan(change.After, limit)
 	for _, h := range touchedHosts(before, after, changed) {
 		for _, r := range after.rules(h) {

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -14,7 +15,7 @@ var ErrNoSite = errors.New("the fleet does not serve the site")
 // ForSite plans requests to the present backends and authorization servers of a site. It returns nil
 // if the site has none that can be probed.
 func ForSite(f Fleet, site string) (*Plan, error) {
-	c := newConfig(f, f)
+	c := newConfig(f)
 	if len(c.bySite[site]) == 0 {
 		return nil, ErrNoSite
 	}
@@ -46,7 +47,7 @@ func (p *Plan) Results(ctx context.Context, sender probe.Sender) (*wire.SiteProb
 			switch health := t.relevant(o); {
 			case health == unknown: // nothing counts as healthy without evidence
 				result.Failed = true
-				result.Detail = "has not responded in time"
+				result.Detail = cmp.Or(result.Detail, "has not responded in time")
 			case health >= failing:
 				result.Failed = true
 			}
