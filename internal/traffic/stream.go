@@ -28,6 +28,9 @@ type Stream struct {
 	interval time.Duration // the time that it covers; 0 for the first report
 	delay    time.Duration // how much longer it took to arrive than the fastest report
 
+	// formatVotes is positive if recent reports had totals, and negative if they had deltas.
+	formatVotes int
+
 	batched bool // reports consist of several messages
 	deltas  bool // counters are increases rather than totals
 	lossy   bool // a sample was dropped, so an unknown counter may not be new
@@ -89,7 +92,7 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 	for i := range samples {
 		switch x := &samples[i]; x.Metric {
 		case RuntimeLoads:
-			s.deltas = x.Value == 0 && !s.looksCumulative(samples)
+			s.detectFormat(x.Value, samples)
 			continue
 		case MultiplexedConnections:
 			if r := s.row(x); r != nil {
@@ -275,25 +278,6 @@ func (s *Stream) drop(onlyRoutes bool) {
 }
 
 func (s *Stream) lossyFor(r *row) bool { return s.lossy || r.route && s.lossyRoutes }
-
-// looksCumulative tells totals from deltas when RuntimeLoads is zero, which it also is after a POST
-// to Envoy's /reset_counters. Histograms are always deltas, so it checks which reading fits them.
-func (s *Stream) looksCumulative(samples []Sample) bool {
-	var now, before, timed float64
-	for i := range samples {
-		switch x := &samples[i]; {
-		case x.Kind != HTTPListener, string(x.Name) == "admin": // that listener has no histogram of its own
-		case x.Metric == Latency:
-			timed += x.Latency.count()
-		case x.Metric >= Responses2xx && x.Metric <= Responses5xx:
-			now += x.Value
-			if known := s.series[s.fleet.rows[x.Kind][string(x.Name)]]; known != nil {
-				before += float64(known.totals[x.Metric])
-			}
-		}
-	}
-	return !s.batched && math.Abs(now-before-timed) < math.Abs(now-timed)
-}
 
 func (s *Stream) addTraffic(sample *Sample) {
 	r, m := s.row(sample), sample.Metric
