@@ -103,6 +103,7 @@ const (
 	CodeBackendSuspect Code = "backend_suspect" // a new backend responds with 400, 404 or 5xx, unlike the previous one
 	CodeBackendFailing Code = "backend_failing" // a new backend fails, but nothing that worked is lost, or only some of its addresses fail
 	CodeRevertedBefore Code = "reverted_before" // the site check has already reverted the same change
+	CodeRedirectLoop   Code = "redirect_loop"   // a rule of an HTTPRoute redirects requests to their own URL
 )
 
 // The cluster cannot handle the request at the moment.

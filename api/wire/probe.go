@@ -18,7 +18,8 @@ const (
 // visitors. Such notices never fail `ecpctl apply --fail-on-notice`.
 func (e FieldError) IsFinding() bool {
 	switch e.Code {
-	case CodeBackendUnreachable, CodeBackendSuspect, CodeBackendFailing, CodeProtectionRemoved, CodeTrafficRemoved, CodeRevertedBefore:
+	case CodeBackendUnreachable, CodeBackendSuspect, CodeBackendFailing, CodeProtectionRemoved, CodeTrafficRemoved, CodeRevertedBefore,
+		CodeRedirectLoop:
 		return true
 	}
 	return false

@@ -101,10 +101,11 @@ func (v *validation) run(cmd *cobra.Command) error {
 		printFindings(cmd.ErrOrStderr(), "hint", []wire.FieldError{{Detail: hint}})
 	}
 	warnings, notices := counted(len(v.warnings), "warning"), counted(len(v.notices), "notice")
+	isAdvice := func(notice wire.FieldError) bool { return !notice.IsFinding() }
 	switch {
 	case v.strict && len(v.warnings) > 0:
 		return fmt.Errorf("found %s, and --strict treats warnings as errors", warnings)
-	case v.failOnNotice && len(v.notices) > 0:
+	case v.failOnNotice && slices.ContainsFunc(v.notices, isAdvice):
 		return fmt.Errorf("found %s, and --fail-on-notice treats notices as errors", notices)
 	}
 	valid := counted(len(plan.Staged)+len(plan.Endpoints)+len(plan.Secrets), "resource")

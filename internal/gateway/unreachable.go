@@ -62,6 +62,7 @@ func (b *builder) warnUnreachable() {
 	b.warnTakenHostnames(taken)
 	b.noticeBypassedFilters()
 	b.warnShadowedMatches(affected)
+	b.noticeRedirectLoops()
 }
 
 // warnTakenHostnames warns about the routes whose hostname a more specific listener serves without them.

@@ -203,6 +203,11 @@ func (p *Plan) finding(x gateway.Problem) wire.FieldError {
 		e.Code = wire.CodeHostnameTaken
 		return e
 	}
+	if x.Reason == gateway.ReasonRedirectLoop {
+		e := p.at(x.Location, x.Detail)
+		e.Code = wire.CodeRedirectLoop
+		return e
+	}
 	if x.Reason != "" {
 		x.Detail = x.Reason + ": " + x.Detail
 	}
