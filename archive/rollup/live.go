@@ -34,6 +34,9 @@ func (b *liveBatch) reset() {
 // byClass is a response counter whose status class is in a label.
 const byClass = traffic.Metric(math.MaxUint8)
 
+// byStatus is a response counter whose status is in a label.
+const byStatus = byClass - 1
+
 // Labels that Envoy derives from the names of its statistics.
 const clusterLabel, virtualHostLabel, routeLabel = "envoy.cluster_name", "envoy.virtual_host", "envoy.route"
 
@@ -76,13 +79,23 @@ func parseLiveName(name []byte) (out liveName, ok bool) {
 		out.metric, ok = tcpMetric(stat)
 	case "vhost":
 		out.kind, out.label = traffic.Route, virtualHostLabel
-		out.metric, ok = clusterMetric(stat)
-		ok = ok && bytes.Contains(out.rest, []byte(".route")) && // not a virtual cluster
-			(out.metric <= traffic.ExtraAttempts || out.metric == byClass || out.metric == traffic.Latency)
+		out.metric, ok = routeMetric(stat)
+		ok = ok && bytes.Contains(out.rest, []byte(".route")) // not a virtual cluster
 	case "runtime":
 		out.metric, ok = traffic.RuntimeLoads, string(stat) == "load_success"
 	}
 	return out, ok
+}
+
+func routeMetric(stat []byte) (traffic.Metric, bool) {
+	switch string(stat) {
+	case "upstream_rq":
+		return byStatus, true
+	case "upstream_rq_304":
+		return traffic.NotModified, true
+	}
+	m, ok := clusterMetric(stat)
+	return m, ok && (m <= traffic.ExtraAttempts || m == byClass || m == traffic.Latency)
 }
 
 func clusterMetric(stat []byte) (traffic.Metric, bool) {
@@ -237,7 +250,7 @@ func hasOriginSuffix(name []byte) bool {
 
 // liveLabels are the labels that identify a sample.
 type liveLabels struct {
-	name, class []byte
+	name, class, status []byte
 	// Envoy mistakes "b" and "c" in cluster "a.grpc.b.c" for a gRPC service and method, and removes
 	// them from the family name too. Rate limits and external authorization have such a tag each. The
 	// first part of a route's stat_prefix is in the same place.
@@ -251,6 +264,8 @@ func (l *liveLabels) read(encoded []byte, nameLabel string) error {
 		l.name = value
 	case "envoy.response_code_class":
 		l.class = value
+	case "envoy.response_code":
+		l.status = value
 	default:
 		if part := namePart(string(key)); part == 2 {
 			l.second = value
@@ -322,10 +337,14 @@ func (b *liveBatch) addMetric(name *liveName, encoded []byte) error {
 	if name.metric == traffic.GRPCErrors {
 		labels.second, labels.third = nil, nil // here, they really are a service and method
 	}
-	if !b.reserve(&labels, name.rest) {
+	isOtherStatus := name.metric == byStatus && string(labels.status) != "304"
+	if isOtherStatus || !b.reserve(&labels, name.rest) {
 		return nil
 	}
 	x := traffic.Sample{Kind: name.kind, Metric: name.metric, Name: b.fullName(&labels, name.rest)}
+	if x.Metric == byStatus {
+		x.Metric = traffic.NotModified
+	}
 	if bytes.IndexByte(x.Name, ':') >= 0 { // only some Envoy versions sanitize a stat_prefix
 		x.Name = []byte(names.Stat(string(x.Name)))
 	}

@@ -62,6 +62,8 @@ const (
 	// certificate has expired or has an unknown CA, or lacks the expected name.
 	UntrustedCertificates
 	MisnamedCertificates
+	// NotModified are the Responses3xx of a route that have status 304, and so are no redirects.
+	NotModified
 	counters
 )
 

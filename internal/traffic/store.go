@@ -32,7 +32,7 @@ const (
 	smallTenant = 1. / 32
 
 	// Approximate sizes, including map entries. A row's name is extra.
-	rowBytes, historyBytes, seriesBytes = 176, 2304, 448
+	rowBytes, historyBytes, seriesBytes = 176, 2304, 480
 
 	slots = int64(MaxWindow/MinWindow) + 1
 	// maxGap is the longest time between two reports of a stream. Envoy allows at most five minutes.

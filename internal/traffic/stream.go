@@ -48,6 +48,7 @@ type series struct {
 	// grpcTotal sums the GRPCErrors samples of the latest report. totals has the previous report's sum.
 	grpcTotal uint32
 	hosts     hostView
+	panicMode panicMode
 	amounts
 	restarts
 }
@@ -163,6 +164,7 @@ func (s *Stream) beginReport(stamp int64, now time.Time) {
 		s.interval, s.delay = sent, max(0, s.delay+s.interval-sent)
 	}
 	for r, x := range s.series {
+		x.panicMode = x.panicModeAt(s.at)
 		x.endReport(!s.lossyFor(r))
 		x.amounts, x.hosts.excluded = amounts{}, 0
 		x.totals[GRPCErrors], x.grpcTotal = x.grpcTotal, 0
@@ -233,7 +235,7 @@ func (s *Stream) seriesOf(r *row) *series {
 		if !s.reserve(seriesBytes, r.route) {
 			return nil
 		}
-		x = &series{}
+		x = &series{panicMode: panicMode{active: r.hostsUntil.IsZero()}} // a new cluster has never had a healthy host
 		s.series[r] = x
 	}
 	x.report = s.reports

@@ -12,11 +12,14 @@ type Outcomes struct {
 	Successes, Errors float64
 	// Masked are those of the Successes that the request log knows to be errors, as with gRPC.
 	Masked float64
+	// Redirects are those of the Successes that send the client elsewhere.
+	Redirects float64
 }
 
 // Add adds other to o.
 func (o *Outcomes) Add(other Outcomes) {
 	o.Successes, o.Errors, o.Masked = o.Successes+other.Successes, o.Errors+other.Errors, o.Masked+other.Masked
+	o.Redirects += other.Redirects
 }
 
 // Net returns the successes and errors, with the masked errors among the latter.
@@ -45,6 +48,10 @@ func (a *amounts) successes() float32 {
 	return float32(a.sum(Responses1xx, Responses2xx, Responses3xx))
 }
 
+func (a *amounts) redirects() float32 {
+	return max(0, a.counters[Responses3xx]-a.counters[NotModified])
+}
+
 // addTrends adds what the health of sites needs to an answer about routes.
 func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 	f.mu.Lock()
@@ -60,8 +67,16 @@ func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 		trends[r] = encoded.Trend
 		for i := range r.history {
 			x := &r.history[i]
-			if age := slot - x.number; age >= 0 && age < slots {
-				values[age], values[slots+age] = x.successes(), x.counters[Responses5xx]
+			age := slot - x.number
+			if age < 0 || age >= slots {
+				continue
+			}
+			values[age], values[slots+age] = x.successes(), x.counters[Responses5xx]
+			if n := x.redirects(); n > 0 {
+				if encoded.Trend.Redirects == nil {
+					encoded.Trend.Redirects = make([]float32, slots)
+				}
+				encoded.Trend.Redirects[age] = n
 			}
 		}
 	}
@@ -73,10 +88,14 @@ func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 		for r, x := range s.series {
 			if t := trends[r]; t != nil {
 				t.LatestSuccesses, t.LatestErrors = t.LatestSuccesses+x.successes(), t.LatestErrors+x.counters[Responses5xx]
+				t.LatestRedirects += x.redirects()
 				t.LatestUnanswered += float32(max(0, x.started()-x.responses()))
 				t.Succeeded = t.Succeeded || x.totals[Responses2xx] > 0 || x.totals[Responses3xx] > 0
 			} else if x.report == s.reports && x.hosts.anyUnhealthy() {
 				view := &trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected(), ProxiesWithNone: 1 - min(x.hosts.healthy, 1)}
+				if tried := x.panicModeAt(s.at); now.UnixNano()-tried.at < int64(MaxWindow) {
+					view.TriedAt, view.Succeeded = tried.at, tried.succeeded
+				}
 				unhealthy[r] = worseHosts(unhealthy[r], view)
 			}
 		}
@@ -95,6 +114,9 @@ func worseHosts(a, b *trafficpb.Hosts) *trafficpb.Hosts {
 		b.Healthy, b.Total = a.Healthy, a.Total
 	}
 	b.ProxiesWithNone += a.GetProxiesWithNone()
+	if a.GetTriedAt() > b.TriedAt {
+		b.TriedAt, b.Succeeded = a.TriedAt, a.Succeeded
+	}
 	return b
 }
 
@@ -105,7 +127,11 @@ func (r *Routes) Trend(names []string) (out Trend) {
 			for i := range min(len(out.Timeline), len(t.GetSuccesses()), len(t.GetErrors())) {
 				out.Timeline[i].Add(Outcomes{Successes: float64(t.Successes[i]), Errors: float64(t.Errors[i])})
 			}
+			for i := range min(len(out.Timeline), len(t.GetRedirects())) {
+				out.Timeline[i].Redirects += float64(t.Redirects[i])
+			}
 			out.Latest.Add(Outcomes{Successes: float64(t.GetLatestSuccesses()), Errors: float64(t.GetLatestErrors())})
+			out.Latest.Redirects += float64(t.GetLatestRedirects())
 			out.Unanswered += float64(t.GetLatestUnanswered())
 			out.Succeeded = out.Succeeded || t.GetSucceeded()
 		}

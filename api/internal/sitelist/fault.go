@@ -43,11 +43,19 @@ func (l *Live) fault(site *explain.Site) fault {
 			return fault{health: wire.TrafficFailing, reason: fmt.Sprintf("the fleet has no secret %s, so its users cannot log in", name)}
 		}
 	}
-	return l.backendFault(site.Clusters)
+	backends := l.backendFault(site.Clusters)
+	if site.RedirectLoop == "" || backends.health == wire.TrafficFailing {
+		return backends
+	}
+	loop := fault{health: wire.TrafficDegraded, reason: "redirect loop: " + site.RedirectLoop + " redirects to itself"}
+	if site.AllPathsLoop {
+		loop.health = wire.TrafficFailing
+	}
+	return loop
 }
 
 // backendFault is failing if no cluster has a healthy endpoint on most proxies, and degraded if some
-// endpoint is unhealthy.
+// endpoint is unhealthy. A cluster whose unhealthy endpoints serve their requests is not down.
 func (l *Live) backendFault(clusters []string) fault {
 	down, reason := 0, ""
 	for _, name := range clusters {
@@ -55,6 +63,10 @@ func (l *Live) backendFault(clusters []string) fault {
 		if service := l.emptyService(cluster); service != "" {
 			down, reason = down+1, "service "+service+" has no endpoints"
 		} else if h := l.Routes.Unhealthy[l.StatName(name, cluster.GetBody())]; h != nil {
+			if h.Succeeded {
+				reason = cmp.Or(reason, "the health check of "+backendName(name)+" fails although requests succeed; check its path")
+				continue
+			}
 			if h.Total == 1 {
 				reason = cmp.Or(reason, "the only endpoint of "+backendName(name)+" is unhealthy")
 			}

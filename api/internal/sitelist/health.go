@@ -89,7 +89,7 @@ func (l *Live) count(statistics []string, log *requestlog.Counts, t *trend) coun
 		c.health = wire.TrafficIdle
 	case c.errors >= half*c.requests && !t.recovered:
 		c.health = wire.TrafficFailing
-	case c.erring, t.rejected, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
+	case c.erring, t.rejected, t.looping, math.Round(c.requests-t.log.Refused) >= minRefused && c.requests-c.clientErrors < half:
 		c.health = wire.TrafficDegraded
 	case c.slow >= half*c.requests, t.hanging:
 		c.health = wire.SiteSlow
@@ -183,6 +183,8 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 		out.Reason = cmp.Or(t.log.Recent.Reason, log.TopError.Reason, "5xx responses")
 	case c.erring:
 		out.Reason = cmp.Or(log.TopError.Reason, "5xx responses")
+	case c.health == wire.TrafficDegraded && t.looping:
+		out.Reason = "the backend responds only with redirects, which may be a redirect loop"
 	case c.health == wire.TrafficDegraded, t.log.Refused > c.requests-half:
 		out.Reason = cmp.Or(log.TopClientError.Reason, "only 4xx responses")
 	}

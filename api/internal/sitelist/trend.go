@@ -13,6 +13,10 @@ import (
 // minRecent is the number of recent errors or successes that outweighs the rest of the window.
 const minRecent = 5 - half
 
+// minLoopRedirects is the number of redirects in quick succession that suggests a loop. Clients give
+// up after ten or more, whereas a monitor that is sent to a login page gets only a few in half a minute.
+const minLoopRedirects = 10 - half
+
 // trend is the course of the requests to a site or rule, from both sources.
 type trend struct {
 	traffic.Trend
@@ -22,6 +26,8 @@ type trend struct {
 	failing, recovered bool
 	// hanging and rejected are set if the latest requests had no success, but no response or a 4xx.
 	hanging, rejected bool
+	// looping is set if the site's latest successes are many redirects, and nothing else.
+	looping bool
 }
 
 // trend reads some statistics, and the log of the named routes or else of the whole site.
@@ -48,7 +54,29 @@ func (l *Live) trend(site *explain.Site, statistics []string, routes ...string) 
 		t.hanging = t.Unanswered-t.log.JustInterrupted >= minRecent
 		t.rejected = t.log.Rejected >= max(minRefused, t.Timeline[0].Successes+t.Timeline[1].Successes)
 	}
+	t.looping = onlyRedirects(&t.Trend)
+	if t.looping && len(statistics) < len(site.Statistics) { // it is normal for one rule, such as /login
+		whole := l.Routes.Trend(site.Statistics)
+		t.looping = onlyRedirects(&whole)
+	}
 	return t
+}
+
+// onlyRedirects reports whether a burst of redirects is more recent than any other success.
+func onlyRedirects(t *traffic.Trend) bool {
+	for i := -1; i < len(t.Timeline); i++ {
+		o := t.Latest
+		if i >= 0 {
+			o = t.Timeline[i]
+		}
+		if o.Successes-o.Redirects >= half {
+			return false
+		}
+		if o.Redirects >= minLoopRedirects {
+			return true
+		}
+	}
+	return false
 }
 
 // slotStart returns when an element of a timeline begins.

@@ -69,8 +69,12 @@ func chainProblem(chain []*fsmpb.Certificate, now time.Time) (problem string, pe
 		return "the certificate is missing, so TLS handshakes fail", true
 	}
 	for _, c := range chain[:min(len(chain), 2)] {
-		overflowed := c.GetNotAfter() < max(c.GetNotBefore(), 0) // a date after 2262
+		// A date after 2262 overflows. Unlike the dates in certificates, the result is no whole second.
+		exact := c.GetNotBefore()%int64(time.Second) == 0 && c.GetNotAfter()%int64(time.Second) == 0
+		overflowed := !exact && c.GetNotAfter() < max(c.GetNotBefore(), 0)
 		switch {
+		case exact && c.GetNotAfter() < c.GetNotBefore():
+			return "the certificate ends before it begins, so clients refuse to connect", false
 		case c.GetNotAfter() <= now.UnixNano() && !overflowed:
 			return "the certificate has expired, so clients refuse to connect", false
 		case c.GetNotBefore() > now.Add(clockSkew).UnixNano():

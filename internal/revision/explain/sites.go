@@ -48,6 +48,10 @@ type Site struct {
 	Shared bool
 	// Logged is set if each listener that forwards the site's requests sends a request log.
 	Logged bool
+	// RedirectLoop is a URL that a route redirects to itself, or "". AllPathsLoop is set if that route
+	// is the one for the prefix "/".
+	RedirectLoop string
+	AllPathsLoop bool
 
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs []string
@@ -99,6 +103,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 	var rules []*wire.SiteRule
 	policies, credentials := map[string]bool{}, map[string]bool{}
 	var previous *routev3.Route
+	var outlines []*routev3.Route
 	cost := siteBytes + 64*len(in.listener.GetAdditionalAddresses())
 	for i, route := range m.routes(v) {
 		x.route = route
@@ -120,6 +125,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 			rules, cost = append(rules, rule), cost+ruleBytes+clusterBytes*len(rule.Clusters)
 		}
 		previous = route
+		outlines = append(outlines, outline(route))
 	}
 	forwards := (rules != nil || v.GetMatcher() != nil) &&
 		(in.protocol == "https" || v.GetRequireTls() != routev3.VirtualHost_ALL)
@@ -138,6 +144,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
 		if g := in.gateOf(host); g != nil {
 			site.addGate(in, g, protection[g], forwards)
+			m.findRedirectLoop(site, in, outlines)
 		}
 	}
 }

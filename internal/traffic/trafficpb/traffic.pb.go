@@ -712,8 +712,11 @@ type Trend struct {
 	Succeeded       bool                   `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	// The requests in the latest reports that have had no response.
 	LatestUnanswered float32 `protobuf:"fixed32,6,opt,name=latest_unanswered,json=latestUnanswered,proto3" json:"latest_unanswered,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Those of the successes that are redirects. The list is empty if there are none.
+	Redirects       []float32 `protobuf:"fixed32,7,rep,packed,name=redirects,proto3" json:"redirects,omitempty"`
+	LatestRedirects float32   `protobuf:"fixed32,8,opt,name=latest_redirects,json=latestRedirects,proto3" json:"latest_redirects,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Trend) Reset() {
@@ -788,14 +791,32 @@ func (x *Trend) GetLatestUnanswered() float32 {
 	return 0
 }
 
+func (x *Trend) GetRedirects() []float32 {
+	if x != nil {
+		return x.Redirects
+	}
+	return nil
+}
+
+func (x *Trend) GetLatestRedirects() float32 {
+	if x != nil {
+		return x.LatestRedirects
+	}
+	return 0
+}
+
 type Hosts struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Healthy uint32                 `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Total   uint32                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
 	// The number of proxies that see no healthy host. Set only in Fleet.unhealthy.
 	ProxiesWithNone uint32 `protobuf:"varint,3,opt,name=proxies_with_none,json=proxiesWithNone,proto3" json:"proxies_with_none,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When one of those proxies last reported requests to its unhealthy hosts, in nanoseconds since the
+	// Unix epoch, and whether most of them succeeded. Set only in Fleet.unhealthy.
+	TriedAt       int64 `protobuf:"varint,4,opt,name=tried_at,json=triedAt,proto3" json:"tried_at,omitempty"`
+	Succeeded     bool  `protobuf:"varint,5,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hosts) Reset() {
@@ -847,6 +868,20 @@ func (x *Hosts) GetProxiesWithNone() uint32 {
 		return x.ProxiesWithNone
 	}
 	return 0
+}
+
+func (x *Hosts) GetTriedAt() int64 {
+	if x != nil {
+		return x.TriedAt
+	}
+	return 0
+}
+
+func (x *Hosts) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
 }
 
 // Agent is an agent's last report to one node. Agents without unhealthy hosts are listed too, because
@@ -1720,18 +1755,22 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"last_error\x18\x06 \x01(\x03R\tlastError\x12'\n" +
 	"\x0ffailing_proxies\x18\a \x01(\rR\x0efailingProxies\x12#\n" +
 	"\rfailing_proxy\x18\b \x01(\tR\ffailingProxy\x12+\n" +
-	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\xd8\x01\n" +
+	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\xa1\x02\n" +
 	"\x05Trend\x12\x1c\n" +
 	"\tsuccesses\x18\x01 \x03(\x02R\tsuccesses\x12\x16\n" +
 	"\x06errors\x18\x02 \x03(\x02R\x06errors\x12)\n" +
 	"\x10latest_successes\x18\x03 \x01(\x02R\x0flatestSuccesses\x12#\n" +
 	"\rlatest_errors\x18\x04 \x01(\x02R\flatestErrors\x12\x1c\n" +
 	"\tsucceeded\x18\x05 \x01(\bR\tsucceeded\x12+\n" +
-	"\x11latest_unanswered\x18\x06 \x01(\x02R\x10latestUnanswered\"c\n" +
+	"\x11latest_unanswered\x18\x06 \x01(\x02R\x10latestUnanswered\x12\x1c\n" +
+	"\tredirects\x18\a \x03(\x02R\tredirects\x12)\n" +
+	"\x10latest_redirects\x18\b \x01(\x02R\x0flatestRedirects\"\x9c\x01\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\rR\ahealthy\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\rR\x05total\x12*\n" +
-	"\x11proxies_with_none\x18\x03 \x01(\rR\x0fproxiesWithNone\"\x9c\x01\n" +
+	"\x11proxies_with_none\x18\x03 \x01(\rR\x0fproxiesWithNone\x12\x19\n" +
+	"\btried_at\x18\x04 \x01(\x03R\atriedAt\x12\x1c\n" +
+	"\tsucceeded\x18\x05 \x01(\bR\tsucceeded\"\x9c\x01\n" +
 	"\x05Agent\x12\x14\n" +
 	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12\x14\n" +
 	"\x05proxy\x18\x02 \x01(\tR\x05proxy\x12\x0e\n" +
