@@ -40,6 +40,9 @@ type comparison struct {
 	before, after *index
 	// changed has the names of the resources that differ, by type.
 	changed map[string]map[string]bool
+	// unchanged has the parts of listeners and route configurations that the index omits. It is nil
+	// except in MayRemove.
+	unchanged map[resourceID]ends
 	// called has the changed clusters that are more than a backend, such as an authorization server.
 	called []string
 	chains map[[2]*revision.Chain]differences
@@ -54,10 +57,10 @@ func Compare(before, after *fsm.Revision) Diff {
 	if len(changes) == 0 {
 		return Diff{}
 	}
-	return newComparison(before, after, changes).diff(changes)
+	return newComparison(changes).index(before, after).diff(changes)
 }
 
-func newComparison(before, after *fsm.Revision, changes []*fsmpb.Change) *comparison {
+func newComparison(changes []*fsmpb.Change) *comparison {
 	c := &comparison{changed: map[string]map[string]bool{}, chains: map[[2]*revision.Chain]differences{}}
 	for _, change := range changes {
 		if c.changed[change.GetTypeUrl()] == nil {
@@ -65,6 +68,10 @@ func newComparison(before, after *fsm.Revision, changes []*fsmpb.Change) *compar
 		}
 		c.changed[change.GetTypeUrl()][change.GetName()] = true
 	}
+	return c
+}
+
+func (c *comparison) index(before, after *fsm.Revision) *comparison {
 	c.before, c.after = c.newIndex(before), c.newIndex(after)
 	return c
 }

@@ -80,6 +80,7 @@ func (c *comparison) newIndex(rev *fsm.Revision) *index {
 		extensions:    map[string]map[string]string{},
 	}
 	for l := range x.reader.Listeners() {
+		c.dropUnchangedChains(l)
 		x.addListener(newListener(l))
 	}
 	return x
@@ -129,9 +130,11 @@ func (x *index) addHosts(t *table) {
 	// Each domain is compared together with these.
 	surroundings := len(keyPrefix) + len(t.settings) + len(t.listener.settings) + len(t.id)
 
+	isOmitted, position := x.isOmitted(t), -1
 	for source := range x.reader.Hosts(t.Table) {
+		position++
 		// A raw host is compared whatever its name.
-		if source.Generated && source.IsRepetition() {
+		if isOmitted(position) || source.Generated && source.IsRepetition() {
 			continue
 		}
 		if source.Resource != "" {

@@ -41,10 +41,10 @@ type Loss struct {
 // whose protection has other values, or whose login is replaced by another kind of login.
 func LostProtections(before, after *fsm.Revision) Losses {
 	changes := fsm.Diff(before, after)
-	if !slices.ContainsFunc(changes, mayChangeProtection) {
+	if !mayRemove(before, after, changes) {
 		return Losses{}
 	}
-	return newComparison(before, after, changes).losses()
+	return newComparison(changes).index(before, after).losses()
 }
 
 // CompareWithLosses returns the results of [Compare] and [LostProtections], and indexes the revisions
@@ -54,7 +54,7 @@ func CompareWithLosses(before, after *fsm.Revision) (Diff, Losses) {
 	if len(changes) == 0 {
 		return Diff{}, Losses{}
 	}
-	c := newComparison(before, after, changes)
+	c := newComparison(changes).index(before, after)
 	diff := c.diff(changes)
 	if !slices.ContainsFunc(changes, mayChangeProtection) {
 		return diff, Losses{}

@@ -97,13 +97,8 @@ func changedRoutes(old, now []*guardedRoute) []*guardedRoute {
 		sameEffect := a.kinds == b.kinds && a.serves == b.serves
 		return sameEffect && slices.Equal(a.conditions, b.conditions) && proto.Equal(a.match, b.match)
 	}
-	for len(old) > 0 && len(now) > 0 && same(old[0], now[0]) {
-		old, now = old[1:], now[1:]
-	}
-	for len(old) > 0 && len(now) > 0 && same(old[len(old)-1], now[len(now)-1]) {
-		old, now = old[:len(old)-1], now[:len(now)-1]
-	}
-	return slices.Concat(old, now)
+	e := commonEnds(old, now, same)
+	return slices.Concat(old[e.head:len(old)-e.tail], now[e.head:len(now)-e.tail])
 }
 
 // candidates returns the routes that can get a request for a path.
