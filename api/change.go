@@ -243,7 +243,7 @@ func (s *Server) wouldChange(
 			return nil, err
 		}
 	}
-	return body, s.addImpact(c, fleet, from, to, body)
+	return body, s.addImpact(c, fleet, from, to, ch, body)
 }
 
 func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"slices"
 
@@ -15,9 +16,9 @@ import (
 // maxImpact is the number of affected rules that a dry run lists, busiest first. The rest are only counted.
 const maxImpact = 100
 
-// addImpact adds the affected rules to a dry run. Whoever may preview a fleet's change may also read
-// its traffic.
-func (s *Server) addImpact(c *call, fleet string, from, to *fsm.Revision, body *wire.Changed) error {
+// addImpact adds the affected rules to a dry run, and the findings of [Server.mistakes]. Whoever may
+// preview a fleet's change may also read its traffic. ch may be nil.
+func (s *Server) addImpact(c *call, fleet string, from, to *fsm.Revision, ch *changeRequest, body *wire.Changed) error {
 	// ecpctl validates a bundle with such a dry run before it writes, and must not wait for other nodes.
 	content, _ := c.flag("content") // the handler has checked it
 	if len(body.Changed) == 0 || c.route.Operation == "applyResources" && !content {
@@ -28,9 +29,13 @@ func (s *Server) addImpact(c *call, fleet string, from, to *fsm.Revision, body *
 	if err := c.reserve(math.MaxInt32); err != nil {
 		return err
 	}
-	diff := impact.Compare(from, to)
+	diff, losses := impact.CompareWithLosses(from, to)
 	c.endTurn()
-	routes := s.earlierTraffic(c, fleet, diff.Changes)
+	routes := s.earlierTraffic(c.ctx, c.param("tenant"), fleet, diff.Changes)
+	if mayBeMistaken(c, ch) {
+		removed := removals{ch: ch, from: from, to: to, diff: diff, losses: losses}
+		body.Notices = append(body.Notices, removed.findings(routes)...)
+	}
 	for _, change := range diff.Changes {
 		row := wire.Impact{Site: change.Site, Rule: change.Rule, Effect: effectOf(change), Detail: change.Detail}
 		if change.Old != nil && len(change.Old.Stats) > 0 && routes.Reporting > 0 {
@@ -49,7 +54,7 @@ func (s *Server) addImpact(c *call, fleet string, from, to *fsm.Revision, body *
 
 // earlierTraffic returns the statistics of the old rules. It is truncated if a node does not respond,
 // since a rule without requests may then not be idle.
-func (s *Server) earlierTraffic(c *call, fleet string, changes []impact.Change) traffic.Routes {
+func (s *Server) earlierTraffic(ctx context.Context, tenant, fleet string, changes []impact.Change) traffic.Routes {
 	var names []string
 	for _, change := range changes {
 		if change.Old != nil {
@@ -63,7 +68,7 @@ func (s *Server) earlierTraffic(c *call, fleet string, changes []impact.Change) 
 	if len(names) <= maxNamedRoutes {
 		rows.Clusters = sortedSet(names)
 	}
-	answers, absent := s.gatherTraffic(c.ctx, &trafficpb.Query{Tenant: c.param("tenant"), Fleets: []string{fleet}, Rows: rows})
+	answers, absent := s.gatherTraffic(ctx, &trafficpb.Query{Tenant: tenant, Fleets: []string{fleet}, Rows: rows})
 	routes := traffic.MergeRoutes(answers)[fleet]
 	routes.Truncated = routes.Truncated || len(absent) > 0
 	return routes

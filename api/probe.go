@@ -127,6 +127,13 @@ func (s *Server) planProbesBetween(c *call, before, after *fsm.State, command *f
 	}
 	w, tenant := c.probes, c.param("tenant")
 	w.planned = true
+	if found := s.mistakes(c, before, after, ch); len(found) > 0 {
+		w.findings = append(w.findings, found...)
+		f, _ := after.Fleet(tenant, ch.command.GetFleet())
+		if w.threshold(f) == preflight.Suspect {
+			w.refusal = found[0].Code
+		}
+	}
 	if s.deps.Probes == nil {
 		return
 	}

@@ -143,6 +143,7 @@ func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatc
 		return nil, err
 	}
 	ch.create, ch.prepare, ch.review, x.bundle.change = x.bundle.create, x.prepare, x.checkTakeover, ch
+	ch.patch = patch
 	if err := x.run(raw); err != nil {
 		return nil, x.problem(err)
 	}

@@ -35,6 +35,8 @@ type changeRequest struct {
 	lint    *lint.Change
 	// create treats a missing fleet as empty.
 	create bool
+	// patch is the request if it creates or updates a site, and otherwise nil.
+	patch *wire.SitePatch
 	// plan is the latest translation. It is nil if the change needs none.
 	plan *translation.Plan
 	// prepare and review are set if the change's documents depend on the state. Each translation

@@ -2739,6 +2739,7 @@ components:
         - protection_removed
         - traffic_removed
         - reverted_before
+        - redirect_loop
         - no_probe
         - revert_conflict
         - proxy_connected

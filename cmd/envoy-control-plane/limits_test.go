@@ -98,7 +98,7 @@ var limitSections = []struct {
 		"internal/revision/explain.maxURLBytes", "internal/revision/explain.maxHeaders", "internal/revision/explain.maxHeaderBytes",
 		"internal/revision/explain.maxBackends", "internal/revision/explain.maxEndpoints", "internal/revision/explain.maxSkipped",
 		"internal/revision/explain.maxMappedRoutes", "internal/revision/explain.maxDecodedBytes", "api.maxMapTerms",
-		"api.maxImpact", "internal/revision/impact.maxComparedBytes",
+		"api.maxImpact", "api.maxMistakes", "internal/revision/impact.maxComparedBytes",
 	}},
 	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
 	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries", "cmd/envoy-control-plane/internal/metrics.maxRenewedSeries"}},
