@@ -151,6 +151,7 @@ func (c Code) Status() int {
 	case CodeTenantNotEmpty, CodeTenantProtected, CodeFleetHasProxies, CodeRevisionConflict,
 		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout, CodeUnusableCertificate,
 		CodeBackendUnreachable, CodeProtectionRemoved, CodeTrafficRemoved, CodeNoProbe, CodeRevertConflict,
+		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,
