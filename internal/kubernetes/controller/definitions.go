@@ -22,11 +22,14 @@ import (
 // relistEvery is how often a kind of Envoy Gateway is listed while it is undefined or forbidden.
 const relistEvery = 10 * time.Second
 
-// affectsRoutes reports whether a kind is one of Envoy Gateway's that fleets store, or that closes routes.
-func affectsRoutes(kind string) bool {
+// isStoredExtension reports whether a kind is one of Envoy Gateway's that fleets store.
+func isStoredExtension(kind string) bool {
 	stored, _ := kinds.Lookup(kind)
-	return stored.Group == kinds.EnvoyGatewayGroup || kind == kindExtensionPolicy
+	return stored.Group == kinds.EnvoyGatewayGroup
 }
+
+// affectsRoutes also includes the kind that closes routes.
+func affectsRoutes(kind string) bool { return isStoredExtension(kind) || kind == kindExtensionPolicy }
 
 // extensionKinds returns the kinds of Envoy Gateway that the API server serves. Discovery needs no
 // permissions, whereas a list without them is forbidden even if the kind does not exist.
@@ -70,15 +73,33 @@ func (i *informer) listExtension(
 	}
 }
 
-// permitted returns an error if the cluster has a kind of Envoy Gateway that the controller may not list.
+// permitted returns an error if the cluster has a kind of Envoy Gateway that fleets store, and that the
+// controller may not list.
 func (all objects) permitted() error {
 	for _, kind := range slices.Sorted(maps.Keys(all)) {
-		if r := resources[kind]; affectsRoutes(kind) && all[kind].forbidden.Load() {
-			return fmt.Errorf("the controller may not list %s.%s, so it changes no routes, which could lose their policies; "+
-				"add the permission to its ClusterRole", r.Plural, r.Group)
+		if isStoredExtension(kind) && all[kind].forbidden.Load() {
+			return errForbidden(kind)
 		}
 	}
 	return nil
+}
+
+// permitted is [objects.permitted] for one fleet. The ClusterRoles of earlier releases lack
+// EnvoyExtensionPolicies, so that kind stops only a fleet whose closed routes would open again.
+func (f *fleet) permitted() error {
+	if err := f.objects.permitted(); err != nil {
+		return err
+	}
+	if f.objects[kindExtensionPolicy].forbidden.Load() && needsExtensions(f.stored) {
+		return errForbidden(kindExtensionPolicy)
+	}
+	return nil
+}
+
+func errForbidden(kind string) error {
+	r := resources[kind]
+	return fmt.Errorf("the controller may not list %s.%s, so it changes no routes, which could lose their policies; "+
+		"add the permission to its ClusterRole", r.Plural, r.Group)
 }
 
 // awaitsDefinitions reports whether a write must wait for the objects of CRDs that have just been
@@ -93,7 +114,8 @@ func (f *fleet) awaitsDefinitions(ctx context.Context) (bool, error) {
 	}
 	waits := false
 	for _, kind := range f.plan.view.unlisted {
-		if !slices.Contains(served, kind) {
+		isSkipped := kind == kindExtensionPolicy && f.objects[kind].forbidden.Load() && f.permitted() == nil
+		if isSkipped || !slices.Contains(served, kind) {
 			continue
 		}
 		waits = true
@@ -123,7 +145,7 @@ func (f *fleet) reportForbidden(p progress, err error) {
 
 // warnIfForbidden also covers a fleet that has no plan, because its stored policies cannot be compared.
 func (f *fleet) warnIfForbidden() {
-	if gateway, err := f.gatewayOf(f.name), f.objects.permitted(); gateway != nil && err != nil {
+	if gateway, err := f.gatewayOf(f.name), f.permitted(); gateway != nil && err != nil {
 		f.Log.Warn("a permission is missing", "fleet", f.name, "error", err)
 		f.recorder.Event(gateway.reference(), corev1.EventTypeWarning, reasonForbidden, err.Error())
 	}

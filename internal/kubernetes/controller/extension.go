@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -148,6 +149,18 @@ func (v *view) hostlessScopes(gateway string, l gatewayv1.Listener, previous doc
 func describeExtensions(needed documents) string {
 	return fmt.Sprintf("requests that need %s are refused, because that kind is not supported; to serve them without it, "+
 		"list its name in the annotation %s", summarize(slices.Collect(maps.Keys(needed))), kinds.AnnotationIgnore)
+}
+
+// needsExtensions reports whether some documents have a route or an Ingress that is closed for a policy.
+func needsExtensions(docs documents) bool {
+	for _, o := range docs {
+		// Both the filter of [closeRules] and the reason of [describeExtensions] name the kind.
+		hasClosedRule := isClosed(o) && bytes.Contains(o.document, []byte(kindExtensionPolicy))
+		if hasClosedRule || strings.Contains(ingressOf(o).Annotations[policyapi.AnnotationInvalid], kindExtensionPolicy) {
+			return true
+		}
+	}
+	return false
 }
 
 // extendedRules returns the indexes of the rules that need policies in a version of a route, and those

@@ -187,6 +187,20 @@ func TestExtensionPolicyCoversHeldRoutes(t *testing.T) {
 	}
 }
 
+func TestMissingPermissionStopsOnlyFleetsWithClosedRoutes(t *testing.T) {
+	f := extensionFleet(t)
+	f.objects[kindExtensionPolicy].forbidden.Store(true)
+	f.stored = f.replan().acceptAll()
+	if err := f.permitted(); err != nil {
+		t.Error(err)
+	}
+	put(t, f.objects, "EnvoyExtensionPolicy/infra/waf spec: {"+forEdge+script+"}")
+	f.stored = f.replan().acceptAll()
+	if f.permitted() == nil {
+		t.Error("the closed routes would open")
+	}
+}
+
 func TestServedPairsAreExempt(t *testing.T) {
 	for _, more := range []int{0, maxExemptLabels * keysPerLabel} {
 		f, labels := extensionFleet(t), map[string]string{}

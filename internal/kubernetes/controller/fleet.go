@@ -303,7 +303,7 @@ func (f *fleet) need(endpoints, secrets map[string]bool) {
 
 // advance makes the next write, if one is due.
 func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) error {
-	if err := f.objects.permitted(); err != nil {
+	if err := f.permitted(); err != nil {
 		f.reportForbidden(p, err)
 		return nil
 	}

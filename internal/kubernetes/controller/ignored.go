@@ -68,9 +68,12 @@ func (l *leader) withIgnoredPolicies(o *object, conditions []metav1.Condition) [
 	return append(conditions, falseCondition(policiesApplied, reasonUnsupportedPolicy, message))
 }
 
-// warnIfUnwatched only logs a missing permission, because no route depends on that kind.
+// warnIfUnwatched only logs a missing permission, because the ClusterRoles of earlier releases lack it.
 func (l *leader) warnIfUnwatched() {
-	if l.objects[kindPatchPolicy].forbidden.Load() {
-		l.Log.Warn("cannot report unsupported policies on their targets; let the controller list and watch them", "kind", kindPatchPolicy)
+	for _, kind := range ignoredKinds {
+		if l.objects[kind].forbidden.Load() {
+			l.Log.Warn("cannot report unsupported policies on their targets, which are served without them; "+
+				"let the controller list and watch them", "kind", kind)
+		}
 	}
 }

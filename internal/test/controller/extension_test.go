@@ -35,26 +35,38 @@ func testExtensionPolicies(t *testing.T) {
 	s.wantResponse("steady", "a")
 	stop := s.traffic("steady", "a")
 
-	// Without the permission, the controller cannot tell which routes to close.
+	// The ClusterRole of that release keeps working. Only the routes that were served stay open once the
+	// controller can see the policy, also after an edit and a restart.
 	s.stop()
-	s.route("fresh", to("b"))
+	s.route("unseen", to("b"))
 	s.apply("ClusterRole/$NS", "rules: [{apiGroups: ['', coordination.k8s.io, gateway.networking.k8s.io, discovery.k8s.io, networking.k8s.io], "+
 		"resources: ['*'], verbs: ['*']}, {apiGroups: [gateway.envoyproxy.io], resources: [securitypolicies, backends], verbs: ['*']}]")
 	s.useServiceAccount()
+	restricted := s.token
 	s.start()
-	s.wantCondition("HTTPRoute/fresh", "Accepted=False MissingPermission", "envoyextensionpolicies")
+	s.wantResponse("unseen", "b")
 	s.stop()
-
-	// Only the route that was served stays open, also after an edit and a restart.
+	s.route("fresh", to("b"))
 	s.token = s.kube.Token
 	s.start()
+	s.wantSkipped(2)
+	s.delete("HTTPRoute/unseen")
 	s.wantResponse("fresh", "500")
 	s.wantCondition("HTTPRoute/fresh", "ResolvedRefs=False UnsupportedPolicy", "EnvoyExtensionPolicy/"+s.name+"/old", "ecp.internal/ignore")
 	s.wantCondition("HTTPRoute/fresh", "Accepted=True")
 	s.wantSkipped(1)
 	s.wantEvent("edge", "ServedWithoutPolicy", "HTTPRoute/"+s.name+"/steady")
 	s.stop()
+
+	// Without the permission, the controller cannot tell whether a closed route may open.
 	s.route("steady", to("a")+", timeouts: {request: 1m}")
+	s.token = restricted
+	s.start()
+	s.wantCondition("HTTPRoute/steady", "PartiallyInvalid=True MissingPermission", "envoyextensionpolicies")
+	s.wantResponse("fresh", "500")
+	s.stop()
+
+	s.token = s.kube.Token
 	s.start("--ingress-gateways", s.name+"/edge")
 	s.ignore("HTTPRoute/fresh", "old")
 	s.wantResponse("fresh", "b")
