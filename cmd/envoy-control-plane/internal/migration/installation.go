@@ -133,20 +133,19 @@ func isNamedAfter(c *corev1.ConfigMap, class string) bool {
 	return slices.Contains(names, qualifier(class))
 }
 
-// namedAfter returns the only candidate that is named after some classes, and after no other class of an
-// Ingress. It returns nil if there is none.
+// namedAfter returns the only candidate that is named after the selected class, and after no other class
+// of an Ingress. It returns nil if there is none, or if several classes, and so installations, are selected.
 func (in *input) namedAfter(classes []string, candidates []*corev1.ConfigMap) *corev1.ConfigMap {
-	named := slices.Clone(candidates)
-	for _, class := range classes {
-		if class != kinds.NoIngressClass {
-			named = slices.DeleteFunc(named, func(c *corev1.ConfigMap) bool { return !isNamedAfter(c, class) })
-		}
+	classes = slices.DeleteFunc(slices.Clone(classes), func(class string) bool { return class == kinds.NoIngressClass })
+	if len(classes) != 1 {
+		return nil
 	}
+	named := slices.DeleteFunc(slices.Clone(candidates), func(c *corev1.ConfigMap) bool { return !isNamedAfter(c, classes[0]) })
 	if len(named) != 1 {
 		return nil
 	}
 	for _, x := range in.Ingresses {
-		isOther := !slices.Contains(classes, x.Class()) && qualifier(x.Class()) != ""
+		isOther := x.Class() != classes[0] && qualifier(x.Class()) != ""
 		if isOther && isNamedAfter(named[0], x.Class()) {
 			return nil
 		}

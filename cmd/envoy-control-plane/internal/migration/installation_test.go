@@ -48,6 +48,7 @@ func TestInstallations(t *testing.T) {
 		"the default names":         {office + public, "nginx,_", false, `hsts: "false"`},
 		"the skipped one":           {office + public, "nginx", false, "and not of default/internal-controller"},
 		"the name of another class": {renamed + internal + ofInternal, "nginx", true, "several ConfigMaps"},
+		"two classes":               {renamed + internal, "nginx,internal", true, "several ConfigMaps"},
 		"only _":                    {public + office, "_", true, "several ConfigMaps"},
 		"the same access rules":     {office + usual, "private", false, "those of the ConfigMap default/nginx-controller"},
 		"both, with the same rules": {office + officeClass + usual + publicClass, "nginx,internal", false, allowList},
