@@ -2,6 +2,13 @@
 // changes (package impact) with the same rule's earlier traffic (package journal), so one proxy is
 // enough, and delivery never waits.
 //
+// Once a second, an evaluation (evaluation.go) takes a rollout through these steps:
+//
+//  1. Find the changed rules that had steady successes (rule.go, evidence.go).
+//  2. Judge each one by its traffic since the change (judge.go).
+//  3. If one looks broken, find out whether a rollback would help, with a probe if possible (veto.go).
+//  4. Plan the smallest change that undoes the damage, and refuse it if it could do harm (undo.go).
+//
 // A false rollback is worse than a missed one. So failures alone never decide, and missing evidence
 // counts in favour of the change. Only the verdict enters the Raft log.
 package sitecheck
@@ -17,6 +24,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
@@ -38,8 +46,16 @@ type Cluster interface {
 
 // Checker checks the rollouts of all fleets while its node leads.
 type Checker struct {
+	// Probes, if set before Run, can veto a rollback.
+	Probes probe.Comparer
+	// PlanRevert, if set before Run, returns the change that undoes one revision and keeps the later
+	// ones. The text of its error completes "not rolled back, because".
+	PlanRevert func(ctx context.Context, st *fsm.State, tenant, fleet string, revision uint64) (*fsmpb.ChangeFleet, error)
+
 	log     *slog.Logger
 	cluster Cluster
+	// slots has an element for each evaluation that is not waiting for a probe.
+	slots chan struct{}
 
 	mu      sync.Mutex
 	watches map[fleetKey]*watch // of the fleets with an unstable revision
@@ -61,7 +77,7 @@ type checkKey struct {
 
 // New returns a Checker.
 func New(log *slog.Logger, c Cluster) *Checker {
-	return &Checker{log: log, cluster: c, watches: map[fleetKey]*watch{}}
+	return &Checker{log: log, cluster: c, slots: make(chan struct{}, maxConcurrent), watches: map[fleetKey]*watch{}}
 }
 
 // Run checks rollouts whenever the node leads, until ctx ends.
@@ -70,18 +86,17 @@ func (c *Checker) Run(ctx context.Context) error {
 		defer c.forget()
 		var working sync.WaitGroup
 		defer working.Wait()
-		slots := make(chan struct{}, maxConcurrent)
 		for wait.Sleep(ctx, interval) {
 			for key := range c.unstableFleets() {
 				w := c.watch(key)
 				if !w.mu.TryLock() {
 					continue // a slow fleet does not delay the others
 				}
-				slots <- struct{}{}
+				c.acquireSlot()
 				working.Go(func() {
 					defer w.mu.Unlock()
+					defer c.releaseSlot()
 					c.evaluate(ctx, key, w, 0)
-					<-slots
 				})
 			}
 		}
@@ -95,8 +110,13 @@ func (c *Checker) Conclude(ctx context.Context, tenant, fleet string, revision u
 	w := c.watch(key)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	c.acquireSlot()
+	defer c.releaseSlot()
 	c.evaluate(ctx, key, w, revision)
 }
+
+func (c *Checker) acquireSlot() { c.slots <- struct{}{} }
+func (c *Checker) releaseSlot() { <-c.slots }
 
 // unstableFleets also forgets all other fleets.
 func (c *Checker) unstableFleets() map[fleetKey]bool {
@@ -147,13 +167,14 @@ func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final ui
 		id := checkKey{r.To, r.StartedAt}
 		w.checks[id] = cmp.Or(earlier[id], &check{})
 		e := evaluation{
-			check: w.checks[id], cluster: c.cluster, state: st, fleet: f, rollout: r, lineage: w.lineage, index: w.lineage.index(r.To),
+			check: w.checks[id], checker: c, state: st, fleet: f, rollout: r,
+			lineage: w.lineage, index: w.lineage.index(r.To), final: r.To <= final,
 		}
 		var v *fsmpb.RolloutVerdict
 		if r == held {
 			v = e.release()
 		} else {
-			v = e.verdict(ctx, r.To <= final)
+			v = e.verdict(ctx)
 		}
 		if v == nil {
 			continue

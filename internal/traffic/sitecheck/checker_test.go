@@ -108,18 +108,19 @@ func TestFurtherChanges(t *testing.T) {
 	scenario(t, "fix", func(w *world) { w.want(after(w, shop("new"), wiki("old")), fsmpb.SiteCheck_PASSED, 0, "") })
 	scenario(t, "deletion", func(w *world) {
 		after(w, shop("closed"))
-		w.want(2, fsmpb.SiteCheck_BROKEN, 0, "not rolled back")
+		w.settlesOn([]route{shop("old")}, 2)
 	})
 	scenario(t, "urgent change", func(w *world) {
 		after(w, shop("closed"), wiki("old"))
 		w.configure(&fsmpb.FleetSettings{Strategy: fsm.Preset("now")})
 		w.apply(shop("closed"), wiki("new"))
-		w.want(2, fsmpb.SiteCheck_BROKEN, 0, "revert revision 3")
+		w.settlesOn([]route{shop("old"), wiki("new")}, 2)
 	})
 	scenario(t, "frequent changes elsewhere", func(w *world) {
+		w.apply(shop("closed"), wiki("old"))
 		for i := 0; i < 10 && w.rollout(2).GetEndedAt() == 0; i++ {
-			w.apply(shop("closed"), wiki(fmt.Sprint("new", i)))
 			w.run(3 * time.Second)
+			w.apply(shop("closed"), wiki(fmt.Sprint("new", i)))
 		}
 		if r := w.rollout(2); r.Restored != 1 {
 			w.t.Fatal(r)

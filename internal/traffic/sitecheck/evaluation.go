@@ -15,10 +15,7 @@ const (
 	// maxWatch is how long a step is judged, since its baseline gets out of date.
 	maxWatch = 4 * time.Minute
 	// nodeGrace is how long an unresponsive node delays a result that its evidence could change.
-	nodeGrace    = 5 * time.Second
-	queryTimeout = 2 * time.Second
-	// maxQuerySpans keeps a node's response below the size limit of gRPC.
-	maxQuerySpans = 250
+	nodeGrace = 5 * time.Second
 )
 
 // check is the leader's progress with one rollout. A new leader rebuilds it from the journals.
@@ -30,51 +27,49 @@ type check struct {
 	step  uint32
 }
 
-// evaluation is one look at a rollout, which is lineage[index].
+// evaluation is one look at a rollout. It holds one of the checker's slots.
 type evaluation struct {
 	*check
 
-	cluster Cluster
+	checker *Checker
 	state   *fsm.State
 	fleet   *fsmpb.Fleet
 	rollout *fsmpb.Rollout
+	// index is the rollout's position in lineage, or -1 if its revisions are no longer kept.
 	lineage lineage
 	index   int
+	// final is set for the last look, which must produce a verdict.
+	final bool
 	// partial is set if a node has not responded.
 	partial bool
 }
 
-// verdict returns nil while the check continues, which it cannot after the final call.
-func (e *evaluation) verdict(ctx context.Context, final bool) *fsmpb.RolloutVerdict {
-	r := e.rollout
-	switch {
-	case e.acked.IsZero(), time.Since(e.acked) <= maxWatch:
-	case e.step != r.Step:
-		*e.check = check{} // the proxies that lacked the revision until now give a new baseline
-	case r.Steps[r.Step].GetReach().GetAll():
-		final = true
-	default:
+// verdict takes the steps that the package comment lists. It returns nil while the check continues.
+func (e *evaluation) verdict(ctx context.Context) *fsmpb.RolloutVerdict {
+	if !e.keepWatching() {
 		return nil
 	}
-	if len(e.rules) == 0 && e.index >= 0 && len(e.query(ctx, []*trafficpb.Span{{}})) > 0 {
-		e.rules = e.withBaselines(ctx, rulesOf(e.lineage[e.index].diff()))
+	if len(e.rules) == 0 {
+		e.rules = e.findRules(ctx)
 	}
-	if len(e.rules) == 0 && e.partial && !final && time.Since(time.Unix(0, r.StartedAt)) < nodeGrace {
-		return nil
+	if len(e.rules) == 0 {
+		return e.nothingToJudge(ctx)
 	}
-	if len(e.rules) > 0 && e.index >= 0 && e.delivered(ctx) {
-		e.judgeRules(ctx, final)
+	if e.index >= 0 && e.delivered(ctx) {
+		broken := e.judgeRules(ctx)
+		broken = e.excuseOutages(ctx, broken)
+		broken = e.awaitLateSuccesses(broken)
+		e.applyVetoes(ctx, broken)
 	}
 	v := &fsmpb.RolloutVerdict{Sites: summarize(e.rules)}
-	if v.Sites == nil {
+	switch {
+	case v.Sites == nil:
 		return nil
-	}
-	if v.Sites.Result == fsmpb.SiteCheck_UNKNOWN && e.partial {
-		v.Sites.Detail += "; a node did not respond, so its proxies' requests are missing"
-	}
-	if v.Sites.Result == fsmpb.SiteCheck_BROKEN && r.Sites.Mode == fsmpb.SiteCheck_ROLLBACK {
-		if obstacle := e.lineage.obstacle(e.state, e.fleet, v.Sites.LastGood, e.rules); obstacle != "" {
-			v.Sites.Detail += "; the change was not rolled back, because " + cut(obstacle)
+	case v.Sites.Result == fsmpb.SiteCheck_UNKNOWN && e.partial:
+		v.Sites.Detail += missingNode
+	case v.Sites.Result == fsmpb.SiteCheck_BROKEN && e.mayRollBack():
+		if err := e.planUndo(ctx, v); err != nil {
+			v.Sites.Detail += notRolledBack + cut(err.Error())
 		} else {
 			v.Action = fsmpb.RolloutVerdict_FAIL
 		}
@@ -82,7 +77,63 @@ func (e *evaluation) verdict(ctx context.Context, final bool) *fsmpb.RolloutVerd
 	return v
 }
 
-// withBaselines returns the rules that had steady successes before the rollout.
+// These clauses extend a result's detail.
+const (
+	missingNode   = "; a node did not respond, so its proxies' requests are missing"
+	notRolledBack = "; the change was not rolled back, because "
+)
+
+// mayRollBack is false if Apply would record a broken site as suspect.
+func (e *evaluation) mayRollBack() bool {
+	return e.rollout.Sites.Mode == fsmpb.SiteCheck_ROLLBACK && e.fleet.GetSettings().GetSiteCheck() == fsmpb.SiteCheck_ROLLBACK
+}
+
+// keepWatching enforces maxWatch. It returns false if the check must wait for the rollout's next step.
+func (e *evaluation) keepWatching() bool {
+	r := e.rollout
+	switch {
+	case e.acked.IsZero(), time.Since(e.acked) <= maxWatch:
+	case e.step != r.Step:
+		*e.check = check{} // the proxies that lacked the revision until now give a new baseline
+	case r.Steps[r.Step].GetReach().GetAll():
+		e.final = true
+	default:
+		return false
+	}
+	return true
+}
+
+// findRules returns the changed rules that had steady successes before the rollout.
+func (e *evaluation) findRules(ctx context.Context) []*rule {
+	if e.index < 0 || !e.fleetHasRequests(ctx) {
+		return nil // the revisions of an idle fleet are not even compared
+	}
+	step := e.lineage[e.index]
+	rules := rulesOf(step.diff())
+	if step.info.RevertOf > 0 {
+		// A revert is checked only for the sake of the changes that it has superseded.
+		restored := e.lineage.changesOf(e.state, e.fleet, step.to)
+		rules = slices.DeleteFunc(rules, restored.mayBreak)
+	}
+	return e.withBaselines(ctx, rules)
+}
+
+// nothingToJudge returns the verdict on a rollout without a rule that has a baseline.
+func (e *evaluation) nothingToJudge(ctx context.Context) *fsmpb.RolloutVerdict {
+	detail := "the nodes know of no rule with steady traffic that the change affects"
+	if e.sendsNoMetrics(ctx) {
+		detail = "none of the fleet's proxies has sent metrics; those without ecp-agent need a bootstrap with --metrics-interval"
+	}
+	if e.partial {
+		if !e.final && time.Since(time.Unix(0, e.rollout.StartedAt)) < nodeGrace {
+			return nil
+		}
+		detail += missingNode
+	}
+	return &fsmpb.RolloutVerdict{Sites: &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_UNKNOWN, Detail: detail}}
+}
+
+// withBaselines returns those of the rules that had steady successes before the rollout.
 func (e *evaluation) withBaselines(ctx context.Context, rules []*rule) []*rule {
 	for some := range slices.Chunk(rules, maxQuerySpans) {
 		var histories [][]version
@@ -102,70 +153,36 @@ func (e *evaluation) withBaselines(ctx context.Context, rules []*rule) []*rule {
 	return slices.DeleteFunc(rules, func(r *rule) bool { return r.baseline == nil })
 }
 
-// delivered updates acked, and reports whether it is known.
-func (e *evaluation) delivered(ctx context.Context) bool {
-	r := e.rollout
-	switch {
-	case e.step == r.Step && !e.acked.IsZero():
-		return true
-	case r.SpreadAt > 0:
-		e.acked, e.step = time.Unix(0, r.SpreadAt), r.Step
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	answers, _ := e.cluster.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Rollout{Rollout: &fsmpb.RolloutQuery{
-		Tenant: r.Tenant, Fleet: r.Fleet, Revision: r.To, MinIndex: e.state.Index(), Without: r.Steps[r.Step].Silent,
-	}}})
-	var synced, pending uint32
-	for _, a := range answers {
-		synced, pending = synced+a.GetRollout().GetSynced(), pending+a.GetRollout().GetPending()
-	}
-	if float64(pending) >= leftoverShare*float64(synced) {
-		return false
-	}
-	e.acked, e.step = time.Now(), r.Step
-	return true
-}
-
-// judgeRules judges the undecided rules. That includes broken ones, whose verdict was outdated.
-func (e *evaluation) judgeRules(ctx context.Context, final bool) {
+// judgeRules gives the undecided rules the result of their traffic, and returns the broken ones. A rule
+// that is already broken is judged again, because its verdict must have been outdated.
+func (e *evaluation) judgeRules(ctx context.Context) (broken []*rule) {
 	rules := slices.DeleteFunc(slices.Clone(e.rules), func(r *rule) bool {
 		return r.result != fsmpb.SiteCheck_PENDING && r.result != fsmpb.SiteCheck_BROKEN
 	})
-	groups := e.futures(rules)
-	var broken []*rule
-	for i, evidence := range e.gather(ctx, groups) {
+	spans := e.futures(rules)
+	for i, evidence := range e.gather(ctx, spans) {
 		r := rules[i]
-		r.result, r.detail = judge(r, evidence, e.rollout.SpreadAt > 0 && !e.partial, final)
-		switch {
-		case groups[i] == nil:
+		if spans[i] == nil {
 			r.result, r.detail = fsmpb.SiteCheck_UNKNOWN, "a later revision has changed the rule again"
-		case r.result == fsmpb.SiteCheck_BROKEN:
-			broken, r.brokenSince = append(broken, r), cmp.Or(r.brokenSince, time.Now())
-		default:
+			continue
+		}
+		o := observe(r, evidence, e.rollout.SpreadAt > 0 && !e.partial)
+		r.result = o.judge(e.final)
+		r.detail = o.describe(r.result)
+		if r.result != fsmpb.SiteCheck_BROKEN {
 			r.brokenSince = time.Time{}
+			continue
 		}
+		r.brokenSince = cmp.Or(r.brokenSince, time.Now())
+		r.unreachable = o.backendIsUnreachable()
+		broken = append(broken, r)
 	}
-	e.excuseOutages(ctx, broken)
-	// The successes may be in the next message of a report, or on a node that is slow to respond.
-	doubt := interval / 2
-	if e.partial {
-		doubt = nodeGrace
-	}
-	for _, r := range broken {
-		switch {
-		case r.result != fsmpb.SiteCheck_BROKEN, time.Since(r.brokenSince) >= doubt:
-		case final:
-			r.result = fsmpb.SiteCheck_SUSPECT
-		default:
-			r.result = fsmpb.SiteCheck_PENDING
-		}
-	}
+	return broken
 }
 
-// excuseOutages clears the rules whose old backend has started to fail for unchanged rules too.
-func (e *evaluation) excuseOutages(ctx context.Context, broken []*rule) {
+// excuseOutages clears the rules whose old backend has started to fail for unchanged rules too, and
+// returns the others.
+func (e *evaluation) excuseOutages(ctx context.Context, broken []*rule) []*rule {
 	var peers []*rule
 	users := map[ruleKey][]*rule{}
 	for _, r := range broken {
@@ -179,51 +196,39 @@ func (e *evaluation) excuseOutages(ctx context.Context, broken []*rule) {
 	}
 	peers = e.withBaselines(ctx, peers)
 	for i, evidence := range e.gather(ctx, e.futures(peers)) {
-		if t := total(evidence); t.errors() > t.successes() {
-			for _, r := range users[peers[i].key] {
-				r.result, r.detail = fsmpb.SiteCheck_UNKNOWN, "it fails, but so does the unchanged "+peers[i].key.String()+", which suggests an outage"
-			}
+		if t := total(evidence); t.errors() <= t.successes() {
+			continue
+		}
+		for _, r := range users[peers[i].key] {
+			r.result = fsmpb.SiteCheck_UNKNOWN
+			r.detail = "it fails, but so does the unchanged " + peers[i].key.String() + ", which suggests an outage"
 		}
 	}
+	return onlyBroken(broken)
 }
 
-func (e *evaluation) futures(rules []*rule) (groups [][]*trafficpb.Span) {
-	now := time.Now()
-	for _, r := range rules {
-		groups = append(groups, e.lineage.future(e.index, r.key, r.newNames, e.acked, now))
+// awaitLateSuccesses returns the rules that have looked broken for long enough. The successes of the
+// others may be in the next message of a report, or on a node that is slow to respond.
+func (e *evaluation) awaitLateSuccesses(broken []*rule) []*rule {
+	patience := interval / 2
+	if e.partial {
+		patience = nodeGrace
 	}
-	return groups
-}
-
-// gather returns the evidence of all nodes for each group of spans.
-func (e *evaluation) gather(ctx context.Context, groups [][]*trafficpb.Span) []*trafficpb.Evidence {
-	out := make([]*trafficpb.Evidence, len(groups))
-	owners := map[*trafficpb.Span]*trafficpb.Evidence{}
-	for i, spans := range groups {
-		out[i] = &trafficpb.Evidence{}
-		for _, span := range spans {
-			owners[span] = out[i]
+	for _, r := range broken {
+		if time.Since(r.brokenSince) < patience {
+			e.withhold(r)
 		}
 	}
-	for spans := range slices.Chunk(slices.Concat(groups...), maxQuerySpans) {
-		for _, a := range e.query(ctx, spans) {
-			for i, x := range a.Evidence {
-				all := owners[spans[i]]
-				all.Periods, all.Reason = append(all.Periods, x.Periods...), cmp.Or(all.Reason, x.Reason)
-				all.Proxies, all.Waiting = all.Proxies+x.Proxies, all.Waiting+x.Waiting
-			}
-		}
-	}
-	return out
+	return onlyBroken(broken)
 }
 
-// query returns the answers of the nodes that have seen requests of the fleet.
-func (e *evaluation) query(ctx context.Context, spans []*trafficpb.Span) []*trafficpb.Answer {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	answers, failed := e.cluster.GatherTraffic(ctx, &trafficpb.Query{Tenant: e.fleet.Tenant, Fleets: []string{e.fleet.Name}, Spans: spans})
-	e.partial = e.partial || len(failed) > 0
-	return slices.DeleteFunc(answers, func(a *trafficpb.Answer) bool { return len(a.GetEvidence()) != len(spans) })
+// withhold keeps a rule that looks broken from causing a rollback. It can still pass, and is otherwise
+// suspect in the end.
+func (e *evaluation) withhold(r *rule) {
+	r.result = fsmpb.SiteCheck_PENDING
+	if e.final {
+		r.result = fsmpb.SiteCheck_SUSPECT
+	}
 }
 
 // release returns the verdict that ends a hold once later revisions have changed all broken rules.
@@ -233,8 +238,11 @@ func (e *evaluation) release() *fsmpb.RolloutVerdict {
 			break
 		}
 		unlisted := i == maxFindings-1 // further rules may be broken
+		if e.index < 0 || unlisted {
+			return nil
+		}
 		key := ruleKey{finding.Site, finding.Rule}
-		if e.index < 0 || unlisted || e.lineage.future(e.index, key, nil, e.acked, e.acked) != nil {
+		if unchanged := e.lineage.future(e.index, key, nil, e.acked, e.acked) != nil; unchanged {
 			return nil
 		}
 	}

@@ -88,17 +88,31 @@ type baseline struct {
 	// errorRate and strayRate are the errors and the 4xx responses other than refusals, per second. Each
 	// is the highest average between any earlier report and the change, since the stretch may be a lucky one.
 	errorRate, strayRate float64
-	// latestRate is the successes per proxy and second in the shortest stretch that would do as a
-	// baseline. After an idle time, it is far above the average.
-	latestRate float64
 	// logged has the outcomes that occurred at any time.
 	logged [journal.Outcomes]bool
+	// rising has the outcomes that were unusually frequent in the log just before the change.
+	rising [journal.Outcomes]bool
+}
+
+// hadFewStrays reports whether 4xx responses were rare enough to mean something after the change.
+func (b *baseline) hadFewStrays() bool {
+	return b.successes() >= steadyShare*(b.successes()+b.strays())
+}
+
+// wasFailing reports whether a rule's failures had begun before the change. If its new backend is
+// unreachable, no visitor is the cause, so only the old backend's errors count.
+func (b *baseline) wasFailing(unreachable bool) bool {
+	if b.rising[journal.Unreachable] || b.rising[journal.Failed] {
+		return true
+	}
+	return !unreachable && (b.rising[journal.Misdirected] || b.rising[journal.Hidden])
 }
 
 // baselineOf returns the latest stretch of steady successes, or nil if there is none or the rule was
 // already failing. It prefers a minute, because rates change.
 func baselineOf(periods []*trafficpb.Period) *baseline {
-	b, settled := &baseline{patience: patience(periods)}, false
+	b := &baseline{patience: patience(periods), rising: risingOutcomes(periods)}
+	settled := false
 	slices.SortFunc(periods, func(a, b *trafficpb.Period) int { return cmp.Compare(a.StartAgeMs, b.StartAgeMs) })
 	for _, p := range periods {
 		for i, n := range p.Counts[:min(len(p.Counts), len(b.logged))] {
@@ -108,16 +122,49 @@ func baselineOf(periods []*trafficpb.Period) *baseline {
 			continue
 		}
 		t := sum(periods, p.StartAgeMs)
-		b.errorRate, b.strayRate = max(b.errorRate, t.errors()/t.seconds), max(b.strayRate, t.strays()/t.seconds)
-		if !settled && t.successes() >= minRequests && t.successes() >= steadyShare*(t.successes()+t.errors()) {
-			b.tally, b.latestRate = t, cmp.Or(b.latestRate, t.successes()/t.proxySeconds)
+		b.errorRate = max(b.errorRate, t.errors()/t.seconds)
+		b.strayRate = max(b.strayRate, t.strays()/t.seconds)
+		steady := t.successes() >= minRequests && t.successes() >= steadyShare*(t.successes()+t.errors())
+		if steady && !settled {
+			b.tally = t
 		}
-		settled = settled || b.seconds > 0 && t.seconds >= baselineSeconds || t.errors() >= minRequests && t.errors() > t.successes()
+		longEnough := b.seconds > 0 && t.seconds >= baselineSeconds
+		failing := t.errors() >= minRequests && t.errors() > t.successes()
+		settled = settled || longEnough || failing
 	}
 	if b.seconds == 0 {
 		return nil
 	}
 	return b
+}
+
+// risingOutcomes compares the log since the latest report with a success against the log before it.
+// Reports lag by many seconds, so only the log shows a backend that was stopped just before a change.
+func risingOutcomes(periods []*trafficpb.Period) (rising [journal.Outcomes]bool) {
+	recentMs, oldestMs := int64(math.MaxInt64), int64(0)
+	for _, p := range periods {
+		oldestMs = max(oldestMs, p.StartAgeMs)
+		if p.ProxySeconds > 0 && len(p.Counts) > 0 && p.Counts[journal.Success] > 0 {
+			recentMs = min(recentMs, p.StartAgeMs)
+		}
+	}
+	var recent, earlier [journal.Outcomes]float64
+	for _, p := range periods {
+		counts := &earlier
+		if p.EndAgeMs <= recentMs {
+			counts = &recent
+		}
+		for i, n := range p.Counts[:min(len(p.Counts), len(counts))] {
+			counts[i] += float64(n)
+		}
+	}
+	for i := range rising {
+		usual := earlier[i] * float64(recentMs) / float64(max(oldestMs-recentMs, 1))
+		rising[i] = recent[i] > 2*usual
+	}
+	// No visitor can make a backend unreachable, so that is never usual.
+	rising[journal.Unreachable] = recent[journal.Unreachable] > 0
+	return rising
 }
 
 // patience derives baseline.patience from the times for which proxies reported no success. A gap

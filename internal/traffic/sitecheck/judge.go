@@ -2,7 +2,6 @@ package sitecheck
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
@@ -10,7 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
-// TestSimulation shows the effect of these numbers.
+// TestSimulation and TestDetection show the effect of these numbers.
 const (
 	// A baseline needs minRequests successes, which must be steadyShare of its requests.
 	minRequests     = 10
@@ -30,127 +29,158 @@ const (
 	noiseFactor = 3
 )
 
-// comparison is a rule's traffic after a change, beside its baseline.
-type comparison struct {
+// breakingAspects are the changes that can break a rule by accident. Any other may be meant to turn
+// visitors away.
+const breakingAspects = impact.Backend | impact.Protocol | impact.Rewrite
+
+// observation is a rule's traffic since a change, beside its baseline.
+type observation struct {
 	tally
 
 	before  *baseline
 	aspects impact.Aspect
 	// measured is false for a rule that no longer has statistics.
 	measured bool
-	// whole is set if the evidence is that of all proxies.
-	whole bool
+	// current is set if nearly all proxies with the change have reported since. The missing reports may
+	// be those of the only proxies with visitors.
+	current bool
+	// wholeFleet is set if all proxies have the change, and all nodes have responded.
+	wholeFleet bool
+	// reason is the most frequent one among the logged failures.
+	reason string
 }
 
-// judge returns a rule's result, and the figures for a bad one. It waits for more evidence unless
-// this is the final call.
-func judge(r *rule, e *trafficpb.Evidence, whole, final bool) (result fsmpb.SiteCheck_Result, detail string) {
-	c := comparison{tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured, whole: whole}
-	// The missing reports may be those of the only proxies with visitors.
-	reported := c.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
+func observe(r *rule, e *trafficpb.Evidence, wholeFleet bool) *observation {
+	o := &observation{
+		tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured, wholeFleet: wholeFleet, reason: e.Reason,
+	}
+	o.current = o.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
+	return o
+}
+
+// judge returns what the traffic says about a rule. Clear evidence decides as soon as it exists.
+// Anything less waits for the final call.
+func (o *observation) judge(final bool) fsmpb.SiteCheck_Result {
+	if o.current {
+		switch {
+		case o.backendIsUnreachable(), o.failuresReplacedSuccesses():
+			return fsmpb.SiteCheck_BROKEN
+		case o.worksAsBefore():
+			return fsmpb.SiteCheck_PASSED
+		case o.newProtectionDeniesAll():
+			return fsmpb.SiteCheck_SUSPECT
+		}
+	}
 	switch {
-	case reported && (c.unreachable() || c.replacedByFailures()) && !c.flooded(e),
-		reported && c.unreachable() && c.retrying():
-		result = fsmpb.SiteCheck_BROKEN
-	case reported && c.works() && !c.hasNewHiddenErrors():
-		return fsmpb.SiteCheck_PASSED, ""
-	case c.collapsed() && (final || reported && c.aspects&impact.Protection != 0 && c.counts[journal.Denied] >= minRequests):
-		result = fsmpb.SiteCheck_SUSPECT
 	case !final:
-		return fsmpb.SiteCheck_PENDING, ""
-	case c.errors() >= minRequests && c.errors() > 3*c.successes(), c.hasNewHiddenErrors() && c.hidden() >= minRequests:
-		result = fsmpb.SiteCheck_SUSPECT
-	case c.successes() >= minRequests:
-		return fsmpb.SiteCheck_PASSED, ""
-	default:
-		return fsmpb.SiteCheck_UNKNOWN, "too few requests or reports since the change"
+		return fsmpb.SiteCheck_PENDING
+	case o.successesCollapsed(), o.mostlyFails():
+		return fsmpb.SiteCheck_SUSPECT
+	case o.successes() >= minRequests:
+		return fsmpb.SiteCheck_PASSED
 	}
-	requests := c.requests() + c.counts[journal.Invalid] + c.counts[journal.Denied] + c.counts[journal.Abandoned]
-	detail = fmt.Sprintf("%.0f of %.0f requests succeeded in %.0f s, compared with %.0f of %.0f in %.0f s before the change",
-		c.successes(), requests, c.seconds, c.before.successes(), c.before.requests(), c.before.seconds)
-	if e.Reason != "" {
-		detail += ": " + e.Reason
+	return fsmpb.SiteCheck_UNKNOWN
+}
+
+// describe returns the figures behind a result.
+func (o *observation) describe(result fsmpb.SiteCheck_Result) string {
+	if result == fsmpb.SiteCheck_UNKNOWN {
+		return "too few requests or reports since the change"
 	}
-	return result, detail
+	requests := o.requests() + o.counts[journal.Invalid] + o.counts[journal.Denied] + o.counts[journal.Abandoned]
+	detail := fmt.Sprintf("%.0f of %.0f requests succeeded in %.0f s, compared with %.0f of %.0f in %.0f s before the change",
+		o.successes(), requests, o.seconds, o.before.successes(), o.before.requests(), o.before.seconds)
+	if o.reason != "" {
+		detail += ": " + o.reason
+	}
+	return detail
 }
 
-// expected scales a count of the baseline to the proxies and the time since the change.
-func (c *comparison) expected(n float64) float64 { return n * c.proxySeconds / c.before.proxySeconds }
-
-func (c *comparison) noise(rate float64) float64 { return noiseFactor * rate * c.seconds }
-
-func (c *comparison) works() bool {
-	return c.successes() >= max(minUnreachable, c.expected(c.before.successes())/2, c.hidden())
+// backendIsUnreachable reports whether the proxies cannot use the rule's new backend.
+func (o *observation) backendIsUnreachable() bool {
+	if o.aspects&(impact.Backend|impact.Protocol) == 0 || !o.hasNoSuccesses() {
+		return false
+	}
+	// If some proxy could not use the old backend either, it may be the canary.
+	someProxyFailedBefore := o.before.logged[journal.Unreachable] && o.before.errorRate > 0
+	if someProxyFailedBefore && !o.wholeFleet {
+		return false
+	}
+	unreachable := o.part(journal.ServerError, journal.Unreachable, journal.Failed)
+	if !o.measured {
+		unreachable = o.counts[journal.Invalid]
+	}
+	often := unreachable*o.ownShare() >= minUnreachable+o.noise(o.before.errorRate)
+	nearlyAlways := unreachable >= steadyShare*o.requests()
+	return often && nearlyAlways
 }
 
-// overdue reports whether the rule would have had successes by now, even if they come in bursts.
-func (c *comparison) overdue() bool {
-	return c.expected(c.before.successes()) >= minRequests && c.seconds > c.before.patience
+// failuresReplacedSuccesses reports whether the visitors who used to succeed now get errors. Strangers
+// can add failures at will, so the successes must be missing, and the failures must arrive at their rate.
+func (o *observation) failuresReplacedSuccesses() bool {
+	if o.aspects&breakingAspects == 0 || !o.hasNoSuccesses() || !o.successesAreOverdue() {
+		return false
+	}
+	failures, earlierRate := o.errors(), o.before.errorRate
+	if o.before.hadFewStrays() {
+		failures += o.part(journal.ClientError, journal.Misdirected, journal.Refused)
+		earlierRate += o.before.strayRate
+	}
+	failures *= o.ownShare()
+	usual := o.expected(o.before.successes() + o.before.errors() + o.before.strays())
+	often := failures >= minRequests+o.noise(earlierRate)
+	atUsualRate := failures >= usual/2 && failures <= 2*usual
+	return often && atUsualRate
 }
 
-func (c *comparison) collapsed() bool {
-	visible := c.measured || c.counts[journal.Invalid]+c.counts[journal.Denied] > 0
-	return visible && c.overdue() && c.successes() < collapsedShare*c.expected(c.before.successes())
+func (o *observation) worksAsBefore() bool {
+	needed := max(minUnreachable, o.expectedSuccesses()/2, o.hidden())
+	return o.successes() >= needed && !o.hasNewHiddenErrors()
 }
 
-func (c *comparison) noSuccesses() bool {
-	expected := c.expected(c.before.successes())
-	if c.counts[journal.Success] <= leftoverShare*min(c.requests(), expected) {
+func (o *observation) newProtectionDeniesAll() bool {
+	denies := o.aspects&impact.Protection != 0 && o.counts[journal.Denied] >= minRequests
+	return denies && o.successesCollapsed()
+}
+
+func (o *observation) successesCollapsed() bool {
+	visible := o.measured || o.counts[journal.Invalid]+o.counts[journal.Denied] > 0
+	few := o.successes() < collapsedShare*o.expectedSuccesses()
+	return visible && few && o.successesAreOverdue()
+}
+
+func (o *observation) mostlyFails() bool {
+	if o.hasNewHiddenErrors() && o.hidden() >= minRequests {
 		return true
 	}
-	return c.hasNewHiddenErrors() && c.hidden() >= minHidden && c.successes() <= collapsedShare*c.hidden()
+	return o.errors() >= minRequests && o.errors() > 3*o.successes()
+}
+
+func (o *observation) hasNoSuccesses() bool {
+	if o.counts[journal.Success] <= leftoverShare*min(o.requests(), o.expectedSuccesses()) {
+		return true
+	}
+	onlyHiddenErrors := o.hidden() >= minHidden && o.successes() <= collapsedShare*o.hidden()
+	return onlyHiddenErrors && o.hasNewHiddenErrors()
+}
+
+// successesAreOverdue reports whether the rule would have had successes by now, even if they come in bursts.
+func (o *observation) successesAreOverdue() bool {
+	return o.expectedSuccesses() >= minRequests && o.seconds > o.before.patience
 }
 
 // hasNewHiddenErrors reports whether errors that only the log shows have taken the place of successes,
 // rather than added to them. If only some proxies send a log, they may be all of the requests.
-func (c *comparison) hasNewHiddenErrors() bool {
-	return !c.before.logged[journal.Hidden] && c.hidden() > leftoverShare*c.requests() &&
-		c.counts[journal.Success] <= 1.25*c.expected(c.before.successes())
+func (o *observation) hasNewHiddenErrors() bool {
+	isNew := !o.before.logged[journal.Hidden] && o.hidden() > leftoverShare*o.requests()
+	addedRequests := o.counts[journal.Success] > 1.25*o.expectedSuccesses()
+	return isNew && !addedRequests
 }
 
-// unreachable reports whether the proxies cannot use the rule's new backend. If some proxy could
-// not use the old backend either, only the whole fleet can show that.
-func (c *comparison) unreachable() bool {
-	n := c.part(journal.ServerError, journal.Unreachable, journal.Failed)
-	sick := c.before.logged[journal.Unreachable] && c.before.errorRate > 0
-	if !c.measured {
-		n = c.counts[journal.Invalid]
-	}
-	return c.aspects&(impact.Backend|impact.Protocol) != 0 && c.noSuccesses() && (c.whole || !sick) &&
-		n*c.ownShare() >= minUnreachable+c.noise(c.before.errorRate) && n >= steadyShare*c.requests()
-}
+// expected scales a count of the baseline to the proxies and the time since the change.
+func (o *observation) expected(n float64) float64 { return n * o.proxySeconds / o.before.proxySeconds }
 
-// replacedByFailures reports whether the visitors who used to succeed now fail. Strangers can add
-// failures at will, so the successes must be missing, and the failures must arrive at their rate.
-func (c *comparison) replacedByFailures() bool {
-	b := c.before
-	failures, earlier := c.errors(), b.errorRate
-	if b.successes() >= steadyShare*(b.successes()+b.strays()) {
-		failures += c.part(journal.ClientError, journal.Misdirected, journal.Refused)
-		earlier += b.strayRate
-	}
-	failures *= c.ownShare()
-	usual := c.expected(b.successes() + b.errors() + b.strays())
-	return c.aspects&(impact.Backend|impact.Protocol|impact.Rewrite) != 0 && c.noSuccesses() && c.overdue() &&
-		failures >= minRequests+c.noise(earlier) && failures >= usual/2 && failures <= 2*usual
-}
+func (o *observation) expectedSuccesses() float64 { return o.expected(o.before.successes()) }
 
-// retrying reports whether a flood is probably the usual clients repeating their requests, rather than
-// a stranger who has found one sick proxy: the log must show that most of it was unreachable.
-func (c *comparison) retrying() bool {
-	return c.overdue() && (c.whole || c.before.errorRate == 0) &&
-		c.counts[journal.Unreachable] >= steadyShare*(c.requests()+c.counts[journal.Denied])
-}
-
-// flooded reports whether there are far more requests than usual, if only in a burst that the log shows.
-func (c *comparison) flooded(e *trafficpb.Evidence) bool {
-	perProxy := max(c.before.requests()/c.before.proxySeconds, c.before.latestRate)
-	usual := perProxy * float64(e.Proxies)
-	if c.requests() > minRequests+noiseFactor*perProxy*c.proxySeconds {
-		return true
-	}
-	return slices.ContainsFunc(e.Periods, func(p *trafficpb.Period) bool {
-		seconds := float64(p.StartAgeMs-p.EndAgeMs) / 1000
-		return p.ProxySeconds == 0 && len(p.Counts) > 0 && float64(slices.Max(p.Counts)) > minUnreachable+noiseFactor*usual*seconds
-	})
-}
+// noise returns how many failures a rate from before the change can explain.
+func (o *observation) noise(rate float64) float64 { return noiseFactor * rate * o.seconds }

@@ -1,7 +1,6 @@
 package sitecheck
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -40,6 +39,25 @@ type diff struct {
 	changed, renamed map[ruleKey]*impact.Change
 }
 
+func newDiff(before, after *fsm.Revision) *diff {
+	index := func(changes []impact.Change) map[ruleKey]*impact.Change {
+		byKey := make(map[ruleKey]*impact.Change, len(changes))
+		for i := range changes {
+			byKey[ruleKey{changes[i].Site, changes[i].Rule}] = &changes[i]
+		}
+		return byKey
+	}
+	d := impact.Compare(before, after)
+	return &diff{d, index(d.Changes), index(d.Renamed)}
+}
+
+// mayBreak reports whether the difference includes one of a rule's breakingAspects.
+func (d *diff) mayBreak(r *rule) bool {
+	return slices.ContainsFunc(r.changedKeys, func(key ruleKey) bool {
+		return d.changed[key] != nil && d.changed[key].Aspects&breakingAspects != 0
+	})
+}
+
 // lineage has a fleet's recent steps, newest first. It skips superseded and reverted revisions, whose
 // traffic says nothing about the current rules.
 type lineage []step
@@ -69,17 +87,7 @@ func lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l lineage) {
 }
 
 func lazyDiff(before, after *fsm.Revision) func() *diff {
-	index := func(changes []impact.Change) map[ruleKey]*impact.Change {
-		byKey := make(map[ruleKey]*impact.Change, len(changes))
-		for i := range changes {
-			byKey[ruleKey{changes[i].Site, changes[i].Rule}] = &changes[i]
-		}
-		return byKey
-	}
-	return sync.OnceValue(func() *diff {
-		d := impact.Compare(before, after)
-		return &diff{d, index(d.Changes), index(d.Renamed)}
-	})
+	return sync.OnceValue(func() *diff { return newDiff(before, after) })
 }
 
 func (l lineage) index(to uint64) int {
@@ -91,6 +99,8 @@ type version struct {
 	spans []*trafficpb.Span // newest first
 	// aspects is what changed from the previous version.
 	aspects impact.Aspect
+	// restored is set if a revert began the version.
+	restored bool
 }
 
 // history returns the versions of a rule before step i, newest first.
@@ -101,11 +111,18 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 	versions := []version{{spans: []*trafficpb.Span{spanOf(l[i].from)}}}
 	for _, s := range l[i+1:] {
 		v := &versions[len(versions)-1]
+		if s.info.RollbackOf > 0 || s.info.RevertOf > 0 {
+			// The first entries in the log of this revision are the failures that it has ended.
+			delivered := time.Unix(0, max(s.info.At, s.rollout.GetSpreadAt()))
+			span := v.spans[len(v.spans)-1]
+			span.MaxAgeMs = min(span.MaxAgeMs, (time.Since(delivered) - 2*settleTime).Milliseconds())
+		}
 		switch changed, renamed := s.diff().changed[key], s.diff().renamed[key]; {
 		case changed != nil && changed.Old == nil:
 			return versions
 		case changed != nil:
 			names, v.aspects = namesOf(key.site, changed.Old), changed.Aspects
+			v.restored = s.info.RevertOf > 0
 			versions = append(versions, version{spans: []*trafficpb.Span{spanOf(s.from)}})
 		case renamed != nil:
 			names = namesOf(key.site, renamed.Old)
@@ -131,6 +148,8 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 	spans := []*trafficpb.Span{spanOf(l[i].to)}
 	for _, s := range slices.Backward(l[:i]) {
 		switch changed, renamed := s.diff().changed[key], s.diff().renamed[key]; {
+		case changed != nil && s.info.RevertOf > 0:
+			return nil // even before it is complete, or the same failures would cause another revert
 		case (changed != nil || renamed != nil) && s.rollout.GetSpreadAt() == 0:
 			return spans
 		case changed != nil:
@@ -147,33 +166,40 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 	return spans
 }
 
-// obstacle says why the fleet must not return to a revision automatically, or returns "".
-func (l lineage) obstacle(st *fsm.State, f *fsmpb.Fleet, to uint64, rules []*rule) string {
-	target, kept := st.Revision(f.Tenant, f.Name, to)
-	if !kept || to < f.Proof.Stable {
-		return fmt.Sprintf("the site last worked in revision %d, before the stable one", to)
-	}
+// revisionsAfter returns, in ascending order, the revisions whose changes a rollback to one would undo.
+// That includes superseded ones, but none that has already been rolled back.
+func (l lineage) revisionsAfter(revision uint64) (later []uint64) {
 	for _, s := range l {
-		for n := s.to; n > max(s.from, to) && len(s.diff().Changes) > 0; n-- { // including superseded ones
-			if r, _ := st.Rollout(f.Tenant, f.Name, n); r.GetSites().GetMode() != fsmpb.SiteCheck_ROLLBACK {
-				return fmt.Sprintf("that would revert revision %d, which may be a rollback, a retry or an urgent change", n)
-			}
+		if s.rollout == nil && s.info.RollbackOf > 0 {
+			continue
+		}
+		for n := s.to; n > max(s.from, revision); n-- {
+			later = append(later, n)
 		}
 	}
-	newest, _ := st.Revision(f.Tenant, f.Name, f.Revision)
-	d, sites, details := impact.Compare(target, newest), map[string]bool{}, map[string]bool{}
-	for _, r := range rules {
-		if r.result == fsmpb.SiteCheck_BROKEN {
-			sites[r.key.site], details[r.change.Detail] = true, true
-		}
+	slices.Reverse(later)
+	return later
+}
+
+// changesRules reports whether the step that delivers a revision changes any rule.
+func (l lineage) changesRules(revision uint64) bool {
+	return slices.ContainsFunc(l, func(s step) bool {
+		delivers := s.from < revision && revision <= s.to
+		return delivers && len(s.diff().Changes) > 0
+	})
+}
+
+// changesOf compares a revision with the one before it. If either is no longer kept, the result is empty.
+func (l lineage) changesOf(st *fsm.State, f *fsmpb.Fleet, revision uint64) *diff {
+	if i := l.index(revision); i >= 0 && !l[i].skips() {
+		return l[i].diff()
 	}
-	for _, c := range d.Changes {
-		// TLS towards a backend is a protection, unless it is part of the error.
-		if c.Aspects&impact.Protocol != 0 && !sites[c.Site] && !details[c.Detail] {
-			return "it also changes the backend protocol of " + c.Site
-		}
+	before, hasBefore := st.Revision(f.Tenant, f.Name, revision-1)
+	after, hasAfter := st.Revision(f.Tenant, f.Name, revision)
+	if !hasBefore || !hasAfter {
+		return &diff{}
 	}
-	return d.Unsafe
+	return newDiff(before, after)
 }
 
 // namesOf returns a route's names in the journal.

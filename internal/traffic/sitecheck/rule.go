@@ -23,6 +23,8 @@ const (
 type rule struct {
 	key    ruleKey
 	change *impact.Change
+	// changedKeys has key, and the other changed rules with the same statistics.
+	changedKeys []ruleKey
 	// oldNames and newNames are its names in the journal. A removed rule has no new ones.
 	oldNames, newNames []string
 	measured           bool
@@ -36,6 +38,11 @@ type rule struct {
 	detail string
 	// brokenSince is when evaluations began to find it broken.
 	brokenSince time.Time
+	// unreachable is set if it is broken because the proxies cannot use the backend at all.
+	unreachable bool
+	// probed is set once a veto has been looked for, and veto is nil if there is none.
+	probed bool
+	veto   *veto
 }
 
 // rulesOf returns the rules that a change could have broken by accident.
@@ -54,9 +61,14 @@ func rulesOf(d *diff) (rules []*rule) {
 			r = &rule{key: ruleKey{c.Site, c.Rule}, change: &c}
 			rules, byStats[stats] = append(rules, r), r
 		}
-		r.oldNames, r.aspects = append(r.oldNames, namesOf(c.Site, c.Old)...), r.aspects|c.Aspects
+		if i < len(d.Changes) {
+			r.changedKeys = append(r.changedKeys, ruleKey{c.Site, c.Rule})
+		}
+		r.oldNames = append(r.oldNames, namesOf(c.Site, c.Old)...)
+		r.aspects |= c.Aspects
 		if c.New != nil {
-			r.newNames, r.measured = append(r.newNames, namesOf(c.Site, c.New)...), r.measured || len(c.New.Stats) > 0
+			r.newNames = append(r.newNames, namesOf(c.Site, c.New)...)
+			r.measured = r.measured || len(c.New.Stats) > 0
 			if r.change.New == nil {
 				r.key, r.change = ruleKey{c.Site, c.Rule}, &c
 			}
@@ -68,6 +80,11 @@ func rulesOf(d *diff) (rules []*rule) {
 	return rules
 }
 
+// onlyBroken removes the other rules from a slice.
+func onlyBroken(rules []*rule) []*rule {
+	return slices.DeleteFunc(rules, func(r *rule) bool { return r.result != fsmpb.SiteCheck_BROKEN })
+}
+
 // setBaseline combines the evidence of a rule's versions. Unstable versions without successes are
 // earlier attempts at the same change, so they neither count nor are restored.
 func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, stable uint64) {
@@ -75,8 +92,9 @@ func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, s
 	for i, v := range versions {
 		t := total(evidence[i])
 		works := t.successes() > t.requests()/2 || t.successes() >= minRequests
+		trusted := v.restored || v.spans[len(v.spans)-1].First <= stable
 		switch {
-		case r.lastGood == 0 && (works || v.spans[len(v.spans)-1].First <= stable):
+		case r.lastGood == 0 && (works || trusted):
 			r.lastGood, periods = v.spans[0].Last, evidence[i].Periods
 		case r.lastGood == 0:
 			r.aspects |= v.aspects
@@ -93,9 +111,6 @@ func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, s
 
 // summarize returns the result of a rollout's busy rules, or nil while it is pending.
 func summarize(rules []*rule) *fsmpb.SiteCheck {
-	if len(rules) == 0 {
-		return &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_UNKNOWN, Detail: "the nodes know of no rule with steady traffic that the change affects"}
-	}
 	slices.SortStableFunc(rules, func(a, b *rule) int {
 		return cmp.Or(cmp.Compare(b.result, a.result), cmp.Compare(b.baseline.successes(), a.baseline.successes()))
 	})
@@ -104,7 +119,7 @@ func summarize(rules []*rule) *fsmpb.SiteCheck {
 	case worst.result != fsmpb.SiteCheck_BROKEN && rules[len(rules)-1].result == fsmpb.SiteCheck_PENDING:
 		return nil
 	case worst.result == fsmpb.SiteCheck_PASSED:
-		return &fsmpb.SiteCheck{Result: worst.result, Detail: "every changed rule with steady traffic still has successes"}
+		return &fsmpb.SiteCheck{Result: worst.result, Detail: describePassed(rules)}
 	}
 	check := &fsmpb.SiteCheck{Result: worst.result, Detail: cut(worst.key.String()) + ": " + worst.explanation()}
 	for _, r := range rules {
@@ -126,11 +141,24 @@ func summarize(rules []*rule) *fsmpb.SiteCheck {
 	return check
 }
 
-func (r *rule) explanation() string {
-	if r.change.Detail == "" {
-		return cut(r.detail)
+func describePassed(rules []*rule) string {
+	for _, r := range rules {
+		if r.veto != nil {
+			return cut(r.key.String()) + " has successes again. It failed at first" + notRolledBack + cut(r.veto.reason)
+		}
 	}
-	return cut(r.detail) + " (" + cut(r.change.Detail) + ")"
+	return "every changed rule with steady traffic still has successes"
+}
+
+func (r *rule) explanation() string {
+	text := cut(r.detail)
+	if r.change.Detail != "" {
+		text += " (" + cut(r.change.Detail) + ")"
+	}
+	if r.veto != nil {
+		text += notRolledBack + cut(r.veto.reason)
+	}
+	return text
 }
 
 func cut(s string) string { return strings.ToValidUTF8(s[:min(len(s), maxTextBytes)], "") }

@@ -15,7 +15,8 @@ import (
 
 func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
 
-// TestSimulation moves a site to another working backend, under random combinations of hazards.
+// TestSimulation moves a site to another working backend, under random combinations of hazards. A probe
+// is possible in half of the runs.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	results := map[fsmpb.SiteCheck_Result]int{}
@@ -46,8 +47,14 @@ func goodChange(t *testing.T, seed uint64) (r *fsmpb.Rollout, hazards []string) 
 		return true
 	}
 	changeAt := time.Minute + w.upTo(2*time.Minute)
+	w.canProbe.Store(seed/4%2 == 0)
 	addHazards(w, changeAt, has)
 	w.run(changeAt)
+	needsLog := false
+	if has("coincidence") {
+		hazards = append(hazards, addCoincidence(w))
+		needsLog = !w.canProbe.Load()
+	}
 	routes[0].backend = "new"
 	if has("reordered rules") {
 		slices.Reverse(routes)
@@ -55,15 +62,19 @@ func goodChange(t *testing.T, seed uint64) (r *fsmpb.Rollout, hazards []string) 
 	revision := w.apply(routes...)
 	node := w.rand.IntN(len(w.nodes))
 	for _, event := range []struct {
-		name string
-		do   func()
+		name     string
+		losesLog bool
+		do       func()
 	}{
-		{"restarting proxy", func() { w.restart(w.proxies[0]) }},
-		{"dead node", func() { w.killNode(node) }},
-		{"new leader", w.elect},
-		{"restarting node", func() { w.killNode(node); w.startNode(node) }},
-		{"later reordering", func() { w.apply(routes[1], routes[0]) }},
+		{"restarting proxy", false, func() { w.restart(w.proxies[0]) }},
+		{"dead node", true, func() { w.killNode(node) }},
+		{"new leader", false, w.elect},
+		{"restarting node", true, func() { w.killNode(node); w.startNode(node) }},
+		{"later reordering", false, func() { w.apply(routes[1], routes[0]) }},
 	} {
+		if event.losesLog && needsLog {
+			continue
+		}
 		if has(event.name) {
 			w.run(w.upTo(10 * time.Second))
 			event.do()
@@ -73,6 +84,41 @@ func goodChange(t *testing.T, seed uint64) (r *fsmpb.Rollout, hazards []string) 
 		revision = next
 	}
 	return w.await(revision), hazards
+}
+
+// addCoincidence makes the site fail at about the time of the change, for a reason that a rollback would
+// not remove. It returns the reason.
+//
+// Without a probe, only the log can show that, so some requests must fail before the change. The
+// application's errors must also stand out, which they do not among other failures.
+func addCoincidence(w *world) (hazard string) {
+	hasOtherFailures := w.errorShare > 0 || len(w.visitors) > 2
+	choices := 3
+	if hasOtherFailures && !w.canProbe.Load() {
+		choices = 1
+	}
+	switch w.rand.IntN(choices) {
+	case 0:
+		hazard = "stopped backend with a slow successor"
+		w.setBackend("old", journal.Unreachable, time.Hour)
+		w.setBackend("new", journal.Unreachable, 25*time.Second+w.upTo(time.Minute))
+	case 1:
+		hazard = "the application's own 500s"
+		w.setBackend("old", journal.Failed, time.Hour)
+		w.setBackend("new", journal.Failed, time.Hour)
+	case 2:
+		hazard = "a scanner replaces the last visitor"
+		w.visitors[0].outcome, w.visitors[0].isScanner = journal.Misdirected, true
+	}
+	if w.canProbe.Load() {
+		w.run(w.upTo(2 * time.Second))
+		return hazard
+	}
+	before, limit := w.logged, time.Now().Add(time.Minute)
+	for w.logged < before+5 && time.Now().Before(limit) {
+		w.run(tick)
+	}
+	return hazard
 }
 
 func addHazards(w *world, changeAt time.Duration, has func(hazard string) bool) {
@@ -110,9 +156,9 @@ func addHazards(w *world, changeAt time.Duration, has func(hazard string) bool) 
 	if has("flood") {
 		stranger(nearChange(), 10)
 	}
-	// A stranger who replaces all visitors at their rate, just as the backend changes, cannot be told
-	// from a broken backend. The guide says so.
-	if stopAt == time.Hour && has("new scanner") {
+	// Only a probe can tell a broken backend from a stranger who replaces all visitors at their rate,
+	// just as the backend changes. The guide says so.
+	if (stopAt == time.Hour || w.canProbe.Load()) && has("new scanner") {
 		stranger(nearChange(), pick(w, .5, 1, 2))
 	}
 	if has("5% errors") {
@@ -148,6 +194,7 @@ func TestDetection(t *testing.T) {
 			for _, seed := range seeds {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t, seed, []int{1, 5}[seed%2], route{"shop", "/", "old"})
+					w.canProbe.Store(seed/2%2 == 0)
 					w.visitors = []visitors{{site: "shop", path: "/", rate: steady(rate)}}
 					w.run(3*time.Minute + w.upTo(time.Minute))
 					if r := w.await(w.apply(route{"shop", "/", backend})); r.State == fsmpb.Rollout_DEGRADED {

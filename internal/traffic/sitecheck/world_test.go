@@ -51,6 +51,8 @@ type visitors struct {
 	// proxies limits them to the first few.
 	proxies  int
 	duration time.Duration
+	// isScanner marks the visitors who have replaced the usual ones.
+	isScanner bool
 }
 
 func steady(rate float64) func(time.Duration) float64 {
@@ -81,11 +83,17 @@ type world struct {
 	began time.Time
 	state atomic.Pointer[fsm.State]
 	// spans counts the spans in the checker's queries.
-	spans  atomic.Int64
-	resign func()
+	spans   atomic.Int64
+	resign  func()
+	checker *sitecheck.Checker
+
+	// canProbe is false for proxies under older agents, and probes counts the probes.
+	canProbe atomic.Bool
+	probes   atomic.Int64
 
 	configs  map[uint64][]route
 	backends map[string]journal.Outcome
+	recovers map[string]time.Time // when a backend starts to work
 	visitors []visitors
 	// errorShare of the requests fail in any backend, and lossShare of the reports are lost.
 	errorShare, lossShare float64
@@ -95,12 +103,14 @@ type world struct {
 	driver  *rollout.Driver
 	nodes   [3]*traffic.Store // nil while down
 	proxies []*proxy
+	logged  int // failures of the rule for "/" that addCoincidence can cause
 }
 
 func newWorld(t testing.TB, seed uint64, proxies int, routes ...route) *world {
 	t.Helper()
 	w := &world{
 		t: t, rand: rand.New(rand.NewPCG(seed, 1)), began: time.Now(), configs: map[uint64][]route{}, resign: func() {},
+		recovers: map[string]time.Time{},
 		backends: map[string]journal.Outcome{
 			"closed": journal.Unreachable, "closed too": journal.Unreachable, "500": journal.Failed, "404": journal.Misdirected,
 			"401": journal.Refused, "grpc": journal.Hidden, "hangs": journal.Abandoned,
@@ -136,6 +146,8 @@ func (w *world) elect() {
 	w.resign()
 	log := slog.New(slog.DiscardHandler)
 	checker, driver := sitecheck.New(log, w), rollout.New(log, w)
+	checker.Probes, checker.PlanRevert = w, w.planRevert
+	w.checker = checker
 	driver.BeforeStable, w.driver = checker, driver
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -219,7 +231,7 @@ func (w *world) GatherTraffic(_ context.Context, q *trafficpb.Query) (answers []
 		if n == nil {
 			failed = map[string]error{"node": errors.New("it is down")}
 		} else {
-			answers = append(answers, &trafficpb.Answer{Evidence: n.Journal.Answer(q, time.Now())})
+			answers = append(answers, &trafficpb.Answer{Fleets: n.Answer(q, time.Now()), Evidence: n.Journal.Answer(q, time.Now())})
 		}
 	}
 	return answers, failed
@@ -245,6 +257,23 @@ func (w *world) configure(settings *fsmpb.FleetSettings) {
 
 // apply replaces the fleet's routes, which must be grouped by site, and returns the revision.
 func (w *world) apply(routes ...route) uint64 {
+	return w.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: w.changeTo(routes)}}).Revision
+}
+
+// routesOf decodes what changeTo has encoded.
+func (w *world) routesOf(rev *fsm.Revision) (routes []route) {
+	res, _ := rev.Resource(fsm.TypeRoute, "x")
+	config := &routev3.RouteConfiguration{}
+	w.check(proto.Unmarshal(res.GetBody(), config))
+	for _, host := range config.VirtualHosts {
+		for _, r := range host.Routes {
+			routes = append(routes, route{host.Name, r.Match.GetPath(), cmp.Or(r.GetRoute().GetCluster(), "maintenance")})
+		}
+	}
+	return routes
+}
+
+func (w *world) changeTo(routes []route) *fsmpb.ChangeFleet {
 	config, host := &routev3.RouteConfiguration{Name: "x"}, &routev3.VirtualHost{}
 	for _, r := range routes {
 		if host.Name != r.site {
@@ -278,9 +307,7 @@ func (w *world) apply(routes ...route) uint64 {
 		w.check(err)
 		change.Upsert = append(change.Upsert, &fsmpb.Resource{TypeUrl: id[0], Name: id[1], Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
 	}
-	revision := w.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}).Revision
-	w.configs[revision] = slices.Clone(routes)
-	return revision
+	return change
 }
 
 func (w *world) rollout(revision uint64) *fsmpb.Rollout {
@@ -333,8 +360,8 @@ func (w *world) sync(p *proxy) {
 	if !time.Now().Before(p.ackAt) {
 		p.revision, p.ackAt = revision, time.Time{}
 	}
-	if r, _ := w.State().Revision(tenant, fleet, revision); r.Info.RollbackOf > 0 {
-		w.configs[revision] = w.configs[r.Info.RollbackOf]
+	if r, _ := w.State().Revision(tenant, fleet, revision); w.configs[revision] == nil {
+		w.configs[revision] = w.routesOf(r)
 	}
 }
 
@@ -345,7 +372,7 @@ func (w *world) serve(p *proxy, v visitors) {
 		return
 	}
 	name := strconv.Itoa(i - slices.IndexFunc(routes, func(r route) bool { return r.site == v.site }))
-	outcome := cmp.Or(w.backends[p.id], w.backends[routes[i].backend], v.outcome)
+	outcome := cmp.Or(w.outcomeOf(p, routes[i].backend), v.outcome)
 	if outcome == journal.Success && w.rand.Float64() < w.errorShare {
 		outcome = journal.Failed
 	}
@@ -358,6 +385,9 @@ func (w *world) serve(p *proxy, v visitors) {
 	}
 	// A proxy's log and metrics can go to different nodes.
 	if n := w.nodes[(p.node+1)%len(w.nodes)]; outcome != journal.Success && !p.silent && n != nil {
+		if v.path == "/" && outcome != v.outcome || v.isScanner {
+			w.logged++
+		}
 		source := journal.Source{Journal: n.Journal, Tenant: tenant, Fleet: fleet, Proxy: p.id}
 		source.Log([]journal.Count{{Name: journal.LogName(v.site, name), Outcome: outcome, N: 1, Reason: "the reason", Duration: v.duration}}, time.Now())
 	}
