@@ -189,6 +189,8 @@ func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, r *fsmpb.
 	if ch == nil {
 		body.Warnings = append(body.Warnings, missingCredentials(after, c.param("tenant"), c.param("fleet"), r)...)
 		body.Warnings = append(body.Warnings, revertedAccessRules(after, c.param("tenant"), c.param("fleet"), r)...)
+	} else {
+		body.Notices = append(body.Notices, revertedBefore(after, ch.command.GetTenant(), ch.command.GetFleet(), r)...)
 	}
 	return body
 }

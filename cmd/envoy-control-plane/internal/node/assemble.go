@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/orphan"
 	"github.com/org/envoy-control-plane/internal/probe"
+	"github.com/org/envoy-control-plane/internal/probe/preflight"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
@@ -106,6 +107,8 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	if err != nil {
 		return nil, err
 	}
+	s.siteCheck.Probes = preflight.New(deps.Probes)
+	s.siteCheck.PlanRevert = s.api.PlanRevert
 	s.reaper = &reaper{
 		log: log.With("part", "reaper"), cluster: s.cluster,
 		every: 5 * time.Second, grace: orphan.NodeGrace, retention: c.ProxyRetention,
