@@ -86,8 +86,9 @@ func FollowRollout(
 	ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, goal string, until time.Time, tell func(line string),
 ) (*wire.Rollout, error) {
 	var held time.Time
+	own := revision
 	for {
-		r, err := rolloutOf(ctx, c, fleet, revision)
+		r, err := followedRollout(ctx, c, fleet, own, revision)
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("watching the rollout of revision %d: %w", revision, err)
@@ -95,6 +96,9 @@ func FollowRollout(
 			return &wire.Rollout{To: revision}, nil
 		case r.SupersededBy > 0:
 			revision = r.SupersededBy
+			continue
+		case r.RevertedBy > 0 && r.To != own:
+			revision = r.RevertedBy // it keeps the awaited change
 			continue
 		}
 		tell(rolloutLine(r))
@@ -116,7 +120,7 @@ func FollowRollout(
 			if r.Cause == wire.CauseLost || r.Cause == wire.CauseRestarted || r.Culprit > 0 {
 				err = fmt.Errorf("%w\nif the change was not the cause, run \"ecpctl rollout retry --fleet %s%s\"", err, fleet, env.TenantFlag())
 			}
-			return nil, &cli.ExitError{Code: cli.ExitRejected, Err: err, RolledBackTo: r.From, BrokeSite: r.Culprit > 0}
+			return nil, &cli.ExitError{Code: cli.ExitRejected, Err: err, RolledBackTo: undoneAfter(r), BrokeSite: r.Culprit > 0}
 		case r.SiteCheck.IsBroken() && (goal == WaitHealthy || goal == waitChecked || r.State == wire.RolloutPaused):
 			return nil, errBroken(env, fleet, r)
 		case goal == WaitHealthy && r.Culprit > 0 && !r.Spread.IsZero():
@@ -137,6 +141,28 @@ func FollowRollout(
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// followedRollout returns the rollout of followed, which has taken the place of own, unless the site
+// check has since reverted own alone.
+func followedRollout(ctx context.Context, c *client.Client, fleet string, own, followed uint64) (*wire.Rollout, error) {
+	r, err := rolloutOf(ctx, c, fleet, followed)
+	if err != nil || followed == own {
+		return r, err
+	}
+	first, err := rolloutOf(ctx, c, fleet, own)
+	if err != nil || first != nil && first.RevertedBy > 0 {
+		return first, err
+	}
+	return r, nil
+}
+
+// undoneAfter returns the revision before the first one that a failed rollout has taken with it.
+func undoneAfter(r *wire.Rollout) uint64 {
+	if r.RevertedBy > 0 {
+		return r.Restored
+	}
+	return r.From
 }
 
 // rolloutOf returns the rollout of a revision, nil if there is none.

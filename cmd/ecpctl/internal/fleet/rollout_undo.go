@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -104,6 +105,10 @@ type takenBackError struct {
 }
 
 func (e *takenBackError) Error() string {
+	if e.RevertOf > 0 {
+		return fmt.Sprintf("revision %d broke a site, and the control plane already reverted it at %s; "+
+			"to undo another revision, run \"ecpctl revert REVISION --fleet %s\"", e.RevertOf, e.At.UTC().Format(time.RFC3339), e.fleet)
+	}
 	who := cli.Clean(e.By)
 	if who == "rollout" {
 		who = "the last change failed, and the control plane"
@@ -118,8 +123,14 @@ func takenBack(ctx context.Context, c *client.Client, f *wire.Fleet, rollouts []
 		return nil
 	}
 	now, err := c.GetRevision(ctx, f.Name, f.Revision)
-	if err != nil || now.RollbackOf == 0 {
+	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(rollouts, func(r wire.Rollout) bool { return r.RevertedBy == f.Revision }) {
+		return &takenBackError{f.Name, now}
+	}
+	if now.RollbackOf == 0 {
+		return nil
 	}
 	for _, r := range rollouts {
 		if r.To == now.RollbackOf && r.State == wire.RolloutDegraded {
