@@ -103,7 +103,7 @@ func TestFurtherChanges(t *testing.T) {
 		return w.apply(routes...)
 	}
 	scenario(t, "second error", func(w *world) {
-		w.want(after(w, shop("closed too"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "")
+		w.want(after(w, shop("closed too"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "cluster old -> cluster closed;")
 	})
 	scenario(t, "fix", func(w *world) { w.want(after(w, shop("new"), wiki("old")), fsmpb.SiteCheck_PASSED, 0, "") })
 	scenario(t, "deletion", func(w *world) {

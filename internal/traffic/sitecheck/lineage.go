@@ -97,8 +97,9 @@ func (l lineage) index(to uint64) int {
 // version is the time during which a rule stayed the same, although its names may have changed.
 type version struct {
 	spans []*trafficpb.Span // newest first
-	// aspects is what changed from the previous version.
+	// aspects and detail say what changed from the previous version.
 	aspects impact.Aspect
+	detail  string
 	// restored is set if a revert began the version.
 	restored bool
 }
@@ -121,7 +122,8 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 		case changed != nil && changed.Old == nil:
 			return versions
 		case changed != nil:
-			names, v.aspects = namesOf(key.site, changed.Old), changed.Aspects
+			names = namesOf(key.site, changed.Old)
+			v.aspects, v.detail = changed.Aspects, changed.Detail
 			v.restored = s.info.RevertOf > 0
 			versions = append(versions, version{spans: []*trafficpb.Span{spanOf(s.from)}})
 		case renamed != nil:

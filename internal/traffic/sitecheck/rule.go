@@ -30,9 +30,11 @@ type rule struct {
 	measured           bool
 
 	baseline *baseline
-	// lastGood is the last revision in which it worked, and aspects is what has changed since.
-	lastGood uint64
-	aspects  impact.Aspect
+	// lastGood is the last revision in which it worked. aspects is what has changed since, and
+	// earlierChanges describes the part of that before change.
+	lastGood       uint64
+	aspects        impact.Aspect
+	earlierChanges string
 
 	result fsmpb.SiteCheck_Result
 	detail string
@@ -98,6 +100,7 @@ func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, s
 			r.lastGood, periods = v.spans[0].Last, evidence[i].Periods
 		case r.lastGood == 0:
 			r.aspects |= v.aspects
+			r.earlierChanges = v.detail + "; " + r.earlierChanges
 		case works:
 			periods = append(periods, evidence[i].Periods...)
 		}
@@ -153,7 +156,7 @@ func describePassed(rules []*rule) string {
 func (r *rule) explanation() string {
 	text := cut(r.detail)
 	if r.change.Detail != "" {
-		text += " (" + cut(r.change.Detail) + ")"
+		text += " (" + cut(r.earlierChanges+r.change.Detail) + ")"
 	}
 	if r.veto != nil {
 		text += notRolledBack + cut(r.veto.reason)
