@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 func (s *Server) revertRevision(c *call) (*answer, error) {
@@ -43,6 +44,7 @@ func (s *Server) revertRevision(c *call) (*answer, error) {
 	if body, ok := a.body.(*wire.Changed); ok {
 		x.relocate(body.Warnings)
 		x.relocate(body.Notices)
+		body.Notices = append(body.Notices, x.removedProtections()...)
 		c.reportRenewals(s.deps.Cluster.State(), body, renewals)
 	}
 	return a, nil
@@ -110,6 +112,8 @@ type revertChange struct {
 	lint    lint.Change
 	plan    *revert.Plan
 	state   *fsm.State
+	// losses has the protections that the translated plan removes.
+	losses []impact.Loss
 }
 
 func (s *Server) newRevert(requestID string, command *fsmpb.ChangeFleet) *revertChange {
@@ -225,7 +229,7 @@ func (x *revertChange) fillRequest(ctx context.Context, plan *revert.Plan) error
 }
 
 // complete finishes the translated command, and checks its result.
-func (x *revertChange) complete(ctx context.Context) error {
+func (x *revertChange) complete(ctx context.Context) (err error) {
 	to, st := x.command, x.state
 	to.TranslatedFrom = new(x.plan.Current.Info.GetIndex()) // also for raw resources, which may conflict by then
 	if x.plan.Verbatim {
@@ -242,7 +246,17 @@ func (x *revertChange) complete(ctx context.Context) error {
 		return err
 	}
 	after, _ := next.Revision(to.Tenant, to.Fleet, 0)
-	return x.plan.CheckProtection(ctx, after)
+	x.losses, err = x.plan.CheckProtection(ctx, after)
+	return err
+}
+
+// removedProtections returns a notice for each protection that the revert removes.
+func (x *revertChange) removedProtections() []wire.FieldError {
+	var phrases []string
+	for _, loss := range x.losses {
+		phrases = append(phrases, loss.Phrase)
+	}
+	return listFindings(wire.CodeProtectionRemoved, phrases, "protections")
 }
 
 // problem returns the problem for a failed revert.

@@ -226,7 +226,8 @@ func TestRevertKeepsTheProtectionOfLaterPaths(t *testing.T) {
 	added = r.expose("a", `{"path":["/admin=10.0.0.7:80"]}`)
 	r.wantConflict(protected, "a.example.com /admin", "allow list")
 	r.revert(added, "").is(201)
-	r.revert(protected, "").is(201)
+	got := decoded[wire.Changed](r.revert(protected, ""), 201)
+	contains(t, got.Notices, "a.example.com / loses its allow list", string(wire.CodeProtectionRemoved))
 }
 
 func TestRevertKeepsTheProtectionOfRevivedPaths(t *testing.T) {
@@ -342,6 +343,19 @@ func TestRevertArchivedRevision(t *testing.T) {
 	r.wantSites("shop", "site1", "site3", "site4")
 	if raw, _ := r.latest().Resource(fsm.TypeCluster, "raw"); !fsm.Refers(raw, fsmpb.Reference_ENDPOINTS, "web") {
 		t.Errorf("the restored cluster is %v", raw)
+	}
+}
+
+func TestRevertProbesOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	r, backends := newProbingRig(t, targets("10.0.0.5:1"))
+	repaired := r.expose("app", "{"+targets("10.0.0.5:200")+"}")
+	r.send(http.MethodPatch, fleetPath, `{"settings":{"probe":"refuse"}}`).is(200)
+	r.revert(repaired, "?probe=refuse").refused(wire.CodeBackendUnreachable)
+	backends.take()
+	r.revert(repaired, "").is(201)
+	if requests := backends.take(); requests != nil {
+		t.Errorf("the proxy has sent %q", requests)
 	}
 }
 
