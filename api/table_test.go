@@ -75,7 +75,7 @@ func shapes() map[string]any {
 		"SiteSpec": wire.SiteSpec{}, "SiteTLS": wire.SiteTLS{}, "SitePatch": wire.SitePatch{}, "SiteChanged": wire.SiteChanged{},
 		"SiteProbe": wire.SiteProbe{}, "ProbeResult": wire.ProbeResult{},
 		"SiteChangeOptions": wire.SiteChangeOptions{},
-		"ResourceKey":       wire.ResourceKey{}, "Rollback": wire.Rollback{}, "Changed": wire.Changed{},
+		"ResourceKey":       wire.ResourceKey{}, "Rollback": wire.Rollback{}, "Revert": wire.Revert{}, "Changed": wire.Changed{},
 		"OwnStrategy": wire.Strategy{}, "StrategyStep": wire.StrategyStep{}, "Rollout": wire.Rollout{}, "RolloutList": wire.List[wire.Rollout]{},
 		"RolloutStep": wire.RolloutStep{}, "Gate": wire.Gate{}, "SiteCheck": wire.SiteCheck{}, "SiteFinding": wire.SiteFinding{}, "Promotion": wire.Promotion{},
 		"Affected": wire.Affected{}, "Impact": wire.Impact{}, "Change": wire.Change{}, "Revision": wire.Revision{},

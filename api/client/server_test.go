@@ -218,6 +218,11 @@ func TestEveryOperation(t *testing.T) {
 	if revision.Resources["cluster"] != 2 || diff.From != 0 || len(diff.Changed) != 2 {
 		t.Errorf("revision is %+v, diff %+v", revision, diff)
 	}
+	reverted, err := c.Revert(ctx, "edge", wire.Revert{Revision: third.Revision}, client.ChangeOptions{DryRun: true})
+	must(t, err)
+	if !reverted.DryRun || len(reverted.Changed) != len(third.Changed) {
+		t.Errorf("the revert is %+v", reverted)
+	}
 	explained, err := c.Explain(ctx, "edge", wire.ExplainRequest{URL: "http://shop.test", Revision: 2})
 	must(t, err)
 	if explained.Revision != 2 {
@@ -471,6 +476,9 @@ func orderCertificates(t *testing.T, c *client.Client) {
 	}
 	_, err = c.DeleteCertificate(ctx, "shop")
 	must(t, err)
+	if _, err = c.ReleaseCertificate(ctx, "shop", "edge"); client.CodeOf(err) != wire.CodeCertificateNotFound {
+		t.Errorf("releasing a deleted certificate gives %v", err)
+	}
 	_, err = c.DeleteIssuer(ctx, "le")
 	must(t, err)
 	_, err = c.DeleteSecret(ctx, "shop", false)
