@@ -19,7 +19,7 @@ import (
 // port 3 has no result, and any other is the status. A path that is rewritten to /missing gets 404.
 type portBackends struct {
 	mu sync.Mutex
-	// requests has each request so far, as "ADDRESS PATH".
+	// requests has each request so far, as "ADDRESS PATH", and then any forwarded scheme.
 	requests []string
 	err      error
 	// during runs while a probe is under way.
@@ -41,7 +41,13 @@ func (b *portBackends) Send(_ context.Context, p probe.Probe) (*probe.Report, er
 	for _, r := range p.Requests {
 		socket := r.Cluster.GetLoadAssignment().GetEndpoints()[0].GetLbEndpoints()[0].GetEndpoint().GetAddress().GetSocketAddress()
 		port := int(socket.GetPortValue())
-		b.requests = append(b.requests, fmt.Sprintf("%s:%d %s", socket.GetAddress(), port, r.Path))
+		request := fmt.Sprintf("%s:%d %s", socket.GetAddress(), port, r.Path)
+		for _, h := range r.Route.GetRequestHeadersToAdd() {
+			if h.GetHeader().GetKey() == "x-forwarded-proto" {
+				request += " " + h.GetHeader().GetValue()
+			}
+		}
+		b.requests = append(b.requests, request)
 		if strings.Contains(r.Route.String(), "/missing") {
 			port = http.StatusNotFound
 		}
@@ -360,7 +366,7 @@ func TestRefusedProbeOrdersNoCertificate(t *testing.T) {
 	}
 	backends.take()
 	r.patchSite("?probe=refuse", secure+targets("10.0.0.6:200")+"}").is(200)
-	if requests := backends.take(); len(requests) != 2 {
+	if requests := backends.take(); !slices.Equal(requests, []string{"10.0.0.5:200 /", "10.0.0.6:200 / https"}) {
 		t.Errorf("the proxy has sent %q, want one request to each backend", requests)
 	}
 	// The site's own redirect to HTTPS is a loop too.

@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // maxReadBytes is the amount of one revision that is decoded to plan a probe. The rules beyond it are
@@ -94,6 +95,10 @@ func (c *config) addHosts(l *revision.Listener, table *revision.Table) {
 
 func (h *host) port() uint32 {
 	return h.listener.Settings.GetAddress().GetSocketAddress().GetPortValue()
+}
+
+func (h *host) hasTLS() bool {
+	return encoded.Last(h.table.Entrance.Chains[0].Body, encoded.ChainSocket) != nil
 }
 
 // versionsOf returns this side's hosts for the site of a host from the other side, with those on the

@@ -13,7 +13,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
@@ -31,8 +30,7 @@ func (b *backend) loopsThrough(a address) bool {
 	}
 
 	own := b.rule.host
-	hasTLS := encoded.Last(own.table.Entrance.Chains[0].Body, encoded.ChainSocket) != nil
-	path := cmp.Or(c.explain(hasTLS, b.host, own.port(), b.path).Path, b.path)
+	path := cmp.Or(c.explain(own.hasTLS(), b.host, own.port(), b.path).Path, b.path)
 	host := b.forwardedHost(socket)
 	again := c.explain(b.settings.GetTransportSocket() != nil, host, socket.GetPortValue(), path)
 	switch again.Outcome {

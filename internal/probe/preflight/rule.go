@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	extauthzv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ext_authz/v3"
 	"google.golang.org/protobuf/proto"
@@ -177,11 +178,23 @@ func (r *rule) probeRoute(source *routev3.Route, item *routev3.WeightedCluster_C
 	var table routev3.RouteConfiguration
 	_ = proto.Unmarshal(encoded.Without(r.host.Body, encoded.HostRoutes, encoded.HostDomains), &host) // stored resources are valid
 	_ = proto.Unmarshal(r.host.tableSettings, &table)
-	route.RequestHeadersToAdd = slices.Concat(
+	route.RequestHeadersToAdd = slices.Concat(r.schemeHeader(),
 		item.GetRequestHeadersToAdd(), route.GetRequestHeadersToAdd(), host.GetRequestHeadersToAdd(), table.GetRequestHeadersToAdd())
 	route.RequestHeadersToRemove = slices.Concat(
 		item.GetRequestHeadersToRemove(), route.GetRequestHeadersToRemove(), host.GetRequestHeadersToRemove(), table.GetRequestHeadersToRemove())
 	return route
+}
+
+// schemeHeader makes the probe of an HTTPS site look like its visitors' requests. Otherwise, many
+// applications would respond with a redirect to HTTPS, whatever the path.
+func (r *rule) schemeHeader() []*corev3.HeaderValueOption {
+	if !r.host.hasTLS() {
+		return nil
+	}
+	return []*corev3.HeaderValueOption{{
+		Header:       &corev3.HeaderValue{Key: "x-forwarded-proto", Value: "https"},
+		AppendAction: corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD,
+	}}
 }
 
 func everyPath() *routev3.RouteMatch {
