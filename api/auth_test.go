@@ -96,7 +96,7 @@ func TestPermissions(t *testing.T) {
 		"putTenant": "admin", "patchTenant": "admin", "deleteTenant": "admin", "transferLeader": "admin", "removeNode": "admin", "drainNode": "admin", "undrainNode": "admin", "demoteNode": "admin", "undemoteNode": "admin",
 		"getProfile": "admin", "getSnapshot": "admin", "putSnapshot": "admin", "streamClusterEvents": "admin", "openEventSocket": "admin",
 		"putFleet": "operator", "patchFleet": "operator", "deleteFleet": "operator", "changeFleet": "operator", "rollbackFleet": "operator",
-		"revertRevision": "operator",
+		"revertRevision": "operator", "probeSite": "operator",
 		"pauseRollout":   "operator", "resumeRollout": "operator", "promoteRollout": "operator", "abortRollout": "operator", "retryRollout": "operator",
 		"putReadOnly": "admin", "finalizeCluster": "admin", "rewindTime": "admin", "getClusterKeys": "admin",
 		"listBindings": "admin", "getBinding": "admin", "putBinding": "admin", "deleteBinding": "admin",

@@ -95,9 +95,10 @@ func (r *rig) exposeAfresh(patch string) {
 
 // probeFindings returns the findings about backends, one on each line.
 func probeFindings(items []wire.FieldError) string {
+	codes := []wire.Code{wire.CodeBackendUnreachable, wire.CodeBackendSuspect, wire.CodeBackendFailing}
 	var lines []string
 	for _, item := range items {
-		if strings.HasPrefix(string(item.Code), "backend_") {
+		if slices.Contains(codes, item.Code) {
 			lines = append(lines, strings.TrimPrefix(string(item.Code), "backend_")+": "+item.Detail)
 		}
 	}

@@ -432,6 +432,9 @@ func readDocuments(t *testing.T, c *client.Client) {
 	if len(sites.Items) != 1 || site.Host != "a.test" || len(requests.Items) != 0 {
 		t.Errorf("the sites are %+v, the site is %+v, and the log is %+v", sites, site, requests)
 	}
+	if _, err := c.ProbeSite(ctx, "edge", "a.test"); client.CodeOf(err) != wire.CodeNoProbe {
+		t.Errorf("without a proxy, the probe gives %v", err)
+	}
 	_, err = c.DeleteSite(ctx, "edge", "a.test", wire.SiteChangeOptions{}, client.SiteOptions{KeepCertificate: true})
 	must(t, err)
 	service := json.RawMessage(`{"apiVersion":"v1","kind":"Service","metadata":{"name":"shop"}}`)
