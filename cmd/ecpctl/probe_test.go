@@ -21,6 +21,7 @@ const (
 // probedWrites has one command for each route that probes.
 var probedWrites = []string{
 	moveShop, "apply -f - --fleet edge", "endpoints put web 10.0.0.5:8088 --add", "delete resource cluster web --fleet edge",
+	"revert 1 --fleet edge",
 }
 
 // probingNode responds to every write with one finding.
@@ -44,6 +45,7 @@ func newProbingNode(t *testing.T, code wire.Code, refused ...string) *probingNod
 		"PATCH /tenants/default/fleets/edge/sites/shop.test": wire.SiteChanged{Change: changed},
 		"POST /tenants/default/apply":                        wire.Applied{Change: changed},
 		"POST /tenants/default/fleets/edge/changes":          changed,
+		"POST /tenants/default/fleets/edge/revert":           changed,
 		"PUT /tenants/default/endpoints/web":                 wire.EndpointsWritten{Service: "web", Notices: changed.Notices},
 	} {
 		n.onFunc(route, func(w http.ResponseWriter, r *http.Request, _ []byte) {

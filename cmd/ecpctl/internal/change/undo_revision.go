@@ -36,6 +36,7 @@ not part of a revision, so they stay as they are.`,
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.RevisionNumbers)),
 	}
 	expect := AddFlags(cmd, f)
+	AddProbeFlag(cmd, f)
 	cmd.Flags().Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	cmd.Flags().BoolVar(&f.Strict, "strict", false, "treat warnings as errors and write nothing")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
@@ -64,8 +65,12 @@ not part of a revision, so they stay as they are.`,
 func revertRevision(ctx context.Context, env *cli.Env, c *client.Client, f *Flags) error {
 	in := wire.Revert{Revision: f.revertOf, Message: f.Message, ExpectRevision: f.Expect, Strategy: f.StrategyOverride()}
 	var warnings []wire.FieldError
-	send := func(o client.ChangeOptions) (*wire.Changed, error) {
-		changed, err := c.Revert(ctx, f.Fleet, in, o)
+	send := func(o client.ChangeOptions) (changed *wire.Changed, err error) {
+		err = f.Probed(ctx, env, func(probe string) (err error) {
+			o.Probe = probe
+			changed, err = c.Revert(ctx, f.Fleet, in, o)
+			return err
+		})
 		if err != nil {
 			return nil, explainFailedRevert(ctx, env, c, f, err)
 		}
