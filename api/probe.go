@@ -16,8 +16,8 @@ import (
 const (
 	// maxReportWait is how long the response to a successful write waits for its probe.
 	maxReportWait = time.Second
-	// maxProbedFleets is the number of fleets in which one write of endpoints is probed. The others get
-	// the endpoints without a probe.
+	// maxProbedFleets is the number of fleets in which one write of endpoints is probed. Further fleets
+	// receive the endpoints without a probe.
 	maxProbedFleets = 4
 	// maxProbeFindings is the number of failing backends that a response lists, worst first. The rest
 	// are omitted.

@@ -79,7 +79,7 @@ var limitSections = []struct {
 	{"Probes", []string{
 		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxQueueTime", "internal/probe.MaxTime", "internal/probe.maxRequests",
 		"internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses", "internal/probe/preflight.maxReadBytes",
-		"api.maxProbedFleets", "api.maxProbeFindings",
+		"api.maxProbedFleets", "api.maxProbeFindings", "api.maxMistakes",
 	}},
 	{"Agent connections", []string{
 		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",
