@@ -48,13 +48,7 @@ type exposed struct {
 	Status *wire.FleetStatus `json:"status,omitempty"`
 }
 
-// ExposeCommand returns the command "ecpctl expose".
-func ExposeCommand(env *cli.Env) *cobra.Command {
-	f := &exposeFlags{}
-	cmd := &cobra.Command{
-		Use:   "expose HOST [TARGET...]",
-		Short: "Serve an application over HTTPS, with an automatic certificate",
-		Long: `Serve an application at https://HOST, with a certificate that is ordered and renewed automatically,
+const exposeHelp = `Serve an application at https://HOST, with a certificate that is ordered and renewed automatically,
 and redirect HTTP to HTTPS. The targets are the application's addresses, as HOST:PORT or
 https://HOST:PORT, or the name of one service that has endpoints. WebSocket, HTTP/2 and streaming work
 without further settings.
@@ -76,7 +70,15 @@ missing. Without --fleet, the tenant's only fleet is used; if there is none, edg
 
 The certificate authority (CA) must be able to reach HOST on port 80. A wildcard such as
 *.example.com needs an issuer with DNS-01 settings, or --secret. With --wait, the command also waits
-for the certificate.`,
+for the certificate.`
+
+// ExposeCommand returns the command "ecpctl expose".
+func ExposeCommand(env *cli.Env) *cobra.Command {
+	f := &exposeFlags{}
+	cmd := &cobra.Command{
+		Use:   "expose HOST [TARGET...]",
+		Short: "Serve an application over HTTPS, with an automatic certificate",
+		Long:  exposeHelp,
 		Example: `  ecpctl expose shop.example.com 10.0.0.5:8080 10.0.0.6:8080 --accept-terms
   ecpctl expose app.localhost 127.0.0.1:10080 --no-tls --bind 127.0.0.1 --http-port 10090
   ecpctl expose app.localhost --access-log stdout
