@@ -31,6 +31,10 @@ func TestPastRevisionsComeBack(t *testing.T) {
 		}
 		l.do(&fsmpb.Command{By: "ann", Op: &fsmpb.Command_RollbackFleet{RollbackFleet: &fsmpb.RollbackFleet{Tenant: "default", Fleet: "edge", To: 3}}})
 		keep()
+		l.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.LevelProbes}}})
+		revert := &fsmpb.ChangeFleet{Tenant: "default", Fleet: "edge", RevertOf: 2, Upsert: []*fsmpb.Resource{cluster("c1", "again")}}
+		l.do(&fsmpb.Command{By: "ann", Op: &fsmpb.Command_ChangeFleet{ChangeFleet: revert}})
+		keep()
 	}
 	build()
 	w := l.start(dsn, 1)
@@ -48,6 +52,9 @@ func TestPastRevisionsComeBack(t *testing.T) {
 			if got.Info.Index != r.Info.Index || got.Info.RollbackOf != r.Info.RollbackOf || len(got.Info.Changed) != len(r.Info.Changed) || got.Info.Message != r.Info.Message {
 				t.Fatalf("revision %d: %v, want %v", n, got.Info, r.Info)
 			}
+			if want := map[uint64]uint64{32: 2}[n]; got.Info.RevertOf != want {
+				t.Fatalf("revision %d reverts %d, want %d", n, got.Info.RevertOf, want)
+			}
 			always, _ := got.Resource(fsm.TypeCluster, "always")
 			if !slices.Equal(always.Aliases, []string{"x", "y"}) {
 				t.Fatalf("revision %d: %v", n, always)
@@ -55,7 +62,7 @@ func TestPastRevisionsComeBack(t *testing.T) {
 		}
 	}
 	check(w)
-	for name, n := range map[string]uint64{"none": 0, "to come": 32} {
+	for name, n := range map[string]uint64{"none": 0, "to come": 33} {
 		if _, err := w.Revision(t.Context(), "default", "edge", n); fsm.CodeOf(err) != fsm.CodeRevisionNotFound {
 			t.Errorf("%s: %v", name, err)
 		}
