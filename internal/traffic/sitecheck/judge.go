@@ -110,9 +110,20 @@ func (o *observation) backendIsUnreachable() bool {
 	if !o.measured {
 		unreachable = o.counts[journal.Invalid]
 	}
+	requests := o.requests()
+	if o.isFlooded() {
+		// A stranger may have found one sick proxy, while a filter turns them away on all others.
+		requests += o.counts[journal.Denied]
+	}
 	often := unreachable*o.ownShare() >= minUnreachable+o.noise(o.before.errorRate)
-	nearlyAlways := unreachable >= steadyShare*o.requests()
+	nearlyAlways := unreachable >= steadyShare*requests
 	return often && nearlyAlways
+}
+
+// isFlooded reports whether there are far more requests than usual, including those that filters deny.
+func (o *observation) isFlooded() bool {
+	usual := o.expected(o.before.requests() + o.before.counts[journal.Denied])
+	return o.requests()+o.counts[journal.Denied] > minRequests+noiseFactor*usual
 }
 
 // failuresReplacedSuccesses reports whether the visitors who used to succeed now get errors. Strangers
