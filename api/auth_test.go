@@ -97,7 +97,7 @@ func TestPermissions(t *testing.T) {
 		"getProfile": "admin", "getSnapshot": "admin", "putSnapshot": "admin", "streamClusterEvents": "admin", "openEventSocket": "admin",
 		"putFleet": "operator", "patchFleet": "operator", "deleteFleet": "operator", "changeFleet": "operator", "rollbackFleet": "operator",
 		"revertRevision": "operator", "probeSite": "operator",
-		"pauseRollout":   "operator", "resumeRollout": "operator", "promoteRollout": "operator", "abortRollout": "operator", "retryRollout": "operator",
+		"pauseRollout": "operator", "resumeRollout": "operator", "promoteRollout": "operator", "abortRollout": "operator", "retryRollout": "operator",
 		"putReadOnly": "admin", "finalizeCluster": "admin", "rewindTime": "admin", "getClusterKeys": "admin",
 		"listBindings": "admin", "getBinding": "admin", "putBinding": "admin", "deleteBinding": "admin",
 		"listTokens": "admin", "putToken": "admin", "revokeToken": "admin", "listRevocations": "admin", "listRevokedTokens": "admin", "revokeSignedToken": "admin", "revokeCertificate": "admin",

@@ -137,13 +137,14 @@ func (s *Server) planProbesBetween(c *call, before, after *fsm.State, command *f
 	if s.deps.Probes == nil {
 		return
 	}
-	services := writtenServices(command)
+	services, secrets := writtenNames(command)
 	fleets := w.fleetsToProbe(c, after, services, ch)
 	for _, f := range fleets {
 		change := preflight.Change{
 			Before:   preflight.Latest(before, tenant, f.GetName()),
 			After:    preflight.Latest(after, tenant, f.GetName()),
 			Services: services,
+			Secrets:  secrets,
 		}
 		p := fleetProbe{fleet: f.GetName(), refusesFrom: w.threshold(f)}
 		p.plan = preflight.ForChange(change, preflight.MaxRequests/len(fleets))
@@ -157,13 +158,17 @@ func (s *Server) planProbesBetween(c *call, before, after *fsm.State, command *f
 	}
 }
 
-func writtenServices(command *fsmpb.Command) (services []string) {
+// writtenNames returns the names of the endpoints and secrets in a command.
+func writtenNames(command *fsmpb.Command) (services, secrets []string) {
 	for _, part := range append([]*fsmpb.Command{command}, command.GetBatch().GetCommands()...) {
 		if put := part.GetPutEndpoints(); put != nil {
 			services = append(services, put.GetService())
 		}
+		if put := part.GetPutSecret(); put != nil {
+			secrets = append(secrets, put.GetName())
+		}
 	}
-	return services
+	return services, secrets
 }
 
 // fleetsToProbe returns the fleet of the change set, and then those that use the written services.

@@ -141,7 +141,7 @@ func TestProbeFindings(t *testing.T) {
 		{"no result", working, targets("10.0.0.6:3"), "", ""},
 		{"wrong port", working, targets("10.0.0.5:1"), "refuse wait", "unreachable: " + site + "10.0.0.5:1 refused the connection from" + old},
 		{"bad gateway", working, targets("10.0.0.6:502"), "refuse wait", "unreachable: " + site + "10.0.0.6:502 responds with 502 to" + old},
-		{"hanging", working, targets("10.0.0.6:2"), "refuse", "unreachable: " + site + "10.0.0.6:2 hangs from" + old},
+		{"hanging", working, targets("10.0.0.6:2"), "refuse", "suspect: " + site + "10.0.0.6:2 hangs from" + old},
 		{"wrong application", working, targets("10.0.0.6:404"), "refuse", "suspect: " + site + "10.0.0.6:404 responds with 404 to" + old},
 		{"crashing", working, targets("10.0.0.6:500"), "refuse", "suspect: " + site + "10.0.0.6:500 responds with 500 to" + old},
 		{
@@ -183,7 +183,14 @@ func TestProbeFindings(t *testing.T) {
 		},
 		{"loop", working, targets("127.0.0.1:80"), "refuse wait", "unreachable: " + site + "127.0.0.1:80" + loops},
 		{"loop through localhost", working, targets("localhost:80"), "refuse wait", "unreachable: " + site + "localhost:80" + loops},
-		{"loop through the proxy's address", working, targets("10.9.0.1:80"), "refuse wait", "unreachable: " + site + "10.9.0.1:80" + loops},
+		{
+			"loop through the proxy's address, or NAT", working, targets("10.9.0.1:80"), "refuse",
+			"suspect: " + site + "10.9.0.1:80 seems to be the proxy's own listener, so requests may loop; 10.0.0.5:200 responds with 200",
+		},
+		{
+			"loop on a protected path", working + `,"allow":["10.0.0.0/8"]`, `"path":["/api=127.0.0.1:80"]`, "refuse wait",
+			"unreachable: app.example.com /api: 127.0.0.1:80" + loops,
+		},
 		{"same port on another machine", working, targets("10.9.0.2:80"), "", ""},
 	} {
 		for _, mode := range []string{wire.ProbeRefuse, wire.ProbeWait, wire.ProbeReport} {
@@ -262,6 +269,10 @@ func TestProbeOfDocuments(t *testing.T) {
 		t.Errorf("a backend without weight has caused %q", requests)
 	}
 	edit(`"weight":0`, `"weight":1`).refused(wire.CodeBackendUnreachable)
+	putAddresses(r, "canary", "").is(200)
+	r.post(changePath, withDocuments("", strings.Replace(string(r.get(documentsPath+"/"+exposedID).raw), `"weight":0`, `"weight":2`, 1))).is(201)
+	edit(`"weight":2`, `"weight":9`).refused(wire.CodeBackendUnreachable) // more weight on a service without endpoints
+	edit(`"weight":2`, `"weight":0`).is(201)
 
 	// A request for another site may pass through the proxy again.
 	r.send(http.MethodPatch, fleetPath+"/sites/other.example.com", plainSite).is(200)
@@ -407,6 +418,41 @@ func TestProbeLimit(t *testing.T) {
 	}
 }
 
+// rawSiteWithBackend returns a listener and its cluster, which has further fields.
+func rawSiteWithBackend(listener string, port int, backend, fields string) string {
+	const types = "type.googleapis.com/envoy."
+	cluster := fmt.Sprintf(`{"@type":"%sconfig.cluster.v3.Cluster","name":%q,"load_assignment":%s%s}`,
+		types, listener, assignmentOf(listener, backend), fields)
+	return cluster + "," + strings.NewReplacer(`"name":"in"`, `"name":"`+listener+`"`, "10000", fmt.Sprint(port), "CLUSTER", listener).Replace(hcm)
+}
+
+func TestProbeOfRawListeners(t *testing.T) {
+	t.Parallel()
+	r, backends := newProbingRig(t, targets("10.0.0.5:200"))
+	both := func(first, second string) string {
+		return `{"upsert":[` + rawSiteWithBackend("one", 10001, first, "") + "," + rawSiteWithBackend("two", 10002, second, "") + "]}"
+	}
+	r.post(changePath, both("10.0.1.1:200", "10.0.2.1:200")).is(201)
+	// Both listeners have the same site and rule.
+	r.post(changePath+"?probe=refuse", both("10.0.1.2:200", "10.0.2.1:1")).refused(wire.CodeBackendUnreachable)
+
+	// The proxy would probe with the secret's old content.
+	const tls = `,"transport_socket":{"name":"tls","typed_config":{` +
+		`"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",` +
+		`"common_tls_context":{"validation_context_sds_secret_config":{"name":"ca","sds_config":{"ads":{}}}}}}`
+	bundle := func(file string) string {
+		return `{"secrets":[{"name":"ca","validation_context":{"trusted_ca":{"filename":"` + file + `"}}}],` +
+			`"upsert":[` + rawSiteWithBackend("one", 10001, "10.0.1.1:200", tls) + "]}"
+	}
+	r.put("/api/v1/tenants/default/secrets/ca", `{"validation_context":{"trusted_ca":{"filename":"/old.pem"}}}`).is(201)
+	r.post(applyPath+"edge&probe=wait", bundle("/old.pem")).refused(wire.CodeBackendUnreachable)
+	backends.take()
+	r.post(applyPath+"edge&probe=wait", bundle("/new.pem")).is(200)
+	if requests := backends.take(); requests != nil {
+		t.Errorf("with a new secret, the proxy has sent %q", requests)
+	}
+}
+
 func TestProbeSite(t *testing.T) {
 	t.Parallel()
 	r, _ := newProbingRig(t, targets("10.0.0.5:404", "10.0.0.6:1")+`,"forward_auth":"http://10.0.0.7:500"`)
@@ -435,6 +481,7 @@ func TestProbeComparer(t *testing.T) {
 		{200, 404, probe.Worse},
 		{1, 1, probe.OldFails},
 		{500, 500, probe.OldFails},
+		{500, 1, probe.Undecided},
 		{200, 302, probe.NoWorse},
 		{404, 404, probe.Undecided},
 		{200, 3, probe.Undecided},

@@ -137,7 +137,12 @@ func (s *Server) renewBeforeRevert(c *call, raw []byte, x *revertChange) ([]rene
 	if dry || !slices.ContainsFunc(renewals, renewal.isRestorable) {
 		return renewals, nil
 	}
-	if _, _, _, err := s.previewChange(c, ch, x.asCommand()); err != nil {
+	before, after, _, err := s.previewChange(c, ch, x.asCommand())
+	if err != nil {
+		return nil, err
+	}
+	s.planProbesBetween(c, before, after, x.asCommand(), ch)
+	if err := s.probeBeforeWrite(c); err != nil {
 		return nil, err
 	}
 	s.restoreRenewals(c, renewals)

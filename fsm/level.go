@@ -161,18 +161,7 @@ func knownFrom(c *fsmpb.Command) uint32 {
 			return LevelRollout
 		}
 	case *fsmpb.Command_PutFleet:
-		if op.PutFleet.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_UNSPECIFIED {
-			return LevelProbes
-		}
-		if op.PutFleet.GetSettings().GetSiteCheck() != fsmpb.SiteCheck_MODE_UNSPECIFIED {
-			return LevelSites
-		}
-		if op.PutFleet.GetKeep() != nil {
-			return LevelBounds
-		}
-		if op.PutFleet.GetSettings().GetStrategy() != nil {
-			return LevelRollout
-		}
+		return fleetKnownFrom(op.PutFleet)
 	case *fsmpb.Command_PutSecret:
 		if op.PutSecret.GetInfo().GetFor() != "" {
 			return LevelSources
@@ -187,6 +176,21 @@ func knownFrom(c *fsmpb.Command) uint32 {
 		if len(op.DeleteSecret.GetWithin()) > 0 {
 			return LevelIdentity
 		}
+	}
+	return BaseLevel
+}
+
+// fleetKnownFrom is like knownFrom, for the settings of a fleet.
+func fleetKnownFrom(c *fsmpb.PutFleet) uint32 {
+	switch settings := c.GetSettings(); {
+	case settings.GetProbe() != fsmpb.FleetSettings_PROBE_UNSPECIFIED:
+		return LevelProbes
+	case settings.GetSiteCheck() != fsmpb.SiteCheck_MODE_UNSPECIFIED:
+		return LevelSites
+	case c.GetKeep() != nil:
+		return LevelBounds
+	case settings.GetStrategy() != nil:
+		return LevelRollout
 	}
 	return BaseLevel
 }

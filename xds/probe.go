@@ -2,7 +2,6 @@ package xds
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -25,6 +24,9 @@ const (
 	// another proxy or wait, except that those of a write which has already happened are skipped.
 	probeRate = 2
 )
+
+// probeSilence is the time after which a proxy has logged even a request to a backend that hangs.
+const probeSilence = 6 * time.Second
 
 // probeOutcome is how a probe ended, as the metrics call it.
 type probeOutcome string
@@ -175,7 +177,7 @@ func (st *stream) admitProbe(ctx context.Context, optional bool) bool {
 	if optional {
 		return limiter.Allow()
 	}
-	ctx, cancel := context.WithTimeout(ctx, probe.MaxQueueTime)
+	ctx, cancel := context.WithTimeout(ctx, probe.MaxTime)
 	defer cancel()
 	return limiter.Wait(ctx) == nil
 }
@@ -198,8 +200,8 @@ func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOut
 	st.mu.Unlock()
 	st.pump(false)
 
-	timeUp := errors.New("the probe's time is up")
-	ctx, cancel := context.WithTimeoutCause(ctx, probe.MaxTime, timeUp)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, probe.MaxTime)
 	defer cancel()
 	select {
 	case outcome = <-p.ended:
@@ -208,7 +210,7 @@ func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOut
 	}
 
 	st.mu.Lock()
-	if errors.Is(context.Cause(ctx), timeUp) && !plan.Attempted() {
+	if outcome == probeUnfinished && !plan.Attempted() && time.Since(began) >= probeSilence {
 		outcome = probeSilent
 	}
 	st.probes.failed = !plan.Attempted()

@@ -24,7 +24,7 @@ type ChangeOptions struct {
 	// Create makes a dry run treat a missing fleet as empty, and makes [Client.Apply] create it.
 	Create bool
 	// Probe is [wire.ProbeReport], [wire.ProbeRefuse], [wire.ProbeWait] or [wire.ProbeOff]. It applies to
-	// change sets, bundles and [Client.PatchSite]. Older nodes reject it.
+	// change sets, bundles, reverts and [Client.PatchSite]. Older nodes reject it.
 	Probe string
 }
 

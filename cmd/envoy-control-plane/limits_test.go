@@ -77,9 +77,9 @@ var limitSections = []struct {
 		"internal/requestlog.maxProxyStreams",
 	}},
 	{"Probes", []string{
-		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxQueueTime", "internal/probe.MaxTime", "internal/probe.maxRequests",
+		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxTime", "internal/probe.maxRequests",
 		"internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses", "internal/probe/preflight.maxReadBytes",
-		"api.maxProbedFleets", "api.maxProbeFindings", "api.maxMistakes",
+		"internal/probe/preflight.maxBackends", "api.maxProbedFleets", "api.maxProbeFindings", "api.maxMistakes",
 	}},
 	{"Agent connections", []string{
 		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"slices"
 
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -33,6 +34,13 @@ const (
 	// probed addresses.
 	Worse
 )
+
+// Outweighs reports whether v decides for several backends or rules, if another one has the verdict
+// other. One bad backend makes them worse, and all must be shown to be no worse.
+func (v Verdict) Outweighs(other Verdict) bool {
+	order := []Verdict{NoWorse, Undecided, OldFails, Worse}
+	return slices.Index(order, v) > slices.Index(order, other)
+}
 
 // Comparer probes the rules that differ between two revisions of a fleet.
 type Comparer interface {

@@ -31,7 +31,7 @@ import (
 
 const (
 	// tokenHeader selects the route of a request.
-	tokenHeader = "x-ecp-probe"
+	tokenHeader = "x-ecp-probe" //nolint:gosec // a header's name
 	// respondedHeader is added by the router to a backend's response, but not to its own.
 	respondedHeader = "x-envoy-upstream-service-time"
 

@@ -18,9 +18,6 @@ const (
 	// returnTime is how long before the caller's deadline a node answers with partial results.
 	returnTime = 100 * time.Millisecond
 
-	// MaxQueueTime is the time that a probe waits for a proxy that has used up its rate. It then has no
-	// result.
-	MaxQueueTime = 30 * time.Second
 	// MaxTime is the time that a proxy takes for a probe. Unfinished requests then have no result.
 	MaxTime = 8 * time.Second
 )
@@ -68,7 +65,7 @@ func (s sender) Send(ctx context.Context, p Probe) (*Report, error) {
 	report := &Report{Proxy: stream.GetProxy(), Results: make([]Result, len(requests))}
 	switch {
 	case answer == nil && ctx.Err() != nil:
-		return report, nil
+		return report, nil //nolint:nilerr // the caller's time is up, so every request is unfinished
 	case answer.GetFailure() != "":
 		return nil, fmt.Errorf("%w: proxy %s %s", ErrNoResult, report.Proxy, answer.GetFailure())
 	case len(answer.GetResults()) != len(requests):
@@ -92,7 +89,7 @@ func (s sender) find(ctx context.Context, p Probe) *probepb.Stream {
 
 // run returns nil if the stream's node does not respond.
 func (s sender) run(ctx context.Context, p Probe, run *probepb.Run) *probepb.Report {
-	limit := MaxQueueTime + MaxTime
+	limit := 2 * MaxTime // it may first wait for the proxy's rate
 	if deadline, ok := ctx.Deadline(); ok {
 		left := min(time.Until(deadline), limit)
 		run.WaitMs = uint32(max(left-returnTime, left/2, time.Millisecond).Milliseconds())

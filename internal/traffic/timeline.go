@@ -71,7 +71,8 @@ func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 			if age < 0 || age >= slots {
 				continue
 			}
-			values[age], values[slots+age] = x.successes(), x.counters[Responses5xx]
+			encoded.Trend.Successes[age] = x.successes()
+			encoded.Trend.Errors[age] = x.counters[Responses5xx]
 			if n := x.redirects(); n > 0 {
 				if encoded.Trend.Redirects == nil {
 					encoded.Trend.Redirects = make([]float32, slots)

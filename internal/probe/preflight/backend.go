@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"maps"
 	"slices"
 
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
@@ -67,14 +66,15 @@ func (b *backend) rewrites() string {
 func (b *backend) isAmong(previous []*backend) bool {
 	return slices.ContainsFunc(previous, func(old *backend) bool {
 		sameRequests := old.requestKey(address{}) == b.requestKey(address{})
-		return sameRequests && maps.Equal(old.labels, b.labels) && b.share <= old.share
+		return sameRequests && b.share <= old.share && b.addressDigest == old.addressDigest
 	})
 }
 
 // isEmptied reports whether the change removes the last endpoints of the rule's own service. That is
 // an explicit statement, unlike a move to a service that has none.
 func (b *backend) isEmptied(previous []*backend) bool {
-	return len(b.addresses) == 0 && slices.ContainsFunc(previous, func(old *backend) bool { return old.service == b.service })
+	hadEndpoints := func(old *backend) bool { return old.service == b.service && len(old.addresses) > 0 }
+	return len(b.addresses) == 0 && slices.ContainsFunc(previous, hadEndpoints)
 }
 
 // sample returns the addresses to probe. They include one that the other side of the change has too,
@@ -99,5 +99,9 @@ func (b *backend) request(a address) probe.Request {
 		ClusterName: b.name,
 		Endpoints:   []*endpointv3.LocalityLbEndpoints{{LbEndpoints: []*endpointv3.LbEndpoint{a.endpoint}}},
 	}
-	return probe.Request{Host: b.host, Path: b.path, Route: b.route, Cluster: cluster}
+	route := proto.CloneOf(b.route)
+	if b.rule != nil {
+		proto.Merge(route, b.rule.host.headers)
+	}
+	return probe.Request{Host: b.host, Path: b.path, Route: route, Cluster: cluster}
 }

@@ -2,8 +2,12 @@ package preflight
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"maps"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -13,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -25,6 +30,8 @@ type cluster struct {
 	// addresses is empty only for a service without usable endpoints.
 	addresses []address
 	labels    map[string]bool
+	// addressDigest is equal for clusters with the same addresses, in any order.
+	addressDigest [sha256.Size]byte
 	// settings is the cluster without its addresses.
 	settings *clusterv3.Cluster
 	// connection identifies the settings that decide whether a connection works.
@@ -38,8 +45,8 @@ type address struct {
 	endpoint *endpointv3.LbEndpoint
 }
 
-// cluster returns nil for a cluster that cannot be probed: it is in the proxies' bootstrap, or only they
-// know its addresses.
+// cluster returns nil for a cluster that cannot be probed: it is in the proxies' bootstrap, only they
+// know its addresses, or the change replaces one of its secrets.
 func (c *config) cluster(name string) *cluster {
 	known, found := c.clusters[name]
 	if !found {
@@ -52,7 +59,10 @@ func (c *config) cluster(name string) *cluster {
 func (c *config) readCluster(name string) *cluster {
 	res, stored := c.Revision.Resource(fsm.TypeCluster, name)
 	settings := &clusterv3.Cluster{}
-	if !stored || !c.decode(res.GetBody(), settings) {
+	isChangedSecret := func(ref *fsmpb.Reference) bool {
+		return ref.GetKind() == fsmpb.Reference_SECRET && c.changedSecrets[ref.GetName()]
+	}
+	if !stored || slices.ContainsFunc(res.GetReferences(), isChangedSecret) || !c.decode(res.GetBody(), settings) {
 		return nil
 	}
 
@@ -69,6 +79,7 @@ func (c *config) readCluster(name string) *cluster {
 	if !out.addAddresses(assignment) || len(out.addresses) == 0 && out.service == "" {
 		return nil
 	}
+	out.addressDigest = sha256.Sum256([]byte(strings.Join(slices.Sorted(maps.Keys(out.labels)), "\n")))
 	settings.LoadAssignment = nil
 	removeHTTPFilters(settings)
 	out.connection = connectionOf(settings)

@@ -38,14 +38,12 @@ func (c *Comparer) Compare(
 		return nil
 	}
 
-	// One bad backend makes its rule worse, and all of them must be shown to be no worse.
-	precedence := []probe.Verdict{probe.NoWorse, probe.Undecided, probe.OldFails, probe.Worse}
 	out := map[probe.Rule]probe.Comparison{}
 	for _, t := range plan.trials {
 		o := t.outcome(report)
 		verdict := o.verdict()
 		earlier, found := out[t.rule]
-		if !found || slices.Index(precedence, verdict) > slices.Index(precedence, earlier.Verdict) {
+		if !found || verdict.Outweighs(earlier.Verdict) {
 			out[t.rule] = o.comparison(verdict)
 		}
 	}
@@ -56,6 +54,9 @@ func (o outcome) verdict() probe.Verdict {
 	// Two backends that both lack the requested page have not been shown to be alike.
 	allServe := o.best.health == serving && o.worst.health == serving && o.ownPath
 	switch {
+	case o.old.health == failing && o.best.health > failing:
+		// The application may fail only for the probe, which has no login. Its traffic must tell.
+		return probe.Undecided
 	case o.old.health >= failing:
 		return probe.OldFails
 	case o.severity() >= Suspect:

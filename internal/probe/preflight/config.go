@@ -3,12 +3,17 @@ package preflight
 import (
 	"bytes"
 	"errors"
+	"net/netip"
 	"slices"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
+	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -29,12 +34,17 @@ type config struct {
 	reader *revision.Reader
 	work   int
 
-	listeners []*revision.Listener
-	hosts     []*host
-	bySite    map[string][]*host
+	hosts  []*host
+	bySite map[string][]*host
+	// sockets has the listeners' addresses by port.
+	sockets map[uint32][]*corev3.SocketAddress
+	// changedSecrets have a content that the proxies lack, so a probe would use the wrong one.
+	changedSecrets map[string]bool
 
-	// clusters is filled on demand.
-	clusters map[string]*cluster
+	// These are filled on demand.
+	clusters       map[string]*cluster
+	accessFilters  map[*revision.Chain]bool
+	proxyAddresses map[netip.Addr]bool
 }
 
 // host is one domain of a virtual host on one listener.
@@ -46,19 +56,25 @@ type host struct {
 	table    *revision.Table
 	// tableSettings is shared by the hosts of a table.
 	tableSettings []byte
-	// rules is nil until it is decoded.
+
+	// The remaining fields are nil until the rules are decoded. byID has the first rule with each ID.
 	rules []*rule
+	byID  map[probe.Rule]*rule
+	// headers has the changes to requests that the host and its table make for all rules.
+	headers *routev3.Route
 }
 
 func newConfig(f Fleet) *config {
 	c := &config{Fleet: f, bySite: map[string][]*host{}, clusters: map[string]*cluster{}}
+	c.accessFilters = map[*revision.Chain]bool{}
+	c.sockets = map[uint32][]*corev3.SocketAddress{}
 	c.reader = revision.NewReader(f.Revision, c.charge)
 	for l := range c.reader.Listeners() {
 		// The gRPC clients that use an API listener connect to the backends themselves.
 		if l.IsRepetition() || l.Settings.GetApiListener() != nil {
 			continue
 		}
-		c.listeners = append(c.listeners, l)
+		c.addSockets(l)
 		for _, entrance := range c.reader.Entrances(l) {
 			for table := range c.reader.Tables(entrance) {
 				c.addHosts(l, table)
@@ -145,6 +161,17 @@ func changedClusters(change Change) (clusters map[string]bool, mayMatter bool) {
 		}
 	}
 	return clusters, mayMatter || len(clusters) > 0
+}
+
+// changedSecrets returns the written secrets whose content differs.
+func changedSecrets(change Change) map[string]bool {
+	changed := map[string]bool{}
+	for _, name := range change.Secrets {
+		old, _ := change.Before.State.Secret(change.Before.Tenant, name)
+		now, _ := change.After.State.Secret(change.After.Tenant, name)
+		changed[name] = old.GetVersion() != now.GetVersion()
+	}
+	return changed
 }
 
 // endpoints returns the encoded ClusterLoadAssignment of a service, or nil.

@@ -17,11 +17,9 @@ type Severity uint8
 const (
 	// Note means that nothing which works is lost, or that only some addresses fail.
 	Note Severity = iota + 1
-	// Suspect means that the new backend responds, but with an error that its predecessor does not have.
+	// Suspect means that the new backend may be meant to behave as it does. Unlike its predecessor, it
+	// responds with an error or not in time, or it has an address that may be the proxy's own.
 	Suspect
-	// Silent means that the new backend accepts connections without responding, while its predecessor
-	// works. An application that is merely slow looks the same.
-	Silent
 	// Down means that the new backend cannot be used, while its predecessor works.
 	Down
 )
@@ -112,8 +110,15 @@ func (p *Plan) send(ctx context.Context, sender probe.Sender, optional bool) (*p
 }
 
 func (a attempt) observe(report *probe.Report) observation {
-	o := observation{address: a.address, result: probe.Result{Outcome: probe.Unreachable, Reason: a.failure}}
-	if a.failure == "" {
+	o := observation{address: a.address}
+	switch {
+	case a.loop == certainLoop:
+		o.result = probe.Result{Outcome: probe.Unreachable, Reason: "is the proxy's own listener, so requests would loop"}
+	case a.loop == possibleLoop:
+		o.result = probe.Result{Reason: "seems to be the proxy's own listener, so requests may loop"}
+	case a.isEmptyService:
+		o.result = probe.Result{Outcome: probe.Unreachable, Reason: "has no endpoints"}
+	default:
 		o.result = report.Results[a.request]
 		o.proxy = report.Proxy
 	}
@@ -181,12 +186,13 @@ func (o observation) works() bool { return o.health != unknown && o.health < fai
 
 // severity returns 0 if there is nothing to report.
 func (o outcome) severity() Severity {
-	alwaysLoops := !slices.ContainsFunc(o.backend, func(a attempt) bool { return !a.loops })
+	byLoop := func(a, b attempt) int { return cmp.Compare(a.loop, b.loop) }
+	loop := slices.MinFunc(o.backend, byLoop).loop
 	switch {
-	case alwaysLoops, o.best.health == unusable && o.old.works():
+	case loop == certainLoop, o.best.health == unusable && o.old.works():
 		return Down
-	case o.best.health == silent && o.old.works():
-		return Silent
+	case loop == possibleLoop, o.best.health == silent && o.old.works():
+		return Suspect
 	case o.best.health >= rejecting && o.old.health == serving:
 		return Suspect
 	case o.worst.health >= failing:

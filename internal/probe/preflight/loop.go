@@ -13,26 +13,42 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
-// loopsThrough reports whether an address is a listener of the fleet itself, where the request would
+// loopRisk says whether a backend's address leads back to its own rule.
+type loopRisk uint8
+
+const (
+	noLoop loopRisk = iota
+	// possibleLoop is for the address from which a proxy connects to the nodes. Behind NAT, as in a
+	// container, that is another machine's, which may well have a backend on the listener's port.
+	possibleLoop
+	certainLoop
+)
+
+// loopThrough checks whether an address is a listener of the fleet itself, where the request would
 // reach the same rule again. A probe cannot show that: the proxy still has the previous, working rule.
 // Passing through the proxy to another site is legitimate.
-func (b *backend) loopsThrough(a address) bool {
+func (b *backend) loopThrough(a address) loopRisk {
 	socket := a.endpoint.GetEndpoint().GetAddress().GetSocketAddress()
 	if b.rule == nil || socket == nil {
-		return false
+		return noLoop
 	}
-	c := b.rule.config
-	if !c.listensOn(socket) {
-		return false
+	risk := b.rule.config.riskOf(socket)
+	if risk == noLoop || !b.returnsFrom(socket) {
+		return noLoop
 	}
+	return risk
+}
 
-	own := b.rule.host
-	path := cmp.Or(c.explain(own.hasTLS(), b.host, own.port(), b.path).Path, b.path)
-	host := b.forwardedHost(socket)
-	again := c.explain(b.settings.GetTransportSocket() != nil, host, socket.GetPortValue(), path)
+// returnsFrom reports whether the rule gets its own requests back from one of the fleet's listeners.
+func (b *backend) returnsFrom(socket *corev3.SocketAddress) bool {
+	c, own := b.rule.config, b.rule.host
+	path := b.rule.examplePath() // nothing is sent, so it may be a protected one
+	forwardedPath := cmp.Or(c.explain(own.hasTLS(), b.host, own.port(), path).Path, path)
+	again := c.explain(b.settings.GetTransportSocket() != nil, b.forwardedHost(socket), socket.GetPortValue(), forwardedPath)
 	switch again.Outcome {
 	case wire.ExplainForward:
 		sameRoute := again.Route == b.rule.LogName || b.rule.LogName == "" && explain.IsUnnamed(again.Route)
@@ -40,7 +56,7 @@ func (b *backend) loopsThrough(a address) bool {
 		return sameRoute && sameCluster
 	case wire.ExplainRedirect: // such as the site's own redirect to HTTPS, which visitors would follow forever
 		target, err := url.Parse(again.Location)
-		return err == nil && names.Site(target.Host) == b.host && target.Path == b.path
+		return err == nil && names.Site(target.Host) == b.host && target.Path == path
 	}
 	return false
 }
@@ -54,55 +70,56 @@ func (b *backend) forwardedHost(socket *corev3.SocketAddress) string {
 	return names.Site(cmp.Or(action.GetHostRewriteLiteral(), b.host))
 }
 
-// listensOn reports whether a listener of the fleet accepts connections to an address. The nodes
+// riskOf returns how likely a listener of the fleet is to get the connections to an address. The nodes
 // resolve no names, so the only one that counts is localhost.
-func (c *config) listensOn(target *corev3.SocketAddress) bool {
+func (c *config) riskOf(target *corev3.SocketAddress) loopRisk {
 	ip, err := netip.ParseAddr(target.GetAddress())
 	if strings.EqualFold(target.GetAddress(), "localhost") {
 		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	} else if err != nil {
-		return false
+		return noLoop
 	}
-	for _, l := range c.listeners {
-		sockets := []*corev3.SocketAddress{l.Settings.GetAddress().GetSocketAddress()}
-		for _, more := range l.Settings.GetAdditionalAddresses() {
-			sockets = append(sockets, more.GetAddress().GetSocketAddress())
-		}
-		for _, socket := range sockets {
-			if socket.GetPortValue() == target.GetPortValue() && c.accepts(socket, ip) {
-				return true
-			}
+	risk := noLoop
+	for _, socket := range c.sockets[target.GetPortValue()] {
+		bound, _ := netip.ParseAddr(socket.GetAddress())
+		sameFamily := bound.Is4() == ip.Is4() || socket.GetIpv4Compat()
+		acceptsAny := bound.IsUnspecified() && sameFamily
+		isLocal := ip.IsLoopback() || ip.IsUnspecified()
+		switch {
+		case bound == ip, acceptsAny && isLocal:
+			return certainLoop
+		case acceptsAny && c.isProxyAddress(ip):
+			risk = possibleLoop
 		}
 	}
-	return false
+	return risk
 }
 
-// accepts reports whether a listener's socket gets the TCP connections to an IP address.
-func (c *config) accepts(socket *corev3.SocketAddress, ip netip.Addr) bool {
-	if socket.GetProtocol() != corev3.SocketAddress_TCP {
-		return false
+// addSockets records the TCP addresses of a listener.
+func (c *config) addSockets(l *revision.Listener) {
+	addresses := []*corev3.Address{l.Settings.GetAddress()}
+	for _, more := range l.Settings.GetAdditionalAddresses() {
+		addresses = append(addresses, more.GetAddress())
 	}
-	bound, _ := netip.ParseAddr(socket.GetAddress())
-	if !bound.IsUnspecified() {
-		return bound == ip
+	for _, a := range addresses {
+		if socket := a.GetSocketAddress(); socket != nil && socket.GetProtocol() == corev3.SocketAddress_TCP {
+			c.sockets[socket.GetPortValue()] = append(c.sockets[socket.GetPortValue()], socket)
+		}
 	}
-	sameFamily := bound.Is4() == ip.Is4() || socket.GetIpv4Compat()
-	return sameFamily && c.isProxyAddress(ip)
 }
 
-// isProxyAddress reports whether an address belongs to one of the fleet's proxies.
+// isProxyAddress reports whether one of the fleet's proxies connects to the nodes from an address.
 func (c *config) isProxyAddress(ip netip.Addr) bool {
-	if ip.IsLoopback() || ip.IsUnspecified() {
-		return true
-	}
-	for proxy := range c.State.ProxiesOf(c.Tenant, c.Name) {
-		for _, stream := range proxy.GetStreams() {
-			if peer, err := netip.ParseAddrPort(stream.GetPeer()); err == nil && peer.Addr().Unmap() == ip {
-				return true
+	if c.proxyAddresses == nil {
+		c.proxyAddresses = map[netip.Addr]bool{}
+		for proxy := range c.State.ProxiesOf(c.Tenant, c.Name) {
+			for _, stream := range proxy.GetStreams() {
+				peer, _ := netip.ParseAddrPort(stream.GetPeer()) // a Unix socket has no address
+				c.proxyAddresses[peer.Addr().Unmap()] = true
 			}
 		}
 	}
-	return false
+	return c.proxyAddresses[ip]
 }
 
 // explain evaluates a request. The outcome is empty or unknown if that is not possible.

@@ -37,8 +37,8 @@ func Latest(st *fsm.State, tenant, name string) Fleet {
 // Change is a change of a fleet's revision, of endpoints, or of both.
 type Change struct {
 	Before, After Fleet
-	// Services are those whose endpoints were written.
-	Services []string
+	// Services and Secrets name the endpoints and secrets that the change writes.
+	Services, Secrets []string
 }
 
 // Plan has the requests of one probe, and the questions that their results answer.
@@ -50,8 +50,8 @@ type Plan struct {
 	requests []probe.Request
 	targets  []string
 	indexes  map[requestKey]int
-	// planned has the rules so far. A site has the same rule on several listeners.
-	planned map[probe.Rule]bool
+	// planned has the rules so far. A site usually has the same rule on several listeners.
+	planned map[ruleKey]bool
 	// full is set once a rule has exceeded the limit.
 	full bool
 }
@@ -73,14 +73,14 @@ type trial struct {
 // attempt is the request to one address.
 type attempt struct {
 	address string
-	// request is an index into Plan.requests, unless the failure is known without one.
-	request int
-	failure string
-	loops   bool
+	// request is an index into Plan.requests. A loop and a service without endpoints get none.
+	request        int
+	loop           loopRisk
+	isEmptyService bool
 }
 
 func newPlan(f Fleet, limit int) *Plan {
-	return &Plan{fleet: f, limit: limit, indexes: map[requestKey]int{}, planned: map[probe.Rule]bool{}}
+	return &Plan{fleet: f, limit: limit, indexes: map[requestKey]int{}, planned: map[ruleKey]bool{}}
 }
 
 // ForChange plans at most limit requests to the backends that a change adds or alters. It returns nil
@@ -99,6 +99,7 @@ func forRules(change Change, limit int, wanted func(probe.Rule) bool) *Plan {
 	}
 	before := newConfig(change.Before)
 	after := newConfig(change.After)
+	after.changedSecrets = changedSecrets(change)
 	p := newPlan(change.After, limit)
 	for _, h := range touchedHosts(before, after, changed) {
 		for _, r := range after.rules(h) {
@@ -130,11 +131,11 @@ func hasProxy(f Fleet) bool {
 	return false
 }
 
-func (p *Plan) needs(r *rule) bool { return r.forwards() && !p.planned[r.id] && !p.full }
+func (p *Plan) needs(r *rule) bool { return r.forwards() && !p.planned[r.key()] && !p.full }
 
 // addRule adds a trial for each of a rule's backends that its predecessor, which may be nil, lacks.
 func (p *Plan) addRule(r, old *rule) {
-	p.planned[r.id] = true
+	p.planned[r.key()] = true
 	path := r.probePath()
 	oldBackends := old.backends(path)
 	oldAuthServer := old.authServer()
@@ -186,12 +187,12 @@ func (p *Plan) keep(trials []trial, requestsBefore int) {
 // other side of the change.
 func (p *Plan) attempts(b *backend, others []*backend) []attempt {
 	if len(b.addresses) == 0 {
-		return []attempt{{address: "service " + b.service, failure: "has no endpoints"}}
+		return []attempt{{address: "service " + b.service, isEmptyService: true}}
 	}
 	var out []attempt
 	for _, a := range b.sample(others) {
-		if b.loopsThrough(a) {
-			out = append(out, attempt{address: a.label, failure: "is the proxy's own listener, so requests would loop", loops: true})
+		if loop := b.loopThrough(a); loop != noLoop {
+			out = append(out, attempt{address: a.label, loop: loop})
 			continue
 		}
 		key := b.requestKey(a)

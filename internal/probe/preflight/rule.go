@@ -3,6 +3,7 @@ package preflight
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -20,6 +21,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
+// maxBackends is the number of weighted backends in a rule that is probed. A rule with more is skipped.
+const maxBackends = 16
+
 // rule is a rule of one host. A nil rule has no backends.
 type rule struct {
 	*revision.Rule
@@ -29,31 +33,67 @@ type rule struct {
 	config *config
 }
 
+// ruleKey is equal for the copies of a rule on a site's listeners.
+type ruleKey struct {
+	probe.Rule
+
+	backends string
+}
+
+func (r *rule) key() ruleKey { return ruleKey{r.id, fmt.Sprint(r.Backends)} }
+
 // rules decodes the rules of a host.
 func (c *config) rules(h *host) []*rule {
-	if h.rules == nil {
-		for source := range c.reader.Rules(h.Host) {
-			id := probe.Rule{Site: h.site, Rule: impact.RuleName(source.Match)}
-			h.rules = append(h.rules, &rule{Rule: source, id: id, host: h, config: c})
-		}
+	if h.byID != nil {
+		return h.rules
+	}
+	h.byID = map[probe.Rule]*rule{}
+	h.headers = c.sharedHeaders(h)
+	for source := range c.reader.Rules(h.Host) {
+		id := probe.Rule{Site: h.site, Rule: impact.RuleName(source.Match)}
+		r := &rule{Rule: source, id: id, host: h, config: c}
+		h.rules = append(h.rules, r)
+		h.byID[id] = cmp.Or(h.byID[id], r)
 	}
 	return h.rules
 }
 
-func (r *rule) forwards() bool { return r.Kind == revision.Forward }
+// sharedHeaders returns the changes that a host and its table make to the headers of all requests.
+func (c *config) sharedHeaders(h *host) *routev3.Route {
+	var host routev3.VirtualHost
+	var table routev3.RouteConfiguration
+	c.decode(encoded.Without(h.Body, encoded.HostRoutes, encoded.HostDomains), &host)
+	c.decode(h.tableSettings, &table)
+	return &routev3.Route{
+		RequestHeadersToAdd:    slices.Concat(host.GetRequestHeadersToAdd(), table.GetRequestHeadersToAdd()),
+		RequestHeadersToRemove: slices.Concat(host.GetRequestHeadersToRemove(), table.GetRequestHeadersToRemove()),
+	}
+}
+
+// forwards reports whether the rule has backends, and few enough to be probed.
+func (r *rule) forwards() bool { return r.Kind == revision.Forward && len(r.Backends) <= maxBackends }
 
 // predecessor returns the rule that forwarded the requests of a rule from the other side, or nil.
 func (c *config) predecessor(r *rule) *rule {
 	for _, h := range c.versionsOf(r.host) {
 		rules := c.rules(h)
-		i := slices.IndexFunc(rules, func(old *rule) bool { return old.id == r.id })
-		if i < 0 {
-			path := cmp.Or(r.prefix(), r.Match.GetPath(), "/")
-			i = slices.IndexFunc(rules, func(old *rule) bool { return old.isUnconditional() && old.serves(path) })
+		old := h.byID[r.id]
+		if old == nil && c.charge(len(rules)) == nil {
+			old = firstServing(rules, r.examplePath())
 		}
 		// A redirect to HTTPS is not the predecessor: the rule that it leads to is.
-		if i >= 0 && rules[i].forwards() {
-			return rules[i]
+		if old != nil && old.forwards() {
+			return old
+		}
+	}
+	return nil
+}
+
+// firstServing returns the rule that gets a request for a path without special headers, or nil.
+func firstServing(rules []*rule, path string) *rule {
+	for _, r := range rules {
+		if r.isUnconditional() && r.serves(path) {
+			return r
 		}
 	}
 	return nil
@@ -64,6 +104,9 @@ func (r *rule) isUnconditional() bool {
 }
 
 func (r *rule) prefix() string { return cmp.Or(r.Match.GetPrefix(), r.Match.GetPathSeparatedPrefix()) }
+
+// examplePath returns the rule's literal path or prefix, or else the root.
+func (r *rule) examplePath() string { return cmp.Or(r.prefix(), r.Match.GetPath(), "/") }
 
 // probePath returns the path to request. The probe passes no login, so it never asks for a protected
 // path other than the root.
@@ -77,8 +120,7 @@ func (r *rule) probePath() string {
 // isProtected reports whether the rule may have a login or an address rule.
 func (r *rule) isProtected() bool {
 	if !r.host.Generated {
-		manager := r.host.table.Entrance.Chains[0].Manager
-		return bytes.Contains(manager, []byte("auth")) || bytes.Contains(manager, []byte(".rbac."))
+		return r.config.hasAccessFilter(r.host.table.Entrance.Chains[0])
 	}
 	for _, route := range r.Routes {
 		for name := range route.GetTypedPerFilterConfig() {
@@ -89,6 +131,18 @@ func (r *rule) isProtected() bool {
 		}
 	}
 	return false
+}
+
+// hasAccessFilter reports whether one of a raw chain's HTTP filters seems to be a login or an address rule.
+func (c *config) hasAccessFilter(chain *revision.Chain) bool {
+	found, known := c.accessFilters[chain]
+	if !known {
+		for filter := range encoded.Values(chain.Manager, encoded.ManagerFilters) {
+			found = found || bytes.Contains(filter, []byte("auth")) || bytes.Contains(filter, []byte(".rbac."))
+		}
+		c.accessFilters[chain] = found
+	}
+	return found
 }
 
 // serves reports whether a path is one of the rule's. It is false for a regular expression.
@@ -159,29 +213,28 @@ func (r *rule) forwardingRoutes(path string) []*routev3.Route {
 // hostHeader returns a name of the rule's site.
 func (r *rule) hostHeader() string { return strings.ReplaceAll(r.id.Site, "*", "probe") }
 
-// probeRoute returns a copy of a route for one of its clusters, with all changes to a request's headers.
+// probeRoute returns the parts of a route that a probe uses for one of its clusters. They share
+// their content with the original.
 func (r *rule) probeRoute(source *routev3.Route, item *routev3.WeightedCluster_ClusterWeight, path string) *routev3.Route {
-	route := proto.CloneOf(source)
-	action := route.GetRoute()
-	if !matches(route.GetMatch(), path) {
-		route.Match = everyPath()
-		action.PrefixRewrite = ""
-		action.RegexRewrite = nil
-		action.PathRewritePolicy = nil
-		action.PathRewrite = ""
+	original := source.GetRoute()
+	action := &routev3.RouteAction{
+		HostRewriteSpecifier: original.GetHostRewriteSpecifier(),
+		AppendXForwardedHost: original.GetAppendXForwardedHost(),
+		Timeout:              original.GetTimeout(),
 	}
 	if name := item.GetHostRewriteLiteral(); name != "" {
 		action.HostRewriteSpecifier = &routev3.RouteAction_HostRewriteLiteral{HostRewriteLiteral: name}
 	}
-
-	var host routev3.VirtualHost
-	var table routev3.RouteConfiguration
-	_ = proto.Unmarshal(encoded.Without(r.host.Body, encoded.HostRoutes, encoded.HostDomains), &host) // stored resources are valid
-	_ = proto.Unmarshal(r.host.tableSettings, &table)
-	route.RequestHeadersToAdd = slices.Concat(r.schemeHeader(),
-		item.GetRequestHeadersToAdd(), route.GetRequestHeadersToAdd(), host.GetRequestHeadersToAdd(), table.GetRequestHeadersToAdd())
-	route.RequestHeadersToRemove = slices.Concat(
-		item.GetRequestHeadersToRemove(), route.GetRequestHeadersToRemove(), host.GetRequestHeadersToRemove(), table.GetRequestHeadersToRemove())
+	route := &routev3.Route{Match: everyPath(), Action: &routev3.Route_Route{Route: action}}
+	if matches(source.GetMatch(), path) {
+		route.Match = source.GetMatch()
+		action.PrefixRewrite = original.GetPrefixRewrite()
+		action.RegexRewrite = original.GetRegexRewrite()
+		action.PathRewritePolicy = original.GetPathRewritePolicy()
+		action.PathRewrite = original.GetPathRewrite()
+	}
+	route.RequestHeadersToAdd = slices.Concat(r.schemeHeader(), item.GetRequestHeadersToAdd(), source.GetRequestHeadersToAdd())
+	route.RequestHeadersToRemove = slices.Concat(item.GetRequestHeadersToRemove(), source.GetRequestHeadersToRemove())
 	return route
 }
 

@@ -26,7 +26,7 @@ const (
 	accessControl = logins | AuthorizationServer | TokenRules | AllowList | DenyList | ClientCertificate
 )
 
-var protectionNames = map[ProtectionKind]string{
+var protectionNames = map[ProtectionKind]string{ //nolint:gosec // names, not credentials
 	BasicAuth:           "password login",
 	APIKey:              "API key check",
 	JWT:                 "JWT check",

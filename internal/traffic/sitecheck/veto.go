@@ -2,7 +2,6 @@ package sitecheck
 
 import (
 	"context"
-	"slices"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -54,11 +53,10 @@ type veto struct {
 // findVeto returns nil if a rollback may repair the rule.
 func (r *rule) findVeto(results map[probe.Rule]probe.Comparison) *veto {
 	// Of several rules that share their statistics, the one with the strongest evidence counts.
-	strength := []probe.Verdict{probe.NoWorse, probe.Undecided, probe.OldFails, probe.Worse}
 	var result probe.Comparison
 	for i, key := range r.changedKeys {
 		other := results[key.forProbe()]
-		if i == 0 || slices.Index(strength, other.Verdict) > slices.Index(strength, result.Verdict) {
+		if i == 0 || other.Verdict.Outweighs(result.Verdict) {
 			result = other
 		}
 	}

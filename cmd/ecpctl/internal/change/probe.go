@@ -38,7 +38,7 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe strin
 	for {
 		err := write(mode)
 		wait.clearProgress(env)
-		if mode != "" && cli.Unsupported(err, cli.PartProbe) {
+		if mode != "" && cli.Unsupported(err, cli.PartProbe) && !errors.Is(err, client.ErrOutcomeUnknown) {
 			mode = ""
 			continue
 		}
@@ -50,8 +50,10 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe strin
 		switch {
 		case mode == wire.ProbeWait && hasDownBackend(refusal):
 			err = wait.pause(ctx, env, refusal)
+		case mode == wire.ProbeRefuse && f.waitsForBackends() && !needsPerson(refusal):
+			mode = wire.ProbeWait
 		case mode == wire.ProbeRefuse:
-			mode, err = ask(ctx, env, refusal)
+			mode, err = f.ask(ctx, env, refusal)
 		default:
 			err = notApplied(refusal, `the fleet's probe mode is "refuse"`)
 		}
@@ -70,13 +72,28 @@ func (f *Flags) probeMode(env *cli.Env) string {
 		return wire.ProbeOff
 	case f.inParts: // a refusal would leave the plan incomplete
 		return wire.ProbeReport
-	case f.atomic, f.Wait.Goal == WaitHealthy:
-		return wire.ProbeWait
 	case env.IsInteractive():
 		return wire.ProbeRefuse
 	default:
-		return wire.ProbeReport
+		return f.scriptMode()
 	}
+}
+
+// scriptMode returns the parameter for a write about which nobody can be asked.
+func (f *Flags) scriptMode() string {
+	if f.waitsForBackends() {
+		return wire.ProbeWait
+	}
+	return wire.ProbeReport
+}
+
+func (f *Flags) waitsForBackends() bool { return f.atomic || f.Wait.Goal == WaitHealthy }
+
+// needsPerson reports whether a write was refused for a finding that waiting cannot remove.
+func needsPerson(refusal *client.Error) bool {
+	return slices.ContainsFunc(refusal.Errors, func(e wire.FieldError) bool {
+		return e.Code == wire.CodeBackendSuspect || e.Code == wire.CodeProtectionRemoved || e.Code == wire.CodeTrafficRemoved
+	})
 }
 
 // probeRefusal returns the response in err if the write was refused for its findings, or else nil.
@@ -108,7 +125,7 @@ func notApplied(refusal *client.Error, reason string) error {
 }
 
 // ask lets a person decide about a refused write, and returns the mode of the next attempt.
-func ask(ctx context.Context, env *cli.Env, refusal *client.Error) (mode string, err error) {
+func (f *Flags) ask(ctx context.Context, env *cli.Env, refusal *client.Error) (mode string, err error) {
 	env.Note("Without an answer in %s, the change is applied, unless the fleet's probe mode forbids it.", answerTimeout)
 	answer, err := env.Confirm(ctx, "Apply anyway?", answerTimeout)
 	switch {
@@ -120,7 +137,7 @@ func ask(ctx context.Context, env *cli.Env, refusal *client.Error) (mode string,
 		return "", notApplied(refusal, "you declined it")
 	}
 	env.Note("no answer; continuing as a script")
-	return wire.ProbeReport, nil
+	return f.scriptMode(), nil
 }
 
 // backendWait paces the attempts at a write whose backend is down.

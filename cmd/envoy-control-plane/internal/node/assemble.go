@@ -83,8 +83,21 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 			Target: c.BackupTarget, Every: c.BackupEvery, Keep: c.BackupKeep, KeepFor: c.BackupKeepFor,
 		}, backup.Deps{Log: log.With("part", "backup"), Registry: s.registry, Cluster: s.cluster, Signer: signer})
 	}
+	if err := s.assembleAPI(ctx, messages, signer); err != nil {
+		return nil, err
+	}
+	s.reaper = &reaper{
+		log: log.With("part", "reaper"), cluster: s.cluster,
+		every: 5 * time.Second, grace: orphan.NodeGrace, retention: c.ProxyRetention,
+	}
+	return s, nil
+}
+
+// assembleAPI creates the REST server. The site check shares its probes, and has it plan reverts.
+func (s *server) assembleAPI(ctx context.Context, messages api.Resources, signer fsm.Signer) error {
+	c := s.cfg
 	deps := api.Deps{
-		Log: log.With("part", "api"), Registry: s.registry, Cluster: s.cluster, Resources: messages, Ready: s.parts,
+		Log: s.log.With("part", "api"), Registry: s.registry, Cluster: s.cluster, Resources: messages, Ready: s.parts,
 		Signer: signer, Directories: c.ACMEDirectories, CloseAccount: s.renewals.CloseAccount,
 		RegisterAccount: s.renewals.RegisterAccount, Enrolment: s.enrolment(), Traffic: s.cluster.GatherTraffic,
 		TrafficRows: s.traffic.Rows, Keys: s.keyStatus, Stale: s.cluster.Unconfirmed,
@@ -96,24 +109,20 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	if s.archive != nil {
 		deps.Archive = s.archive
 	}
-	signed, err := c.Identity.Signed(ctx, log)
+	signed, err := c.Identity.Signed(ctx, s.log)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.api, err = api.New(api.Config{
 		Version: build.Version(), Commit: build.Commit(), Signed: signed, CallerRate: c.CallerRate, TrustedProxies: c.Trusted, Grafana: strings.TrimRight(c.GrafanaURL, "/"),
 		Advertise: c.Advertise, EventStreams: c.EventStreams, TrustDomain: c.Identity.CustomTrustDomain(),
 	}, deps)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.siteCheck.Probes = preflight.New(deps.Probes)
 	s.siteCheck.PlanRevert = s.api.PlanRevert
-	s.reaper = &reaper{
-		log: log.With("part", "reaper"), cluster: s.cluster,
-		every: 5 * time.Second, grace: orphan.NodeGrace, retention: c.ProxyRetention,
-	}
-	return s, nil
+	return nil
 }
 
 // assembleXDS creates the two servers that share the xDS port: for proxies and for agents.
