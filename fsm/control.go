@@ -39,6 +39,9 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 	case held != nil && !open:
 		return t.controlHeld(f, held, c.Action), nil
 	case c.Action == fsmpb.ControlRollout_ABORT && last.GetTo() == f.Revision && last.EndedAt == 0 && f.Proof.Stable > 0:
+		if faulty := t.revertedChangeIn(f, last.From); faulty != nil {
+			return nil, errAbortRestores(f, faulty)
+		}
 		return t.abort(f, proto.CloneOf(last), last.From), nil
 	case !open:
 		return nil, Refusal(CodeNoRollout, "no rollout of fleet %q is under way", f.Name)

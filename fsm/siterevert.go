@@ -38,7 +38,7 @@ func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmp
 	newest, open := t.openRollout(f)
 	change := shallowCopy(v.Revert)
 	change.RevertOf = v.Faulty[0]
-	change.Message = fmt.Sprintf("revert %s: %s", listRevisions(v.Faulty), check.Detail)
+	change.Message = fmt.Sprintf("revert of %s: %s", listRevisions(v.Faulty), check.Detail)
 	change.Force = true // the guards are for people
 	change.Strategy = quickStrategy(judged.Strategy)
 	if open && !stepOf(newest).Reach.All {
@@ -66,9 +66,12 @@ func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmp
 	return nil
 }
 
-// listRevisions returns the numbers with commas between them.
+// listRevisions returns a phrase such as "revision 2" or "revisions 2, 4".
 func listRevisions(revisions []uint64) string {
-	list := fmt.Sprint(revisions[0])
+	if len(revisions) == 1 {
+		return fmt.Sprint("revision ", revisions[0])
+	}
+	list := fmt.Sprint("revisions ", revisions[0])
 	for _, n := range revisions[1:] {
 		list += fmt.Sprint(", ", n)
 	}
@@ -109,12 +112,29 @@ func (t *transition) degradeReverted(f *fsmpb.Fleet, faulty, revert uint64, chec
 // hasRevertedChange reports whether a revision lies between a faulty one and its revert. Such a revision
 // must not become stable.
 func (t *transition) hasRevertedChange(f *fsmpb.Fleet, revision uint64) bool {
+	return t.revertedChangeIn(f, revision) != nil
+}
+
+// revertedChangeIn returns the rollout of a faulty change that a revision still contains, or nil.
+func (t *transition) revertedChangeIn(f *fsmpb.Fleet, revision uint64) *fsmpb.Rollout {
 	for r := range values(t.rollouts, prefix(f.Tenant, f.Name), "") {
 		if r.To <= revision && revision < r.RevertedBy {
-			return true
+			return r
 		}
 	}
-	return false
+	return nil
+}
+
+// errAbortRestores refuses an abort that would bring back a faulty change. Nothing checks a rollback,
+// so the site would stay down.
+func errAbortRestores(f *fsmpb.Fleet, faulty *fsmpb.Rollout) *Error {
+	advice := `if it was not the cause, run "ecpctl rollout retry`
+	if faulty.RevertedBy != f.Revision {
+		advice = fmt.Sprintf(`to undo only the later changes, run "ecpctl rollback --to %d`, faulty.RevertedBy)
+	}
+	return Refusal(CodeNoRollout,
+		`revision %d broke a site, and revision %d has reverted it; an abort would restore it, so nothing was changed; %s --fleet %s --tenant %s"`,
+		faulty.To, faulty.RevertedBy, advice, f.Name, f.Tenant)
 }
 
 // revertedByNewest returns the last rollout that the fleet's newest revision has reverted, or nil.

@@ -163,8 +163,8 @@ func describeEvent(e wire.Event) string {
 	}
 	add(len(d.Documents) > maxNamed, "%d more", len(d.Documents)-maxNamed)
 	add(d.RollbackOf != "" && d.RollbackOf != "0", "rollback to %s", d.RollbackOf)
-	revert := "revert of revision " + d.RevertOf.String() // also the default message
-	add(d.RevertOf != "" && d.RevertOf != "0" && d.Message != revert, "%s", revert)
+	const revert = "revert of revision" // also begins the default message, and that of the site check
+	add(d.RevertOf != "" && d.RevertOf != "0" && !strings.HasPrefix(d.Message, revert), "%s %s", revert, d.RevertOf)
 	add(d.Step > 0, "revision %s, step %d of %d", d.To, d.Step, d.Steps)
 	add(e.Kind == "secrets_resealed", "%d re-encrypted with key %s", d.Count, d.KeyID)
 	add(e.Kind == "state_reverted", "new epoch %s, events lost: %d", d.Identity.Epoch, d.Identity.Revert.LostEvents)

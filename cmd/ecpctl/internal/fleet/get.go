@@ -124,8 +124,9 @@ func revisionRows(t *cli.Table, items ...wire.Revision) {
 		if i.RollbackOf > 0 && message == "" {
 			message = "rollback to " + strconv.FormatUint(i.RollbackOf, 10)
 		}
-		if revert := "revert of revision " + strconv.FormatUint(i.RevertOf, 10); i.RevertOf > 0 && message != revert {
-			message = revert + cli.Prefixed(": ", message)
+		const revert = "revert of revision" // also begins the default message, and that of the site check
+		if i.RevertOf > 0 && !strings.HasPrefix(message, revert) {
+			message = revert + " " + strconv.FormatUint(i.RevertOf, 10) + cli.Prefixed(": ", message)
 		}
 		t.Row(i.Revision, i.At, i.By, len(change.NewList(i.Documents, i.Changed).Direct), message)
 	}
