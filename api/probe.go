@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -52,9 +53,9 @@ type fleetProbe struct {
 func probing(handle handler) handler {
 	return func(s *Server, c *call) (*answer, error) {
 		mode := c.query.Get("probe")
-		modes := []string{wire.ProbeReport, wire.ProbeRefuse, wire.ProbeWait, wire.ProbeOff}
+		modes := []string{wire.ProbeReport, wire.ProbeRefuse, wire.ProbeWait, wire.ProbeRecheck, wire.ProbeOff}
 		if c.query.Has("probe") && !slices.Contains(modes, mode) {
-			return nil, refuseParameter("probe", "must be report, refuse, wait or off, not %.40q", mode)
+			return nil, refuseParameter("probe", "must be report, refuse, wait, recheck or off, not %.40q", mode)
 		}
 		if force, _ := c.flag("force"); !force && mode != wire.ProbeOff { // the handler checks the flag
 			c.probes = &writeProbes{mode: mode}
@@ -188,19 +189,43 @@ func (w *writeProbes) fleetsToProbe(c *call, st *fsm.State, services []string, c
 		f, exists := st.Fleet(c.param("tenant"), name)
 		setting := f.GetSettings().GetProbe()
 		wanted := setting == fsmpb.FleetSettings_PROBE_REFUSE || w.mode != "" && setting != fsmpb.FleetSettings_PROBE_OFF
-		if exists && wanted && c.has(name) && len(fleets) < maxProbedFleets {
+		if !exists || !wanted || !c.has(name) || len(fleets) == maxProbedFleets {
+			continue
+		}
+		if w.awaitsProxy(st, f) || hasConnectedProxy(st, f) {
 			fleets = append(fleets, f)
 		}
 	}
 	return fleets
 }
 
+// awaitsProxy reports whether a repeated write must wait for one of a fleet's proxies to return.
+func (w *writeProbes) awaitsProxy(st *fsm.State, f *fsmpb.Fleet) bool {
+	if w.mode != wire.ProbeRecheck {
+		return false
+	}
+	for range st.ProxiesOf(f.GetTenant(), f.GetName()) {
+		return true
+	}
+	return false
+}
+
+func hasConnectedProxy(st *fsm.State, f *fsmpb.Fleet) bool {
+	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
+		if len(p.GetStreams()) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // threshold returns the mildest severity that refuses the write in a fleet, or 0 if none does.
 func (w *writeProbes) threshold(f *fsmpb.Fleet) preflight.Severity {
+	waits := w.mode == wire.ProbeWait || w.mode == wire.ProbeRecheck
 	switch {
 	case w.mode == wire.ProbeRefuse, f.GetSettings().GetProbe() == fsmpb.FleetSettings_PROBE_REFUSE:
 		return preflight.Suspect
-	case w.mode == wire.ProbeWait && f.GetSettings().GetSiteCheck() == fsmpb.SiteCheck_ROLLBACK:
+	case waits && f.GetSettings().GetSiteCheck() == fsmpb.SiteCheck_ROLLBACK:
 		// In any other fleet, a script that waits has never failed because of a broken site.
 		return preflight.Down
 	}
@@ -249,20 +274,26 @@ func (s *Server) runProbes(c *call, probes []fleetProbe, limit time.Duration) {
 	c.endTurn()
 	ctx, cancel := context.WithTimeout(c.ctx, limit)
 	defer cancel()
-	results := make([][]preflight.Finding, len(probes))
+	findings := make([][]preflight.Finding, len(probes))
+	errs := make([]error, len(probes))
 	var running sync.WaitGroup
 	for i, p := range probes {
 		s.logProbe(c, p.fleet, p.plan)
-		running.Go(func() {
-			var err error
-			if results[i], err = p.plan.Run(ctx, s.deps.Probes, p.refusesFrom == 0); err != nil {
-				s.log.Debug("a probe has no result", "request_id", c.id, "fleet", p.fleet, "error", err)
-			}
-		})
+		running.Go(func() { findings[i], errs[i] = p.plan.Run(ctx, s.deps.Probes, p.refusesFrom == 0) })
 	}
 	running.Wait()
 	for i, p := range probes {
-		c.probes.record(p, results[i])
+		c.probes.record(p, findings[i])
+	}
+	for i, p := range probes {
+		// A caller that relies on the probe must learn that it has not passed.
+		if errs[i] != nil && p.refusesFrom != 0 {
+			c.probes.recordNoResult(p, errs[i])
+		}
+	}
+	// One fleet's result is enough, since another one that shares the endpoints may never have any.
+	if c.probes.mode == wire.ProbeRecheck && probes[0].refusesFrom != 0 && !slices.Contains(errs, nil) {
+		c.probes.refusal = wire.CodeBackendUnreachable
 	}
 }
 
@@ -289,6 +320,11 @@ func (w *writeProbes) record(p fleetProbe, findings []preflight.Finding) {
 			w.refusal = wire.CodeBackendUnreachable
 		}
 	}
+}
+
+func (w *writeProbes) recordNoResult(p fleetProbe, err error) {
+	detail := fmt.Sprintf("the new backends of fleet %s are unchecked, because %v", p.fleet, err)
+	w.findings = append(w.findings, wire.FieldError{Code: wire.CodeNoProbe, Detail: detail})
 }
 
 // takeFindings returns the findings of a write that has succeeded, only once.

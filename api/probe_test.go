@@ -140,10 +140,10 @@ func TestProbeFindings(t *testing.T) {
 		{"no index page before either", targets("10.0.0.5:404"), targets("10.0.0.6:404"), "", ""},
 		{"no result", working, targets("10.0.0.6:3"), "", ""},
 		{"wrong port", working, targets("10.0.0.5:1"), "refuse wait", "unreachable: " + site + "10.0.0.5:1 refused the connection from" + old},
-		{"bad gateway", working, targets("10.0.0.6:502"), "refuse wait", "unreachable: " + site + "10.0.0.6:502 responds with 502 to" + old},
-		{"hanging", working, targets("10.0.0.6:2"), "refuse", "suspect: " + site + "10.0.0.6:2 hangs from" + old},
-		{"wrong application", working, targets("10.0.0.6:404"), "refuse", "suspect: " + site + "10.0.0.6:404 responds with 404 to" + old},
-		{"crashing", working, targets("10.0.0.6:500"), "refuse", "suspect: " + site + "10.0.0.6:500 responds with 500 to" + old},
+		{"bad gateway", working, targets("10.0.0.6:502"), "refuse wait", "unreachable: " + site + "10.0.0.6:502 responds with 502 to HEAD / from" + old},
+		{"hanging", working, targets("10.0.0.6:2"), "refuse", "suspect: " + site + "10.0.0.6:2 hangs to HEAD / from" + old},
+		{"wrong application", working, targets("10.0.0.6:404"), "refuse", "suspect: " + site + "10.0.0.6:404 responds with 404 to HEAD / from" + old},
+		{"crashing", working, targets("10.0.0.6:500"), "refuse", "suspect: " + site + "10.0.0.6:500 responds with 500 to HEAD / from" + old},
 		{
 			"wrong scheme", working, targets("https://10.0.0.5:200"), "refuse wait",
 			"unreachable: " + site + "10.0.0.5:200 refused the connection from proxy edge-1; with the previous settings, it responds with 200",
@@ -183,6 +183,7 @@ func TestProbeFindings(t *testing.T) {
 		},
 		{"loop", working, targets("127.0.0.1:80"), "refuse wait", "unreachable: " + site + "127.0.0.1:80" + loops},
 		{"loop through localhost", working, targets("localhost:80"), "refuse wait", "unreachable: " + site + "localhost:80" + loops},
+		{"loop through a subdomain", working, targets("a.localhost:80"), "refuse wait", "unreachable: " + site + "a.localhost:80" + loops},
 		{
 			"loop through the proxy's address, or NAT", working, targets("10.9.0.1:80"), "refuse",
 			"suspect: " + site + "10.9.0.1:80 seems to be the proxy's own listener, so requests may loop; 10.0.0.5:200 responds with 200",
@@ -346,10 +347,12 @@ func TestProbeSettingsOfFleet(t *testing.T) {
 func TestProbeWithoutResult(t *testing.T) {
 	t.Parallel()
 	r, backends := newProbingRig(t, targets("10.0.0.5:200"))
+	r.patchSite("?probe=recheck", "{"+targets("10.0.0.5:3")+"}").refused(wire.CodeBackendUnreachable)
 	backends.err = probe.ErrNoResult
-	if refused, findings := siteFindings(r.patchSite("?probe=refuse", "{"+targets("10.0.0.5:1")+"}")); refused || findings != "" {
-		t.Errorf("refused is %t, with the findings %q", refused, findings)
-	}
+	typo := "{" + targets("10.0.0.5:1") + "}"
+	r.patchSite("?probe=recheck", typo).refused(wire.CodeBackendUnreachable)
+	notices := decoded[wire.SiteChanged](r.patchSite("?probe=refuse", typo), 200).Change.Notices
+	hasMistakes(t, notices, "no_probe: the new backends of fleet edge are unchecked")
 	r.post(exposedPath+"/probe", "").refused(wire.CodeNoProbe)
 	r.patchSite("?probe=refuse", "{"+targets("127.0.0.1:80")+"}").refused(wire.CodeBackendUnreachable) // a loop needs no result
 }

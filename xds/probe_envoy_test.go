@@ -32,6 +32,7 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
@@ -220,6 +221,10 @@ func probeCases(t *testing.T, f *fixture, b *testBackends) []probeCase {
 		UpstreamProtocolOptions:     &httpv3.HttpProtocolOptions_AutoConfig{},
 		UpstreamHttpProtocolOptions: &corev3.UpstreamHttpProtocolOptions{AutoSni: true, AutoSanValidation: true},
 	})
+	soonIdle := withHTTP(&httpv3.HttpProtocolOptions{
+		CommonHttpProtocolOptions: &corev3.HttpProtocolOptions{IdleTimeout: durationpb.New(3 * time.Second)},
+		UpstreamProtocolOptions:   &httpv3.HttpProtocolOptions_UseDownstreamProtocolConfig{},
+	})
 	proxyProtocol := func(c *clusterv3.Cluster) {
 		c.TransportSocket = transportSocket(t, &proxyprotocolv3.ProxyProtocolUpstreamTransport{
 			Config: &corev3.ProxyProtocolConfig{}, TransportSocket: transportSocket(t, &rawv3.RawBuffer{}),
@@ -269,6 +274,7 @@ func probeCases(t *testing.T, f *fixture, b *testBackends) []probeCase {
 		{name: "no socket", cluster: missing, outcome: down, reason: "does not exist"},
 		{name: "unresolved", cluster: &unresolved, outcome: down, reason: "does not resolve"},
 		{name: "dropped", cluster: b.dropping(), outcome: down, reason: "packets may be dropped"},
+		{name: "dropped while idle", cluster: changed(b.dropping(), soonIdle), outcome: down, reason: "packets may be dropped"},
 		{name: "hanging", cluster: b.hanging(), outcome: probe.Silent, reason: "did not respond"},
 		{name: "TLS to plain", cluster: changed(plain, verifying(ca)), outcome: down, reason: "does not use TLS"},
 		{name: "plain to TLS", cluster: secure, outcome: ok, reason: "400 (it may expect TLS)"},

@@ -23,7 +23,7 @@ type ChangeOptions struct {
 	Content bool
 	// Create makes a dry run treat a missing fleet as empty, and makes [Client.Apply] create it.
 	Create bool
-	// Probe is [wire.ProbeReport], [wire.ProbeRefuse], [wire.ProbeWait] or [wire.ProbeOff]. It applies to
+	// Probe is a mode such as [wire.ProbeReport] or [wire.ProbeRefuse]. It applies to
 	// change sets, bundles, reverts and [Client.PatchSite]. Older nodes reject it.
 	Probe string
 }

@@ -347,12 +347,12 @@ paths:
             Makes one proxy send a request to each new backend. `report` writes first, and adds the findings of at most one
             second to `notices`. `refuse` fails with 409 `backend_unreachable` if a backend is down or suspect, and with
             `protection_removed` or `traffic_removed` if the change removes something that it does not name. `wait` fails only
-            for a backend that is down, and only in a fleet whose site check is `rollback`. A refusal has the findings in
-            `errors`, and writes nothing.
+            for a backend that is down, and only in a fleet whose site check is `rollback`. `recheck` repeats such a request,
+            and also fails if the probe has no result. A refusal has the findings in `errors`, and writes nothing.
 
             Without the parameter, only a fleet whose setting `probe` is `refuse` probes, and never for a PUT of endpoints. Dry
             runs, `force` and the strategy `now` imply `off`.
-          schema: {type: string, enum: [report, refuse, wait, 'off']}
+          schema: {type: string, enum: [report, refuse, wait, recheck, 'off']}
       requestBody:
         required: true
         content:
@@ -803,7 +803,7 @@ paths:
       tags: [sites]
       summary: Probe a site's backends
       description: |
-        Makes one proxy send a `HEAD` request to each of the site's backends and authorization servers, at up to three addresses
+        Makes one proxy send a `HEAD` request to each of the site's backends and authorization servers, at up to 16 addresses
         each. It writes nothing, but requires the operator role, because the requests bypass logins and allow lists. It fails
         with 409 `no_probe` if the fleet has no suitable proxy, or has turned probes off.
       responses:

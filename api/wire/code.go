@@ -51,7 +51,7 @@ const (
 	CodeBackendUnreachable  Code = "backend_unreachable"   // a proxy could not use a new backend, although the previous one works; probe=off allows the change
 	CodeProtectionRemoved   Code = "protection_removed"    // the change removes a path's protection without naming it; only probe=refuse or the fleet's probe mode refuses that
 	CodeTrafficRemoved      Code = "traffic_removed"       // the change removes a rule that has steady traffic; only probe=refuse or the fleet's probe mode refuses that
-	CodeNoProbe             Code = "no_probe"              // the site's backends cannot be probed, for example because the fleet has no suitable proxy
+	CodeNoProbe             Code = "no_probe"              // backends cannot be probed, for example because the fleet has no suitable proxy
 	CodeRevertConflict      Code = "revert_conflict"       // a later revision changed the same document or resource, or the revert would leave a path with less protection
 	CodeUnusableCertificate Code = "unusable_certificate"  // a site's valid certificate would be replaced by one that is expired, not yet valid or for other names; force allows it
 	CodeRejectedBefore      Code = "rejected_before"       // the same change was already rejected by a proxy, or took proxies down; use force or retry the rollout

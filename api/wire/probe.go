@@ -1,7 +1,7 @@
 package wire
 
 // Values of the query parameter "probe", which makes a proxy try the new backends of a write.
-// FleetSettings.Probe takes all of them but ProbeWait.
+// FleetSettings.Probe takes ProbeReport, ProbeRefuse and ProbeOff.
 const (
 	// ProbeReport writes first, and then adds the findings of at most one second to the notices.
 	ProbeReport = "report"
@@ -10,6 +10,9 @@ const (
 	ProbeRefuse = "refuse"
 	// ProbeWait writes nothing if a backend is down. It is for callers that repeat the request.
 	ProbeWait = "wait"
+	// ProbeRecheck is like ProbeWait, for such a repetition. The backend is known to have been down, so it
+	// also writes nothing if the probe has no result.
+	ProbeRecheck = "recheck"
 	// ProbeOff sends no probe, whatever the fleet's setting.
 	ProbeOff = "off"
 )
@@ -18,7 +21,7 @@ const (
 // visitors. Such notices never fail `ecpctl apply --fail-on-notice`.
 func (e FieldError) IsFinding() bool {
 	switch e.Code {
-	case CodeBackendUnreachable, CodeBackendSuspect, CodeBackendFailing, CodeProtectionRemoved, CodeTrafficRemoved, CodeRevertedBefore,
+	case CodeBackendUnreachable, CodeBackendSuspect, CodeBackendFailing, CodeNoProbe, CodeProtectionRemoved, CodeTrafficRemoved, CodeRevertedBefore,
 		CodeRedirectLoop:
 		return true
 	}

@@ -129,7 +129,7 @@ func TestOlderNodesGetNoProbeParameter(t *testing.T) {
 
 func TestWaitForABackendTimesOut(t *testing.T) {
 	t.Parallel()
-	n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeWait)
+	n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeWait, wire.ProbeRecheck)
 	n.run("apply -f - --fleet edge --atomic --wait=100ms").exits(cli.ExitRejected).findsOnce().
 		complains("waiting up to 100ms", "still down after 100ms", "Nothing was written.")
 }
@@ -157,6 +157,31 @@ func TestPersonIsAsked(t *testing.T) {
 		r.stderr = tty.Screen()
 		r.exits(c.code).findsOnce().complains(c.says)
 		n.saw(c.modes...)
+	}
+}
+
+func TestPersonWhoWaitsIsAskedAboutOtherFindings(t *testing.T) {
+	t.Setenv("CI", "")
+	for code, modes := range map[wire.Code][]string{
+		wire.CodeBackendUnreachable: {wire.ProbeRefuse, wire.ProbeWait, wire.ProbeRecheck},
+		wire.CodeProtectionRemoved:  {wire.ProbeRefuse},
+	} {
+		n := newProbingNode(t, code, wire.ProbeRefuse, wire.ProbeWait, wire.ProbeRecheck)
+		tty := pty.Open(t)
+		codes := make(chan int, 1)
+		line := "apply -f " + write(t, map[string]string{"web.json": oneCluster}) + " --fleet edge --atomic --wait=100ms --server " + n.url
+		go func() { codes <- run(t.Context(), strings.Fields(line), tty.File, io.Discard, tty.File) }()
+		want := cli.ExitRejected
+		if code == wire.CodeProtectionRemoved {
+			tty.Await("Apply anyway? [y/N] ")
+			tty.Type("n\n")
+			want = cli.ExitFailed
+		}
+		r := &result{t: t, code: <-codes}
+		r.stderr = tty.Screen()
+		r.exits(want).findsOnce()
+		n.modes = slices.Compact(n.modes)
+		n.saw(modes...)
 	}
 }
 

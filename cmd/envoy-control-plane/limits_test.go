@@ -79,7 +79,8 @@ var limitSections = []struct {
 	{"Probes", []string{
 		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxTime", "internal/probe.maxRequests",
 		"internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses", "internal/probe/preflight.maxReadBytes",
-		"internal/probe/preflight.maxBackends", "api.maxProbedFleets", "api.maxProbeFindings", "api.maxMistakes",
+		"internal/probe/preflight.maxSiteAddresses", "internal/probe/preflight.maxBackends",
+		"api.maxProbedFleets", "api.maxProbeFindings", "api.maxMistakes",
 	}},
 	{"Agent connections", []string{
 		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",

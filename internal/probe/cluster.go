@@ -47,7 +47,26 @@ func copyCluster(name string, original *clusterv3.Cluster) *clusterv3.Cluster {
 	c.CommonLbConfig = nil
 	c.LoadBalancingPolicy = nil
 	c.LrsServer = nil
+	simplifyHTTPOptions(c)
 	return c
+}
+
+// simplifyHTTPOptions removes two settings that would distort the result. A cluster's own HTTP filters
+// expect the work of the listener's, which a probe does not pass. And Envoy 1.36 applies the idle timeout
+// to a connection that is still opening, which would hide that its packets are dropped.
+func simplifyHTTPOptions(c *clusterv3.Cluster) {
+	c.CommonHttpProtocolOptions = nil //nolint:staticcheck // Envoy still accepts the field
+	for _, config := range c.GetTypedExtensionProtocolOptions() {
+		var options httpv3.HttpProtocolOptions
+		if config.UnmarshalTo(&options) != nil {
+			continue
+		}
+		options.HttpFilters = nil
+		if common := options.GetCommonHttpProtocolOptions(); common != nil {
+			common.IdleTimeout = nil
+		}
+		_ = config.MarshalFrom(&options) // it has just been decoded
+	}
 }
 
 // atMost returns a timeout, or the limit if the timeout is longer, unset or disabled.

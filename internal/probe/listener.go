@@ -61,6 +61,7 @@ func (p *Plan) driver(index int, r Request) *clusterv3.Cluster {
 		"host: " + r.Host,
 		"user-agent: ecp-probe",
 		"accept: */*",
+		"x-forwarded-for: 192.0.2.1",
 		"connection: close",
 		tokenHeader + ": " + p.requestToken(index),
 		"\r\n",

@@ -119,7 +119,7 @@ func (b backend) explain(a *probepb.Attempt) string {
 		}
 		return "timed out on the connection (packets may be dropped)"
 	case probepb.Attempt_CLOSED:
-		return "closed the connection without a response" + b.mismatch()
+		return "closed the connection without a response to HEAD" + b.mismatch()
 	case probepb.Attempt_PROTOCOL_ERROR:
 		return "sent an invalid response" + b.mismatch()
 	}

@@ -79,7 +79,7 @@ func (b *backend) isEmptied(previous []*backend) bool {
 
 // sample returns the addresses to probe. They include one that the other side of the change has too,
 // if there is any, so that three new ones among a hundred do not stand for the whole backend.
-func (b *backend) sample(others []*backend) []address {
+func (b *backend) sample(others []*backend, size int) []address {
 	var kept, own []address
 	for _, a := range b.addresses {
 		if slices.ContainsFunc(others, func(other *backend) bool { return other != nil && other.labels[a.label] }) {
@@ -90,7 +90,7 @@ func (b *backend) sample(others []*backend) []address {
 	}
 	first := min(len(kept), 1)
 	ordered := slices.Concat(kept[:first], own, kept[first:])
-	return ordered[:min(len(ordered), maxAddresses)]
+	return ordered[:min(len(ordered), size)]
 }
 
 func (b *backend) request(a address) probe.Request {

@@ -14,7 +14,6 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	upstreamhttpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -81,7 +80,6 @@ func (c *config) readCluster(name string) *cluster {
 	}
 	out.addressDigest = sha256.Sum256([]byte(strings.Join(slices.Sorted(maps.Keys(out.labels)), "\n")))
 	settings.LoadAssignment = nil
-	removeHTTPFilters(settings)
 	out.connection = connectionOf(settings)
 	return out
 }
@@ -119,18 +117,6 @@ func labelOf(a *corev3.Address) string {
 		return net.JoinHostPort(socket.GetAddress(), strconv.Itoa(int(socket.GetPortValue())))
 	}
 	return a.GetPipe().GetPath()
-}
-
-// removeHTTPFilters removes a cluster's own HTTP filters. They expect the work of the listener's
-// filters, which a probe does not pass.
-func removeHTTPFilters(c *clusterv3.Cluster) {
-	for key, config := range c.GetTypedExtensionProtocolOptions() {
-		var options upstreamhttpv3.HttpProtocolOptions
-		if config.UnmarshalTo(&options) == nil {
-			options.HttpFilters = nil
-			c.TypedExtensionProtocolOptions[key] = &anypb.Any{TypeUrl: config.GetTypeUrl(), Value: encoded.Marshal(&options)}
-		}
-	}
 }
 
 // connectionOf encodes a cluster's TLS settings and HTTP version.

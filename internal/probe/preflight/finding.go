@@ -85,8 +85,10 @@ type observation struct {
 }
 
 // Run sends the plan's probe, and returns the findings, worst first. An optional probe is skipped if
-// the proxy is busy with others. If it has no result, the error says why, and the findings are those
-// that need no request, such as a loop.
+// the proxy is busy with others.
+//
+// The error says why some backend has no result. There may still be findings about others, and about
+// those that need no request, such as a loop.
 func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]Finding, error) {
 	report, err := p.send(ctx, sender, optional)
 	if err != nil {
@@ -94,13 +96,19 @@ func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]F
 	}
 	var findings []Finding
 	for _, t := range p.trials {
-		if o := t.outcome(report); o.severity() != 0 {
-			findings = append(findings, Finding{Rule: t.rule, Severity: o.severity(), Detail: o.detail()})
+		o := t.outcome(report)
+		if severity := o.severity(); severity != 0 {
+			findings = append(findings, Finding{Rule: t.rule, Severity: severity, Detail: o.detail()})
+		} else if o.best.health == unknown && err == nil {
+			err = fmt.Errorf("%w: %s %s", probe.ErrNoResult, o.best.address, o.best.reason())
 		}
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return findings, err
 }
+
+// reason also describes a request that the probe has not finished.
+func (o observation) reason() string { return cmp.Or(o.result.Reason, "has not responded in time") }
 
 func (p *Plan) send(ctx context.Context, sender probe.Sender, optional bool) (*probe.Report, error) {
 	if len(p.requests) == 0 {
@@ -210,10 +218,10 @@ func (o outcome) detail() string {
 	detail := subject + " " + o.worst.result.Reason
 	switch {
 	case o.worst.proxy == "":
-	case o.worst.result.Outcome == probe.Responded:
-		detail += " to proxy " + o.worst.proxy
-	default:
+	case o.worst.result.Outcome == probe.Unreachable:
 		detail += " from proxy " + o.worst.proxy
+	default: // people who try the backend themselves usually send GET
+		detail += " to HEAD " + o.path + " from proxy " + o.worst.proxy
 	}
 	other := o.old
 	if o.best.works() && o.best.health < o.worst.health {

@@ -71,10 +71,10 @@ func (b *backend) forwardedHost(socket *corev3.SocketAddress) string {
 }
 
 // riskOf returns how likely a listener of the fleet is to get the connections to an address. The nodes
-// resolve no names, so the only one that counts is localhost.
+// resolve no names, so only localhost and its subdomains count.
 func (c *config) riskOf(target *corev3.SocketAddress) loopRisk {
 	ip, err := netip.ParseAddr(target.GetAddress())
-	if strings.EqualFold(target.GetAddress(), "localhost") {
+	if strings.HasSuffix("."+strings.ToLower(target.GetAddress()), ".localhost") {
 		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	} else if err != nil {
 		return noLoop

@@ -43,9 +43,11 @@ type Change struct {
 
 // Plan has the requests of one probe, and the questions that their results answer.
 type Plan struct {
-	fleet  Fleet
-	limit  int
-	trials []trial
+	fleet Fleet
+	limit int
+	// sampleSize is the number of addresses to probe for each backend.
+	sampleSize int
+	trials     []trial
 	// requests has no duplicates, so that a backend gets one request however many trials need it.
 	requests []probe.Request
 	targets  []string
@@ -62,6 +64,7 @@ type trial struct {
 	backend []attempt
 	// isAuthServer is set for an authorization server, whose status says nothing about its health.
 	isAuthServer bool
+	path         string
 	// ownPath is set if the rule serves the requested path. Otherwise, a 404 means nothing.
 	ownPath bool
 	// predecessor has the attempts at all of its backends, and is empty if there is none.
@@ -80,19 +83,16 @@ type attempt struct {
 }
 
 func newPlan(f Fleet, limit int) *Plan {
-	return &Plan{fleet: f, limit: limit, indexes: map[requestKey]int{}, planned: map[ruleKey]bool{}}
+	return &Plan{fleet: f, limit: limit, sampleSize: maxAddresses, indexes: map[requestKey]int{}, planned: map[ruleKey]bool{}}
 }
 
 // ForChange plans at most limit requests to the backends that a change adds or alters. It returns nil
-// if there are none, or if the fleet has no connected proxy.
+// if there are none.
 func ForChange(change Change, limit int) *Plan {
 	return forRules(change, limit, func(probe.Rule) bool { return true })
 }
 
 func forRules(change Change, limit int, wanted func(probe.Rule) bool) *Plan {
-	if !hasProxy(change.Before) {
-		return nil
-	}
 	changed, mayMatter := changedClusters(change)
 	if !mayMatter {
 		return nil
@@ -120,15 +120,6 @@ func forRules(change Change, limit int, wanted func(probe.Rule) bool) *Plan {
 // Targets returns the probed addresses, for the log.
 func (p *Plan) Targets() []string {
 	return slices.Compact(slices.Sorted(slices.Values(p.targets)))
-}
-
-func hasProxy(f Fleet) bool {
-	for proxy := range f.State.ProxiesOf(f.Tenant, f.Name) {
-		if len(proxy.GetStreams()) > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 func (p *Plan) needs(r *rule) bool { return r.forwards() && !p.planned[r.key()] && !p.full }
@@ -162,7 +153,7 @@ func (p *Plan) addRule(r, old *rule) {
 	}
 	var trials []trial
 	for _, b := range fresh {
-		t := trial{rule: r.id, isAuthServer: b == authServer, ownPath: r.serves(path), predecessor: predecessor}
+		t := trial{rule: r.id, isAuthServer: b == authServer, path: b.path, ownPath: r.serves(path), predecessor: predecessor}
 		t.backend = p.attempts(b, append(slices.Clip(oldBackends), oldAuthServer))
 		if t.isAuthServer && oldAuthServer != nil {
 			t.oldAuthServer = p.attempts(oldAuthServer, fresh)
@@ -190,7 +181,7 @@ func (p *Plan) attempts(b *backend, others []*backend) []attempt {
 		return []attempt{{address: "service " + b.service, isEmptyService: true}}
 	}
 	var out []attempt
-	for _, a := range b.sample(others) {
+	for _, a := range b.sample(others, p.sampleSize) {
 		if loop := b.loopThrough(a); loop != noLoop {
 			out = append(out, attempt{address: a.label, loop: loop})
 			continue

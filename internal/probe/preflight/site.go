@@ -1,13 +1,16 @@
 package preflight
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/probe"
 )
+
+// maxSiteAddresses is the number of addresses of one backend that "ecpctl sites probe" tries. The others
+// are not listed.
+const maxSiteAddresses = 16
 
 // ErrNoSite means that a fleet does not serve a site.
 var ErrNoSite = errors.New("the fleet does not serve the site")
@@ -20,6 +23,7 @@ func ForSite(f Fleet, site string) (*Plan, error) {
 		return nil, ErrNoSite
 	}
 	p := newPlan(f, MaxRequests)
+	p.sampleSize = maxSiteAddresses
 	for _, h := range c.bySite[site] {
 		for _, r := range c.rules(h) {
 			if p.needs(r) {
@@ -43,14 +47,9 @@ func (p *Plan) Results(ctx context.Context, sender probe.Sender) (*wire.SiteProb
 	for _, t := range p.trials {
 		for _, a := range t.backend {
 			o := a.observe(report)
-			result := wire.ProbeResult{Rule: t.rule.Rule, Backend: o.address, Status: o.result.Status, Detail: o.result.Reason}
-			switch health := t.relevant(o); {
-			case health == unknown: // nothing counts as healthy without evidence
-				result.Failed = true
-				result.Detail = cmp.Or(result.Detail, "has not responded in time")
-			case health >= failing:
-				result.Failed = true
-			}
+			result := wire.ProbeResult{Rule: t.rule.Rule, Backend: o.address, Status: o.result.Status, Detail: o.reason()}
+			health := t.relevant(o)
+			result.Failed = health >= failing || health == unknown // nothing counts as healthy without evidence
 			if t.isAuthServer {
 				result.Detail += " (authorization server)"
 			}

@@ -47,11 +47,14 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe strin
 			return err
 		}
 		env.SayFindings(refusal.Errors)
+		isWaiting := mode == wire.ProbeWait || mode == wire.ProbeRecheck
 		switch {
-		case mode == wire.ProbeWait && hasDownBackend(refusal):
+		case isWaiting && mayRecover(refusal):
+			mode = wire.ProbeRecheck
 			err = wait.pause(ctx, env, refusal)
 		case mode == wire.ProbeRefuse && f.waitsForBackends() && !needsPerson(refusal):
 			mode = wire.ProbeWait
+			continue
 		case mode == wire.ProbeRefuse:
 			mode, err = f.ask(ctx, env, refusal)
 		default:
@@ -110,10 +113,12 @@ func probeRefusal(err error) *client.Error {
 	}
 }
 
-// hasDownBackend reports whether waiting can help. A fleet whose probe mode is "refuse" also refuses
+// mayRecover reports whether waiting can help. A fleet whose probe mode is "refuse" also refuses
 // for other findings.
-func hasDownBackend(refusal *client.Error) bool {
-	return slices.ContainsFunc(refusal.Errors, func(e wire.FieldError) bool { return e.Code == wire.CodeBackendUnreachable })
+func mayRecover(refusal *client.Error) bool {
+	return slices.ContainsFunc(refusal.Errors, func(e wire.FieldError) bool {
+		return e.Code == wire.CodeBackendUnreachable || e.Code == wire.CodeNoProbe
+	})
 }
 
 // notApplied returns the error that ends a refused write. It omits the findings, which have been printed.
