@@ -379,6 +379,16 @@ spec:
   rules: [{host: test.example.com, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: api, port: {number: 80}}}}]}}]
 END
 fi
+if [ "$level" -ge 22 ]; then # The deletion leaves a stopped renewal in the secret, and the revert keeps later revisions.
+  ecpctl create fleet reverted --probe refuse
+  ecpctl expose kept.example.com 10.3.0.5:80 --fleet reverted --no-tls
+  ecpctl expose kept.example.com --fleet reverted --compress
+  ecpctl expose gone.example.com 10.3.0.6:80 --fleet reverted --issuer test
+  ordered() { api GET /api/v1/tenants/default/secrets/gone.example.com >"$work/ordered"; }
+  within 60 "the certificate has its placeholder" ordered
+  ecpctl expose gone.example.com --fleet reverted --delete
+  ecpctl revert 2 --fleet reverted
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
