@@ -3300,7 +3300,7 @@ components:
         result: {type: string, enum: [pending, passed, unknown, suspect, broken], description: 'All but `pending` are final. A `broken` change was rolled back only if the rollout is `Degraded`.'}
         detail: {type: string}
         findings: {type: array, items: {$ref: '#/components/schemas/SiteFinding'}, description: The worst few}
-        last_good: {type: integer, minimum: 1, description: The last revision in which the rules of the worst findings worked}
+        last_good: {type: integer, minimum: 1, description: The last revision in which the rules of the worst findings worked. Absent if its backends now fail too.}
     SiteFinding:
       type: object
       additionalProperties: false

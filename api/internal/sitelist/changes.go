@@ -136,7 +136,7 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 		}
 		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
 		// No command may restore a failed revision.
-		if r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1); r.GetState() != fsmpb.Rollout_DEGRADED {
+		if r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1); r.GetState() != fsmpb.Rollout_DEGRADED && !l.replacedFailingBackend(n, site) {
 			entry.Revert = l.revert("rollback --fleet", l.Fleet, n-1)
 			entry.RevertOnly = l.revertOnly(list, n)
 		}

@@ -3,9 +3,12 @@ package sitelist
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/revert"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
 var errNotInMemory = errors.New("the revision is not in memory")
@@ -27,4 +30,12 @@ func (l *Live) revertOnly(list *List, number uint64) string {
 		return ""
 	}
 	return fmt.Sprintf("ecpctl revert %d --fleet %s --tenant %s", number, l.Fleet, l.Tenant)
+}
+
+// replacedFailingBackend reports whether the site check has found that a site would also fail without a
+// revision. Its findings then have no last good revision.
+func (l *Live) replacedFailingBackend(revision uint64, site *explain.Site) bool {
+	r, _ := l.State.Rollout(l.Tenant, l.Fleet, revision)
+	concernsSite := func(f *fsmpb.SiteCheck_Finding) bool { return f.GetSite() == site.Host }
+	return r.GetSites().GetLastGood() == 0 && slices.ContainsFunc(r.GetSites().GetFindings(), concernsSite)
 }

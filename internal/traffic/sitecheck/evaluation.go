@@ -60,6 +60,7 @@ func (e *evaluation) verdict(ctx context.Context) *fsmpb.RolloutVerdict {
 		broken = e.excuseOutages(ctx, broken)
 		broken = e.awaitLateSuccesses(broken)
 		e.applyVetoes(ctx, broken)
+		e.failUnreachable(ctx, broken)
 	}
 	v := &fsmpb.RolloutVerdict{Sites: summarize(e.rules)}
 	switch {
@@ -67,6 +68,10 @@ func (e *evaluation) verdict(ctx context.Context) *fsmpb.RolloutVerdict {
 		return nil
 	case v.Sites.Result == fsmpb.SiteCheck_UNKNOWN && e.partial:
 		v.Sites.Detail += missingNode
+	case e.hasNoGoodRevision(v.Sites.Result):
+		if !e.rollout.Strategy.GetHold() { // a hold needs to know where it begins
+			v.Sites.LastGood = 0
+		}
 	case v.Sites.Result == fsmpb.SiteCheck_BROKEN && e.mayRollBack():
 		if err := e.planUndo(ctx, v); err != nil {
 			v.Sites.Detail += notRolledBack + cut(err.Error())
@@ -175,6 +180,9 @@ func (e *evaluation) judgeRules(ctx context.Context) (broken []*rule) {
 		}
 		r.brokenSince = cmp.Or(r.brokenSince, time.Now())
 		r.unreachable = o.backendIsUnreachable()
+		if o.errors() > r.errors {
+			r.errors, r.erredAt = o.errors(), time.Now()
+		}
 		broken = append(broken, r)
 	}
 	return broken

@@ -42,6 +42,9 @@ type rule struct {
 	brokenSince time.Time
 	// unreachable is set if it is broken because the proxies cannot use the backend at all.
 	unreachable bool
+	// errors counts its errors since the change, and erredAt is when an evaluation last found new ones.
+	errors  float64
+	erredAt time.Time
 	// probed is set once a veto has been looked for, and veto is nil if there is none.
 	probed bool
 	veto   *veto

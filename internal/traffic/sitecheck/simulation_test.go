@@ -13,6 +13,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
+// overdueSuccessor may still be down near the final call. It can be found broken, but is never reverted.
+const overdueSuccessor = "stopped backend with an overdue successor"
+
 func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
 
 // TestSimulation moves a site to another working backend, under random combinations of hazards. A probe
@@ -24,7 +27,8 @@ func TestSimulation(t *testing.T) {
 		synctest.Test(t, func(bubble *testing.T) { // its own failure would skip the other seeds
 			r, hazards := goodChange(bubble, seed)
 			results[r.Sites.Result]++
-			if r.Sites.Result == fsmpb.SiteCheck_BROKEN || r.State == fsmpb.Rollout_DEGRADED {
+			blamed := r.Sites.Result == fsmpb.SiteCheck_BROKEN && !slices.Contains(hazards, overdueSuccessor)
+			if blamed || r.State == fsmpb.Rollout_DEGRADED {
 				t.Errorf("seed %d with %q: %v", seed, hazards, r)
 			}
 		})
@@ -101,7 +105,11 @@ func addCoincidence(w *world) (hazard string) {
 	case 0:
 		hazard = "stopped backend with a slow successor"
 		w.setBackend("old", journal.Unreachable, time.Hour)
-		w.setBackend("new", journal.Unreachable, 25*time.Second+w.upTo(time.Minute))
+		delay := 25*time.Second + w.upTo(time.Minute)
+		w.setBackend("new", journal.Unreachable, delay)
+		if delay > 45*time.Second {
+			hazard = overdueSuccessor
+		}
 	case 1:
 		hazard = "the application's own 500s"
 		w.setBackend("old", journal.Failed, time.Hour)

@@ -116,7 +116,7 @@ func (e *evaluation) checkHarmless(ctx context.Context, target *fsm.Revision) er
 	undone := newDiff(target, newest)
 	brokenKeys, brokenSites, brokenDetails := map[ruleKey]bool{}, map[string]bool{}, map[string]bool{}
 	for _, r := range e.rules {
-		if r.veto != nil && r.veto.oldFails && undone.mayBreak(r) {
+		if r.oldBackendFails() && undone.mayBreak(r) {
 			return fmt.Errorf("it also moves %s, whose previous backend fails", r.key)
 		}
 		if r.result == fsmpb.SiteCheck_BROKEN {

@@ -2,6 +2,8 @@ package sitecheck
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -12,25 +14,15 @@ import (
 // stopped, the application may fail wherever it runs, or a scanner may be the only visitor left. So
 // before a rollback, a proxy tries both backends.
 
-// applyVetoes withholds the broken rules that a rollback would not repair. Each rule is probed only
-// once, and its traffic then decides between passed and suspect.
+// applyVetoes withholds the broken rules that a rollback would not repair. It probes each rule only
+// once, and the rule's traffic then decides.
 func (e *evaluation) applyVetoes(ctx context.Context, broken []*rule) {
 	if !e.mayRollBack() {
 		return
 	}
-	unprobed := map[uint64][]*rule{}
-	for _, r := range broken {
-		if !r.probed {
-			unprobed[r.lastGood] = append(unprobed[r.lastGood], r)
-		}
-	}
-	after := e.revision(e.rollout.To)
-	for lastGood, rules := range unprobed {
-		var keys []ruleKey
-		for _, r := range rules {
-			keys = append(keys, r.changedKeys...)
-		}
-		results := e.compare(ctx, e.revision(lastGood), after, keys)
+	unprobed := slices.DeleteFunc(slices.Clone(broken), func(r *rule) bool { return r.probed })
+	for lastGood, rules := range byLastGood(unprobed) {
+		results := e.compare(ctx, e.revision(lastGood), e.revision(e.rollout.To), changedKeysOf(rules))
 		for _, r := range rules {
 			r.probed = true
 			r.veto = r.findVeto(results)
@@ -43,6 +35,62 @@ func (e *evaluation) applyVetoes(ctx context.Context, broken []*rule) {
 	}
 }
 
+// failUnreachable ends the patience with a successor at the final call. If the proxies can use neither
+// backend, the rule is broken although no rollback helps, so that nobody takes the change for a success.
+func (e *evaluation) failUnreachable(ctx context.Context, rules []*rule) {
+	failsAnyway := slices.ContainsFunc(rules, func(r *rule) bool { return r.result == fsmpb.SiteCheck_BROKEN })
+	if !e.final || failsAnyway {
+		return
+	}
+	rules = slices.DeleteFunc(slices.Clone(rules), func(r *rule) bool { return !r.oldBackendFails() || !r.unreachable })
+	for lastGood, group := range byLastGood(rules) {
+		results := e.compare(ctx, e.revision(e.rollout.To), e.revision(lastGood), changedKeysOf(group))
+		for _, r := range group {
+			if r.stillFails(results) {
+				r.result = fsmpb.SiteCheck_BROKEN
+			}
+		}
+	}
+}
+
+// recentErrors is how long errors show that a backend is still down. It exceeds a metrics interval.
+const recentErrors = 15 * time.Second
+
+// stillFails reports whether the rule's new backend is down now: it may have started since the last
+// request. reversed compares the way back, so its old backend is the rule's new one.
+func (r *rule) stillFails(reversed map[probe.Rule]probe.Comparison) bool {
+	switch r.strongest(reversed).Verdict {
+	case probe.OldFails:
+		return true
+	case probe.Worse:
+		return false
+	default:
+		return time.Since(r.erredAt) < recentErrors
+	}
+}
+
+// hasNoGoodRevision reports whether the old backends of all rules with the worst result fail.
+func (e *evaluation) hasNoGoodRevision(worst fsmpb.SiteCheck_Result) bool {
+	return !slices.ContainsFunc(e.rules, func(r *rule) bool { return r.result == worst && !r.oldBackendFails() })
+}
+
+func (r *rule) oldBackendFails() bool { return r.veto != nil && r.veto.oldFails }
+
+func byLastGood(rules []*rule) map[uint64][]*rule {
+	groups := map[uint64][]*rule{}
+	for _, r := range rules {
+		groups[r.lastGood] = append(groups[r.lastGood], r)
+	}
+	return groups
+}
+
+func changedKeysOf(rules []*rule) (keys []ruleKey) {
+	for _, r := range rules {
+		keys = append(keys, r.changedKeys...)
+	}
+	return keys
+}
+
 // veto is a reason not to roll back a rule whose requests fail.
 type veto struct {
 	reason string
@@ -50,16 +98,20 @@ type veto struct {
 	oldFails bool
 }
 
-// findVeto returns nil if a rollback may repair the rule.
-func (r *rule) findVeto(results map[probe.Rule]probe.Comparison) *veto {
-	// Of several rules that share their statistics, the one with the strongest evidence counts.
-	var result probe.Comparison
+// strongest returns the result with the strongest evidence, among the rules that share r's statistics.
+func (r *rule) strongest(results map[probe.Rule]probe.Comparison) (result probe.Comparison) {
 	for i, key := range r.changedKeys {
 		other := results[key.forProbe()]
 		if i == 0 || other.Verdict.Outweighs(result.Verdict) {
 			result = other
 		}
 	}
+	return result
+}
+
+// findVeto returns nil if a rollback may repair the rule.
+func (r *rule) findVeto(results map[probe.Rule]probe.Comparison) *veto {
+	result := r.strongest(results)
 	switch {
 	case result.Verdict == probe.Worse:
 		return nil

@@ -1,7 +1,6 @@
 package change
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,9 +31,12 @@ func mayBeReverted(ctx context.Context, c *client.Client, fleet string, r *wire.
 
 // UndoAdvice names the commands that undo a rollout with findings. The rollback has the revision, because
 // the last good one need not be the previous stable one. A revert keeps later changes, but is suggested
-// only if a single revision can be the cause.
+// only if a single revision can be the cause. Findings without a last good revision cannot be undone.
 func UndoAdvice(env *cli.Env, fleet string, r *wire.Rollout) string {
-	lastGood := cmp.Or(r.SiteCheck.LastGood, r.From)
+	lastGood := r.SiteCheck.LastGood
+	if lastGood == 0 {
+		return "the previous backend fails too, so start the new one, or correct its address"
+	}
 	rollback := fmt.Sprintf("to roll back: ecpctl rollout undo --fleet %s --to %d%s", fleet, lastGood, env.TenantFlag())
 	if lastGood+1 != r.To {
 		return rollback
