@@ -44,7 +44,7 @@ func (c *call) findRenewals(st *fsm.State, source *fsm.Revision, documents []str
 		_, hasIssuer := st.Issuer(tenant, x.spec.GetIssuer())
 		switch {
 		case stopped.GetFleet() != fleet || stopped.GetIndex() < source.Info.GetIndex():
-			x.obstacle = "it was stopped separately, or its secret has changed since"
+			x.obstacle = "it was stopped separately or by an older ecpctl, or its secret has changed since"
 		case !hasIssuer:
 			x.obstacle = fmt.Sprintf("its issuer %s no longer exists", x.spec.GetIssuer())
 			x.spec = nil

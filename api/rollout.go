@@ -226,7 +226,15 @@ func control(action fsmpb.ControlRollout_Action) handler {
 				return nil, err
 			}
 		}
-		return s.change(c, raw, &fsmpb.Command{Op: &fsmpb.Command_ControlRollout{ControlRollout: command}}, nil)
+		a, err := s.change(c, raw, &fsmpb.Command{Op: &fsmpb.Command_ControlRollout{ControlRollout: command}}, nil)
+		if err != nil {
+			return nil, err
+		}
+		if body, ok := a.body.(*wire.Changed); ok && body.Restored > 0 { // an abort has rolled the fleet back
+			source, _ := s.deps.Cluster.State().Revision(command.Tenant, command.Fleet, body.Restored)
+			s.renewAfterRollback(c, source, body)
+		}
+		return a, nil
 	}
 }
 

@@ -2,6 +2,8 @@ package revert
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
@@ -19,7 +21,7 @@ func (p *Plan) CheckProtection(ctx context.Context, after *fsm.Revision) ([]impa
 		return impact.LostProtections(p.Current, after).Items, nil
 	}
 	diff, losses := impact.CompareWithLosses(p.Current, after)
-	if err := p.checkServedPaths(losses); err != nil {
+	if err := p.checkServedPaths(after, losses); err != nil {
 		return nil, err
 	}
 	revived := map[rule]bool{}
@@ -39,15 +41,12 @@ func incomplete(reason string) error {
 }
 
 // checkServedPaths allows a path to lose only the protections that the undone revision gave it.
-func (p *Plan) checkServedPaths(losses impact.Losses) error {
+func (p *Plan) checkServedPaths(after *fsm.Revision, losses impact.Losses) error {
 	if losses.Incomplete != "" {
 		return incomplete(losses.Incomplete)
 	}
 	if len(losses.Items) == 0 {
 		return nil
-	}
-	identity := func(l impact.Loss) impact.Loss {
-		return impact.Loss{Site: l.Site, Rule: l.Rule, NewRule: l.NewRule, Kind: l.Kind}
 	}
 	requested := map[impact.Loss]bool{}
 	for _, l := range impact.LostProtections(p.undone, p.Before).Items {
@@ -55,10 +54,42 @@ func (p *Plan) checkServedPaths(losses impact.Losses) error {
 	}
 	for _, l := range losses.Items {
 		if !requested[identity(l)] {
-			return conflict("%s, which it got in a later revision", l.Phrase)
+			return conflict("%s, which it got in %s", l.Phrase, p.originOf(l, after))
 		}
 	}
 	return nil
+}
+
+// identity returns a loss without its wording.
+func identity(l impact.Loss) impact.Loss {
+	return impact.Loss{Site: l.Site, Rule: l.Rule, NewRule: l.NewRule, Kind: l.Kind}
+}
+
+// originOf names the revision since the undone one that gave a path the protection that it lacks in
+// after. It bisects, because each step compares two whole revisions.
+func (p *Plan) originOf(loss impact.Loss, after *fsm.Revision) string {
+	const unknown = "a later revision"
+	isProtected := func(rev *fsm.Revision) bool {
+		isSame := func(l impact.Loss) bool { return identity(l) == identity(loss) }
+		return slices.ContainsFunc(impact.LostProtections(rev, after).Items, isSame)
+	}
+	if isProtected(p.undone) {
+		return unknown
+	}
+	without, with := p.undone.Info.GetRevision(), p.Current.Info.GetRevision()
+	for with-without > 1 {
+		middle := (without + with) / 2
+		rev, err := p.history.revision(middle)
+		switch {
+		case err != nil:
+			return unknown
+		case isProtected(rev):
+			with = middle
+		default:
+			without = middle
+		}
+	}
+	return fmt.Sprint("revision ", with)
 }
 
 // checkRevivedPaths compares each of the rules with the last revision that served it.

@@ -74,6 +74,8 @@ func (l *Live) backendFault(clusters []string) fault {
 			if 2*int(h.ProxiesWithNone) > l.Routes.Reporting {
 				down++
 			}
+		} else if service := l.missingService(cluster); service != "" {
+			reason = cmp.Or(reason, "service "+service+" has no endpoints yet, or they were deleted")
 		}
 	}
 	switch {
@@ -99,6 +101,19 @@ func (l *Live) emptyService(cluster *fsmpb.Resource) string {
 	for _, ref := range cluster.GetReferences() {
 		if ref.GetKind() == fsmpb.Reference_ENDPOINTS && ref.GetOurs() {
 			if e, ok := l.State.Endpoints(l.Tenant, ref.GetName()); ok && !fsm.HasEndpoints(e.GetBody()) {
+				return ref.GetName()
+			}
+		}
+	}
+	return ""
+}
+
+// missingService returns a cluster's service if it has no list of endpoints. Running proxies may still
+// have a deleted one, so the site is only degraded, which raises no alert.
+func (l *Live) missingService(cluster *fsmpb.Resource) string {
+	for _, ref := range cluster.GetReferences() {
+		if ref.GetKind() == fsmpb.Reference_ENDPOINTS && ref.GetOurs() {
+			if _, ok := l.State.Endpoints(l.Tenant, ref.GetName()); !ok {
 				return ref.GetName()
 			}
 		}

@@ -156,7 +156,7 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 	if !f.Wait.On {
 		return nil
 	}
-	done.Status, err = Await(ctx, env, c, f.Fleet, done.Change.Revision, f.Wait)
+	done.Status, err = AwaitChange(ctx, env, c, f, done.Change, repeatPlan(env, c, f, p))
 	if err != nil && (p.hasLive() || RolledBackTo(err) > 0) {
 		cleanUp(ctx, env, c, f, done, err)
 	}

@@ -63,9 +63,9 @@ func Revise(
 			env.Say("reverted revision %d", f.revertOf)
 		}
 	}
-	sayRestoredCertificates(env, changed)
+	SayRestoredCertificates(env, changed)
 	if f.Wait.On && !f.DryRun {
-		done.Status, err = Await(ctx, env, c, f.Fleet, changed.Revision, f.Wait)
+		done.Status, err = AwaitChange(ctx, env, c, f, changed, nil)
 	}
 	if f.RollbackTo > 0 && ctx.Err() == nil {
 		done.Leftovers = ReportLeftovers(ctx, env, c, f.Fleet, f.RollbackTo)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -45,11 +47,31 @@ func UndoAdvice(env *cli.Env, fleet string, r *wire.Rollout) string {
 }
 
 // RevertedLine says how a failed rollout was undone. r.Reverted must not be empty.
-func RevertedLine(r *wire.Rollout) string {
+func RevertedLine(ctx context.Context, c *client.Client, fleet string, r *wire.Rollout) string {
+	if all := revertedTogether(ctx, c, fleet, r); len(all) > 1 {
+		return fmt.Sprintf("revision %d reverts revisions %s, and keeps the other changes", r.RevertedBy, strings.Join(all, ", "))
+	}
 	if r.RevertedBy > r.To+1 { // without later revisions, a revert is the same as a rollback
 		return fmt.Sprintf("revision %d reverts revision %d, and keeps the later changes", r.RevertedBy, r.To)
 	}
 	return "rolled " + RollbackLine(r.Restored, slices.Max(r.Reverted))
+}
+
+// revertedTogether returns the revisions that the revert of r has undone, as far as it can list them.
+func revertedTogether(ctx context.Context, c *client.Client, fleet string, r *wire.Rollout) (revisions []string) {
+	if r.RevertedBy == 0 {
+		return nil
+	}
+	for other, err := range c.Rollouts(ctx, fleet) {
+		if err != nil {
+			break
+		}
+		if other.RevertedBy == r.RevertedBy {
+			revisions = append(revisions, strconv.FormatUint(other.To, 10))
+		}
+	}
+	slices.Reverse(revisions)
+	return revisions
 }
 
 // errBroken ends the wait for a rollout that has broken a site, or is held because another one has.

@@ -111,8 +111,8 @@ func explainFailedRevert(ctx context.Context, env *cli.Env, c *client.Client, f 
 	return err
 }
 
-// sayRestoredCertificates prints the renewals that a rollback or a revert has restored.
-func sayRestoredCertificates(env *cli.Env, c *wire.Changed) {
+// SayRestoredCertificates prints the renewals that a rollback, an abort or a revert has restored.
+func SayRestoredCertificates(env *cli.Env, c *wire.Changed) {
 	verb := "is"
 	if c.DryRun {
 		verb = "would be"

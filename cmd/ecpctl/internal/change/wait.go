@@ -44,9 +44,9 @@ func AddWaitFlag(cmd *cobra.Command, w *cli.Wait) {
 		"or --wait=healthy to also wait until the revision is stable", waitVerdict, WaitHealthy)
 }
 
-// Await waits until a fleet's connected proxies have a revision, and prints those that do not. It ends
+// await waits until a fleet's connected proxies have a revision, and prints those that do not. It ends
 // at once when the rollout of the revision fails or pauses. Its errors have the exit codes of --wait.
-func Await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, w cli.Wait) (*wire.FleetStatus, error) {
+func await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, w cli.Wait) (*wire.FleetStatus, error) {
 	var until time.Time
 	if w.Limit > 0 {
 		until = time.Now().Add(w.Limit)
@@ -115,7 +115,7 @@ func FollowRollout(
 				err = fmt.Errorf("%w\n%s never received it", err, cli.Plural(spared, "proxy"))
 			}
 			if len(r.Reverted) > 0 {
-				err = fmt.Errorf("%w\n%s", err, RevertedLine(r))
+				err = fmt.Errorf("%w\n%s", err, RevertedLine(ctx, c, fleet, r))
 			}
 			if r.Cause == wire.CauseLost || r.Cause == wire.CauseRestarted || r.Culprit > 0 {
 				err = fmt.Errorf("%w\nif the change was not the cause, run \"ecpctl rollout retry --fleet %s%s\"", err, fleet, env.TenantFlag())

@@ -62,7 +62,7 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 			return err
 		}
 		if !watch {
-			return env.Show(r, func(t *cli.Table) { rolloutDetail(env, t, fleet, r) })
+			return env.Show(r, func(t *cli.Table) { rolloutDetail(cmd.Context(), env, c, t, fleet, r) })
 		}
 		said := ""
 		r, err = change.FollowRollout(cmd.Context(), env, c, fleet, r.To, change.WaitHealthy, time.Time{}, func(line string) {
@@ -81,10 +81,10 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 	return cmd
 }
 
-func rolloutDetail(env *cli.Env, t *cli.Table, fleet string, r *wire.Rollout) {
+func rolloutDetail(ctx context.Context, env *cli.Env, c *client.Client, t *cli.Table, fleet string, r *wire.Rollout) {
 	t.Line("fleet %s: revision %d to %d, %s, %s%s", fleet, r.From, r.To, strategyName(r.Strategy), r.State, cli.Prefixed(": ", r.Reason))
 	if len(r.Reverted) > 0 {
-		t.Line("%s", change.RevertedLine(r))
+		t.Line("%s", change.RevertedLine(ctx, c, fleet, r))
 	}
 	if len(r.Lost) > 0 {
 		t.Line("lost proxies: %s", cli.Clean(strings.Join(r.Lost, ", ")))
@@ -207,6 +207,7 @@ func previewAbort(ctx context.Context, env *cli.Env, c *client.Client, fleet str
 		env.Say("would go %s", change.RollbackLine(changed.Restored, slices.Max(changed.Reverted)))
 	}
 	change.SayDryRun(env, fleet, changed)
+	change.SayRestoredCertificates(env, changed)
 	return nil
 }
 
@@ -216,18 +217,21 @@ func abort(ctx context.Context, env *cli.Env, c *client.Client, fleet string) er
 		return err
 	}
 	env.Warn(changed.Warnings)
+	env.Advise(changed.Notices)
 	r, err := c.GetRevision(ctx, fleet, changed.Revision)
 	if err != nil {
 		change.SayLeftovers(env, nil, err)
 	} else if r.RollbackOf > 0 {
 		change.ReportLeftovers(ctx, env, c, fleet, r.RollbackOf)
 	}
-	return env.Show(changed, func(t *cli.Table) {
+	err = env.Show(changed, func(t *cli.Table) {
 		t.Line("fleet %s: the rollout is aborted; the newest revision is %d", fleet, changed.Revision)
 		if len(changed.Reverted) > 0 {
 			t.Line("rolled %s", change.RollbackLine(changed.Restored, slices.Max(changed.Reverted)))
 		}
 	})
+	change.SayRestoredCertificates(env, changed)
+	return err
 }
 
 func rolloutPromote(env *cli.Env) *cobra.Command {

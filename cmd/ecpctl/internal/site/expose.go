@@ -184,7 +184,7 @@ func (e *exposure) run(ctx context.Context) error {
 	}
 	done := &e.Result
 	if e.f.Wait.On && done.Change != nil {
-		if e.status, err = change.Await(ctx, e.Env, e.c, e.Fleet, done.Change.Revision, e.f.Wait); err != nil {
+		if e.status, err = change.AwaitChange(ctx, e.Env, e.c, &e.f.Flags, done.Change, e.repeat); err != nil {
 			return cli.WithHint(err, e.rolloutHint(err))
 		}
 	}
@@ -234,6 +234,22 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		e.Result = *done
 	}
 	return err
+}
+
+// repeat makes a dry run of the patch after a revert, and takes in the settings that it has restored.
+func (e *exposure) repeat(ctx context.Context) (*wire.Changed, error) {
+	if e.Patch == nil {
+		return &wire.Changed{}, nil // a deletion that repeats another one does not wait
+	}
+	patch := *e.Patch
+	patch.ExpectRevision = nil
+	options := client.ChangeOptions{DryRun: true, Force: e.Force, Probe: wire.ProbeOff}
+	again, err := e.c.PatchSite(ctx, e.Fleet, e.Host, patch, client.SiteOptions{ChangeOptions: options, KeepCertificate: true})
+	if err != nil {
+		return nil, err
+	}
+	e.Result.Spec = again.Spec
+	return again.Change, nil
 }
 
 // patchSite sends the patch, without the part of the issuer's description that older nodes reject.
