@@ -66,6 +66,7 @@ func TestSiteList(t *testing.T) {
 	if empty := decoded[wire.Sites](r.get(siteListPath), 200); empty.Total != 0 {
 		t.Errorf("without a revision: %+v", empty)
 	}
+	r.putWebEndpoint()
 	r.change(web, rawSites("blog", "idle", "plain", "shop", "wiki"))
 	list := func(query string) (sites []string) {
 		for cursor := ""; ; {
@@ -90,6 +91,7 @@ func TestSiteList(t *testing.T) {
 		}
 	}
 
+	r.delete("/api/v1/tenants/default/endpoints/web?force=true").is(200)
 	shop := decoded[wire.Site](r.get(fleetPath+"/sites/shop.test?window=1m"), 200)
 	if x := shop.Traffic; x.Requests != 60 || x.RequestsPerSecond != 1 || *x.ErrorPercent != 10 || *x.P99Ms > 5 ||
 		!strings.Contains(x.Partial, "missing nodes") || len(shop.Missing) != 1 {
@@ -105,8 +107,7 @@ func TestSiteList(t *testing.T) {
 	}
 
 	// Endpoints change without a revision.
-	r.put("/api/v1/tenants/default/endpoints/web", `{"endpoints": [{"lb_endpoints": [{"endpoint": {"address":
-		{"socket_address": {"address": "10.0.0.5", "port_value": 80}}}}]}]}`).is(201)
+	r.putWebEndpoint()
 	after := decoded[wire.Site](r.get(fleetPath+"/sites/shop.test"), 200)
 	if shop.Backends[0].Problem == "" || !slices.Equal(after.Backends[0].Endpoints, []string{"10.0.0.5:80"}) {
 		t.Errorf("backends: %+v, then %+v", shop.Backends, after.Backends)
@@ -114,6 +115,11 @@ func TestSiteList(t *testing.T) {
 	r.change(rawSites("blog"))
 	r.get(fleetPath + "/sites/shop.test").refused(wire.CodeSiteNotFound)
 	r.get(siteListPath+"?window=1h").refused(wire.CodeInvalidParameter, "query.window")
+}
+
+func (r *rig) putWebEndpoint() {
+	r.put("/api/v1/tenants/default/endpoints/web", `{"endpoints": [{"lb_endpoints": [{"endpoint": {"address":
+		{"socket_address": {"address": "10.0.0.5", "port_value": 80}}}}]}]}`).is(201)
 }
 
 // A long list is ranked without latencies, and a second query gets those of the page.
@@ -126,6 +132,7 @@ func TestLongSiteList(t *testing.T) {
 	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
 		d.Traffic = siteTraffic(responses, map[string]error{"hung": context.DeadlineExceeded})
 	}).withFleet()
+	r.putWebEndpoint()
 	r.change(web, rawSites(names...))
 	for range 2 { // the second request reuses the order
 		page := decoded[wire.Sites](r.get(siteListPath+"?limit=3"), 200)
