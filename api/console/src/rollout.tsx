@@ -92,8 +92,9 @@ function Failure({ tenant, fleet, r }: { tenant: string; fleet: Fleet; r: Rollou
 function Sites({ fleet, r }: { fleet: Fleet; r: Rollout }) {
   const check = r.site_check;
   if (!check || !r.from) return null;
-  const undoable = !!check.findings && r.state !== "Degraded";
-  const lastGood = check.last_good ?? r.from;
+  // Without a last good revision, the previous backend fails too.
+  const lastGood = check.last_good ?? 0;
+  const undoable = !!check.findings && lastGood > 0 && r.state !== "Degraded";
   return (
     <>
       <p>Site check: <Badge state={check.result} />{!check.findings && <small> {check.detail}</small>}</p>
