@@ -94,9 +94,11 @@ GO_TEST := $(if $(TEST_DURATIONS),$(GO) run $(CURDIR)/internal/test/timed/main.g
 TEST    := MAKEFLAGS= $(GO_TEST) -count=1 -vet=off
 
 # The packages that share memory between goroutines run again under the race detector, which takes
-# several times as long.
+# several times as long. Each package gets one CPU: the timers of a synctest bubble share one context
+# in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
+# detector looks for missing synchronization, so it finds races without parallelism too.
 RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
-RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -race
+RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -race -cpu 1
 
 # These targets build first, so the test packages need not (see local.Binaries).
 test test-race test-long test-rare flakes: export ECP_BUILT := 1
@@ -109,7 +111,7 @@ test: build envoy ## Run the tests against real clusters, Envoy and Postgres
 	@$(TEST) -p 3 -parallel 8 $(QUICK_PACKAGES)
 
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
-	@$(RACE_TEST) -parallel 8 $(RACE_PACKAGES)
+	@$(RACE_TEST) -parallel 4 $(RACE_PACKAGES)
 	@$(RACE_TEST) -run SideBySide ./fsm
 
 .PHONY: flakes
