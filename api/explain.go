@@ -63,17 +63,11 @@ func explainedFleet(c *call, st *fsm.State, fleet string, rev *fsm.Revision) exp
 
 // addDelivery says if the fleet's proxies may not be serving the explained revision.
 func addDelivery(out *wire.Explanation, st *fsm.State, f *fsmpb.Fleet) {
-	connected := false
-	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
-		if connected = len(p.GetStreams()) > 0; connected {
-			break
-		}
-	}
 	switch spread := f.GetProof().GetSpread(); {
 	case out.Revision != f.GetRevision():
 		out.Notes = append(out.Notes, fmt.Sprintf(
 			"the fleet's current revision is %d; endpoints and secrets are shown as they are now", f.GetRevision()))
-	case !connected:
+	case !hasConnectedProxy(st, f):
 		out.Notes = append(out.Notes, "no proxy of the fleet is connected")
 	case f.GetProof() == nil || spread == out.Revision:
 	case spread == 0:

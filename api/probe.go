@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 )
 
@@ -241,7 +242,7 @@ func (s *Server) probeBeforeWrite(c *call) error {
 	if w == nil {
 		return nil
 	}
-	s.runProbes(c, w.early, preflight.Patience)
+	s.runProbes(c, w.early, probe.MaxTime)
 	w.early = nil
 	if w.refusal == "" {
 		return nil

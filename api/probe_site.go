@@ -7,6 +7,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 )
 
@@ -39,7 +40,7 @@ func (s *Server) probeSite(c *call) (*answer, error) {
 
 	c.endTurn()
 	s.logProbe(c, fleet, plan)
-	ctx, cancel := context.WithTimeout(c.ctx, preflight.Patience)
+	ctx, cancel := context.WithTimeout(c.ctx, probe.MaxTime)
 	defer cancel()
 	result, err := plan.Results(ctx, s.deps.Probes)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 )
 
 // portBackends responds to probes by the backend's port: port 1 refuses connections, port 2 hangs,
-// port 3 has no result, and any other is the status. A path that is rewritten to /missing gets 404.
+// port 3 has no result, port 4 closes the connection, port 5 does so only for HEAD, and any other is
+// the status. A path that is rewritten to /missing gets 404, and /up gets 200.
 type portBackends struct {
 	mu sync.Mutex
 	// requests has each request so far, as "ADDRESS PATH", and then any forwarded scheme.
@@ -51,6 +52,9 @@ func (b *portBackends) Send(_ context.Context, p probe.Probe) (*probe.Report, er
 		if strings.Contains(r.Route.String(), "/missing") {
 			port = http.StatusNotFound
 		}
+		if r.Path == "/up" || port == 5 && r.UseGet {
+			port = http.StatusOK
+		}
 		result := probe.Result{Outcome: probe.Responded, Status: port, Reason: fmt.Sprint("responds with ", port)}
 		switch {
 		case port == 1, r.Cluster.GetTransportSocket() != nil:
@@ -59,6 +63,8 @@ func (b *portBackends) Send(_ context.Context, p probe.Probe) (*probe.Report, er
 			result = probe.Result{Outcome: probe.Silent, Reason: "hangs"}
 		case port == 3:
 			result = probe.Result{}
+		case port == 4, port == 5:
+			result = probe.Result{Outcome: probe.Closed, Reason: "closed the connection"}
 		}
 		report.Results = append(report.Results, result)
 	}
@@ -141,6 +147,26 @@ func TestProbeFindings(t *testing.T) {
 		{"no result", working, targets("10.0.0.6:3"), "", ""},
 		{"wrong port", working, targets("10.0.0.5:1"), "refuse wait", "unreachable: " + site + "10.0.0.5:1 refused the connection from" + old},
 		{"bad gateway", working, targets("10.0.0.6:502"), "refuse wait", "unreachable: " + site + "10.0.0.6:502 responds with 502 to HEAD / from" + old},
+		{"closing", working, targets("10.0.0.6:4"), "refuse wait", "unreachable: " + site + "10.0.0.6:4 closed the connection from" + old},
+		{"only GET", working, targets("10.0.0.6:5"), "", ""},
+		{
+			"from only GET to a wrong port", targets("10.0.0.5:5"), targets("10.0.0.5:1"), "refuse wait",
+			"unreachable: " + site + "10.0.0.5:1 refused the connection from proxy edge-1; 10.0.0.5:5 responds with 200",
+		},
+		{
+			"503 beside a passing health check", working, targets("10.0.0.6:503") + `,"health_check":"/up"`, "refuse",
+			"suspect: " + site + "10.0.0.6:503 responds with 503 to HEAD / from proxy edge-1, but passes its health check; " +
+				"10.0.0.5:200 responds with 200",
+		},
+		{
+			"503 beside a failing health check", working, targets("10.0.0.6:503") + `,"health_check":"/ready"`, "refuse wait",
+			"unreachable: " + site + "10.0.0.6:503 responds with 503 to HEAD / from" + old,
+		},
+		{
+			"503 before and after", targets("10.0.0.5:503") + `,"health_check":"/up"`, targets("10.0.0.6:503"), "",
+			"failing: " + site + "10.0.0.6:503 responds with 503 to HEAD / from proxy edge-1, but passes its health check; " +
+				"10.0.0.5:503 responds with 503, but passes its health check",
+		},
 		{"hanging", working, targets("10.0.0.6:2"), "refuse", "suspect: " + site + "10.0.0.6:2 hangs to HEAD / from" + old},
 		{"wrong application", working, targets("10.0.0.6:404"), "refuse", "suspect: " + site + "10.0.0.6:404 responds with 404 to HEAD / from" + old},
 		{"crashing", working, targets("10.0.0.6:500"), "refuse", "suspect: " + site + "10.0.0.6:500 responds with 500 to HEAD / from" + old},
@@ -489,6 +515,7 @@ func TestProbeComparer(t *testing.T) {
 		{404, 404, probe.Undecided},
 		{200, 3, probe.Undecided},
 		{3, 1, probe.Undecided},
+		{5, 1, probe.Worse},
 	} {
 		r.exposeAfresh(targets(fmt.Sprint("10.0.0.5:", c.oldPort)))
 		before := r.latest()

@@ -72,7 +72,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		probes: counter("ecp_xds_probes_total", "Backend probes for this node's proxies, by outcome: completed, unfinished, "+
 			"rejected, unavailable, silent or rate_limited.", "outcome"),
 		probeRequests: counter("ecp_xds_probe_requests_total",
-			"Requests in backend probes, by outcome: responded, unreachable, silent or unfinished.", "outcome"),
+			"Requests in backend probes, by outcome: responded, unreachable, closed, silent or unfinished.", "outcome"),
 	}
 	if reg != nil {
 		reg.MustRegister(m.streams, m.moved, m.fairShare, m.waiting, m.handshaking, m.pushes, m.pushBytes, m.acks, m.rejections, m.pushToAck, m.encoded, m.reports, m.refused)

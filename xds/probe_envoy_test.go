@@ -50,8 +50,13 @@ type testBackends struct {
 	seen map[string][]string // by the header x-case
 }
 
-// ServeHTTP responds with the status in the path, or with 200.
+// ServeHTTP responds with the status in the path, or with 200. /get-only closes the connection after
+// any other method, and its response never ends.
 func (b *testBackends) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	isGetOnly := r.URL.Path == "/get-only"
+	if isGetOnly && r.Method != http.MethodGet {
+		panic(http.ErrAbortHandler)
+	}
 	b.mu.Lock()
 	name := r.Header.Get("x-case")
 	b.seen[name] = append(b.seen[name], strings.TrimSpace(
@@ -60,6 +65,10 @@ func (b *testBackends) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	status := http.StatusOK
 	_, _ = fmt.Sscanf(r.URL.Path, "/%d", &status)
 	w.WriteHeader(status)
+	if isGetOnly {
+		_ = http.NewResponseController(w).Flush() // the probe's result shows a failure
+		<-r.Context().Done()
+	}
 }
 
 // serve starts a backend, and returns a cluster for it. start starts the server.
@@ -158,6 +167,7 @@ type probeCase struct {
 	name    string
 	cluster *clusterv3.Cluster
 	path    string
+	useGet  bool
 	action  *routev3.RouteAction
 	outcome probe.Outcome
 	reason  string
@@ -268,6 +278,11 @@ func probeCases(t *testing.T, f *fixture, b *testBackends) []probeCase {
 		},
 		{name: "500", cluster: plain, path: "/500", action: retrying, outcome: ok, reason: "500", seen: []string{"HEAD shop.test /500 HTTP/1.1"}},
 		{name: "503", cluster: plain, path: "/503", outcome: ok, reason: "503", seen: slices.Repeat([]string{"HEAD shop.test /503 HTTP/1.1"}, 3)},
+		{name: "no HEAD", cluster: plain, path: "/get-only", outcome: probe.Closed, reason: "closed the connection"},
+		{
+			name: "GET", cluster: plain, path: "/get-only", useGet: true,
+			outcome: ok, reason: "200", seen: []string{"GET shop.test /get-only HTTP/1.1"},
+		},
 		{name: "unused secret", cluster: changed(secure, withSecret("other")), outcome: probe.Unfinished, reason: "needs a secret"},
 
 		{name: "refused", cluster: clusterAt(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}), outcome: down, reason: "refused the connection"},
@@ -281,15 +296,15 @@ func probeCases(t *testing.T, f *fixture, b *testBackends) []probeCase {
 		{name: "untrusted", cluster: changed(secure, verifying(stranger)), outcome: down, reason: "from an untrusted CA"},
 		{name: "misnamed", cluster: changed(secure, verifying(misnamed)), outcome: down, reason: "for another server name"},
 		{name: "automatic name", cluster: changed(secure2, verifying(ca), automatic), outcome: down, reason: "for another server name"},
-		{name: "HTTP/2 to 1", cluster: changed(plain, http2), outcome: down, reason: "not support HTTP/2"},
+		{name: "HTTP/2 to 1", cluster: changed(plain, http2), outcome: probe.Closed, reason: "not support HTTP/2"},
 		{name: "HTTP/2 to 1 over TLS", cluster: changed(secure, verifying(ca), http2), outcome: down, reason: "not support"},
-		{name: "HTTP/1 to 2", cluster: plain2, outcome: down, reason: "may expect TLS or HTTP/2"},
+		{name: "HTTP/1 to 2", cluster: plain2, outcome: probe.Closed, reason: "may expect TLS or HTTP/2"},
 	}
 }
 
 func (c probeCase) request() probe.Request {
 	path := "/" + strings.TrimPrefix(c.path, "/")
-	return probe.Request{Host: "shop.test", Path: path, Cluster: c.cluster, Route: &routev3.Route{
+	return probe.Request{UseGet: c.useGet, Host: "shop.test", Path: path, Cluster: c.cluster, Route: &routev3.Route{
 		Match:               &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: path}},
 		Action:              &routev3.Route_Route{Route: c.action},
 		RequestHeadersToAdd: []*corev3.HeaderValueOption{{Header: &corev3.HeaderValue{Key: "x-case", Value: c.name}}},

@@ -57,7 +57,7 @@ const (
 func (p *Plan) driver(index int, r Request) *clusterv3.Cluster {
 	request := strings.Join([]string{
 		"PROXY TCP4 192.0.2.1 192.0.2.2 49152 80",
-		http.MethodHead + " " + r.Path + " HTTP/1.1",
+		r.Method() + " " + r.Path + " HTTP/1.1",
 		"host: " + r.Host,
 		"user-agent: ecp-probe",
 		"accept: */*",
@@ -127,7 +127,7 @@ func (p *Plan) route(index int, r Request) *routev3.Route {
 	match := &routev3.RouteMatch{
 		PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: "/"},
 		Headers: []*routev3.HeaderMatcher{
-			exactHeader(":method", http.MethodHead), exactHeader(":path", r.Path), exactHeader(tokenHeader, p.requestToken(index)),
+			exactHeader(":method", r.Method()), exactHeader(":path", r.Path), exactHeader(tokenHeader, p.requestToken(index)),
 		},
 	}
 	rewritesMatch := action.PrefixRewrite != "" || action.PathRewritePolicy != nil

@@ -97,7 +97,10 @@ type namedMessage interface {
 }
 
 func decodeRequest(encoded *probepb.Request) (Request, error) {
-	r := Request{Host: encoded.GetHost(), Path: encoded.GetPath(), Route: &routev3.Route{}, Cluster: &clusterv3.Cluster{}}
+	r := Request{
+		UseGet: encoded.GetGet(), Host: encoded.GetHost(), Path: encoded.GetPath(),
+		Route: &routev3.Route{}, Cluster: &clusterv3.Cluster{},
+	}
 	err := errors.Join(proto.Unmarshal(encoded.GetRoute(), r.Route), proto.Unmarshal(encoded.GetCluster(), r.Cluster))
 	if err != nil {
 		return r, fmt.Errorf("decode the request for %s: %w", r.Host, err)

@@ -8,6 +8,7 @@ package probe
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -32,8 +33,10 @@ type Probe struct {
 	Optional bool
 }
 
-// Request is a HEAD request to one address of a backend.
+// Request is a request to one address of a backend.
 type Request struct {
+	// UseGet replaces the method HEAD, which costs most backends less.
+	UseGet     bool
 	Host, Path string
 	// Route forwards the request. Its match, which Path satisfies, is the base of a prefix rewrite. It
 	// also has the header changes of its virtual host and route configuration. The probe uses only
@@ -42,6 +45,14 @@ type Request struct {
 	// Cluster is a copy of the backend with one inline address. The probe renames it, and removes its
 	// health checks.
 	Cluster *clusterv3.Cluster
+}
+
+// Method returns the request's HTTP method.
+func (r Request) Method() string {
+	if r.UseGet {
+		return http.MethodGet
+	}
+	return http.MethodHead
 }
 
 // Report has the results of a probe.
@@ -73,8 +84,10 @@ const (
 	// Responded means that the backend sent a status. For 502 to 504, it did so three times.
 	Responded
 	// Unreachable means that the name did not resolve or the connection did not open within five
-	// seconds, or that three attempts in a row ended without a response.
+	// seconds, or that three attempts in a row failed to connect or timed out.
 	Unreachable
 	// Silent means that the backend accepted the connection, but did not respond within five seconds.
 	Silent
+	// Closed means that the backend accepted three connections, and each ended without a valid response.
+	Closed
 )

@@ -49,6 +49,9 @@ func (r *progress) add(a *probepb.Attempt, now time.Time) {
 	}
 	outOfTime := now.Sub(r.began) >= patience || duration >= patience-timerSlack
 	result := Result{Outcome: Unreachable, Reason: r.backend.explain(a)}
+	if a.GetCause() == probepb.Attempt_CLOSED || a.GetCause() == probepb.Attempt_PROTOCOL_ERROR {
+		result.Outcome = Closed
+	}
 	switch {
 	case a.GetCause() == probepb.Attempt_RESPONDED:
 		result.Outcome = Responded
@@ -119,7 +122,7 @@ func (b backend) explain(a *probepb.Attempt) string {
 		}
 		return "timed out on the connection (packets may be dropped)"
 	case probepb.Attempt_CLOSED:
-		return "closed the connection without a response to HEAD" + b.mismatch()
+		return "closed the connection without a response" + b.mismatch()
 	case probepb.Attempt_PROTOCOL_ERROR:
 		return "sent an invalid response" + b.mismatch()
 	}
@@ -148,6 +151,8 @@ func (o Outcome) String() string {
 		return "unreachable"
 	case Silent:
 		return "silent"
+	case Closed:
+		return "closed"
 	default:
 		return "unfinished"
 	}

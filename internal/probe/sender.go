@@ -110,7 +110,7 @@ func encodeRequests(requests []Request) ([]*probepb.Request, error) {
 		if err := errors.Join(routeErr, clusterErr); err != nil {
 			return nil, fmt.Errorf("encode the request for %s: %w", r.Host, err)
 		}
-		out[i] = &probepb.Request{Host: r.Host, Path: r.Path, Route: route, Cluster: cluster}
+		out[i] = &probepb.Request{Get: r.UseGet, Host: r.Host, Path: r.Path, Route: route, Cluster: cluster}
 	}
 	return out, nil
 }

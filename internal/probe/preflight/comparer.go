@@ -3,15 +3,10 @@ package preflight
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/probe"
 )
-
-// Patience is how long a caller that needs the results waits for a probe. A proxy gives up on a
-// backend after five seconds.
-const Patience = 8 * time.Second
 
 // Comparer implements [probe.Comparer].
 type Comparer struct{ sender probe.Sender }
@@ -31,16 +26,16 @@ func (c *Comparer) Compare(
 	if plan == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, probe.MaxTime)
 	defer cancel()
-	report, err := plan.send(ctx, c.sender, false)
+	results, err := plan.observe(ctx, c.sender, false)
 	if err != nil {
 		return nil
 	}
 
 	out := map[probe.Rule]probe.Comparison{}
 	for _, t := range plan.trials {
-		o := t.outcome(report)
+		o := t.outcome(results)
 		verdict := o.verdict()
 		earlier, found := out[t.rule]
 		if !found || verdict.Outweighs(earlier.Verdict) {
@@ -54,8 +49,8 @@ func (o outcome) verdict() probe.Verdict {
 	// Two backends that both lack the requested page have not been shown to be alike.
 	allServe := o.best.health == serving && o.worst.health == serving && o.ownPath
 	switch {
-	case o.old.health == failing && o.best.health > failing:
-		// The application may fail only for the probe, which has no login. Its traffic must tell.
+	case o.old.health == failing && o.best.health > failing, o.old.passesHealthCheck:
+		// The application may fail only for the probe's path, or without a login. Its traffic must tell.
 		return probe.Undecided
 	case o.old.health >= failing:
 		return probe.OldFails

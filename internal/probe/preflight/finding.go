@@ -35,68 +35,16 @@ type Finding struct {
 
 func (f Finding) String() string { return fmt.Sprintf("%s %s: %s", f.Site, f.Rule.Rule, f.Detail) }
 
-// health classifies the result of an attempt. Higher values are worse.
-type health uint8
-
-const (
-	unknown health = iota
-	// serving is a 2xx, 3xx, 401 or 403.
-	serving
-	// indifferent is a status that a working backend may well send to a HEAD request, such as 405 or 501.
-	indifferent
-	// rejecting is a 400 or 404.
-	rejecting
-	// failing is a 5xx of the application itself.
-	failing
-	silent
-	// unusable is no response, or a 502 to 504.
-	unusable
-)
-
-func healthOf(result probe.Result) health {
-	switch result.Outcome {
-	case probe.Unfinished:
-		return unknown
-	case probe.Silent:
-		return silent
-	case probe.Unreachable:
-		return unusable
-	}
-	switch status := result.Status; {
-	case status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
-		return unusable
-	case status >= http.StatusInternalServerError && status != http.StatusNotImplemented:
-		return failing
-	case status == http.StatusBadRequest, status == http.StatusNotFound:
-		return rejecting
-	case status < http.StatusBadRequest, status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return serving
-	}
-	return indifferent
-}
-
-// observation is an attempt with its result.
-type observation struct {
-	address string
-	result  probe.Result
-	health  health
-	// proxy is "" if the failure was known without a request.
-	proxy string
-}
-
 // Run sends the plan's probe, and returns the findings, worst first. An optional probe is skipped if
 // the proxy is busy with others.
 //
 // The error says why some backend has no result. There may still be findings about others, and about
 // those that need no request, such as a loop.
 func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]Finding, error) {
-	report, err := p.send(ctx, sender, optional)
-	if err != nil {
-		report = &probe.Report{Results: make([]probe.Result, len(p.requests))}
-	}
+	results, err := p.observe(ctx, sender, optional)
 	var findings []Finding
 	for _, t := range p.trials {
-		o := t.outcome(report)
+		o := t.outcome(results)
 		if severity := o.severity(); severity != 0 {
 			findings = append(findings, Finding{Rule: t.rule, Severity: severity, Detail: o.detail()})
 		} else if o.best.health == unknown && err == nil {
@@ -105,33 +53,6 @@ func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]F
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return findings, err
-}
-
-// reason also describes a request that the probe has not finished.
-func (o observation) reason() string { return cmp.Or(o.result.Reason, "has not responded in time") }
-
-func (p *Plan) send(ctx context.Context, sender probe.Sender, optional bool) (*probe.Report, error) {
-	if len(p.requests) == 0 {
-		return &probe.Report{}, nil
-	}
-	return sender.Send(ctx, probe.Probe{Tenant: p.fleet.Tenant, Fleet: p.fleet.Name, Requests: p.requests, Optional: optional})
-}
-
-func (a attempt) observe(report *probe.Report) observation {
-	o := observation{address: a.address}
-	switch {
-	case a.loop == certainLoop:
-		o.result = probe.Result{Outcome: probe.Unreachable, Reason: "is the proxy's own listener, so requests would loop"}
-	case a.loop == possibleLoop:
-		o.result = probe.Result{Reason: "seems to be the proxy's own listener, so requests may loop"}
-	case a.isEmptyService:
-		o.result = probe.Result{Outcome: probe.Unreachable, Reason: "has no endpoints"}
-	default:
-		o.result = report.Results[a.request]
-		o.proxy = report.Proxy
-	}
-	o.health = healthOf(o.result)
-	return o
 }
 
 // outcome is a trial with its results.
@@ -145,17 +66,17 @@ type outcome struct {
 	old observation
 }
 
-func (t trial) outcome(report *probe.Report) outcome {
+func (t trial) outcome(results []observation) outcome {
 	byHealth := func(a, b observation) int { return cmp.Compare(a.health, b.health) }
 	var observations []observation
 	for _, a := range t.backend {
-		o := a.observe(report)
+		o := a.observation(results)
 		o.health = t.relevant(o)
 		observations = append(observations, o)
 	}
 	out := outcome{trial: t, best: slices.MinFunc(observations, byHealth), worst: slices.MaxFunc(observations, byHealth)}
-	out.old = bestOf(t.predecessor, report)
-	if server := bestOf(t.oldAuthServer, report); server.health >= silent {
+	out.old = bestOf(t.predecessor, results)
+	if server := bestOf(t.oldAuthServer, results); server.health >= silent {
 		out.old = server
 	}
 	return out
@@ -172,11 +93,11 @@ func (t trial) relevant(o observation) health {
 	return o.health
 }
 
-func bestOf(attempts []attempt, report *probe.Report) observation {
+func bestOf(attempts []attempt, results []observation) observation {
 	var best observation
 	incomplete := false
 	for _, a := range attempts {
-		switch o := a.observe(report); {
+		switch o := a.observation(results); {
 		case o.health == unknown:
 			incomplete = true
 		case best.health == unknown || o.health < best.health:
@@ -189,9 +110,6 @@ func bestOf(attempts []attempt, report *probe.Report) observation {
 	return best
 }
 
-// works reports whether the server responded without an error of its own.
-func (o observation) works() bool { return o.health != unknown && o.health < failing }
-
 // severity returns 0 if there is nothing to report.
 func (o outcome) severity() Severity {
 	byLoop := func(a, b attempt) int { return cmp.Compare(a.loop, b.loop) }
@@ -203,7 +121,7 @@ func (o outcome) severity() Severity {
 		return Suspect
 	case o.best.health >= rejecting && o.old.health == serving:
 		return Suspect
-	case o.worst.health >= failing:
+	case o.worst.health >= failing, o.worst.passesHealthCheck:
 		return Note
 	}
 	// Many applications have no index page, so a 400 or 404 counts only beside a better predecessor.
@@ -218,11 +136,12 @@ func (o outcome) detail() string {
 	detail := subject + " " + o.worst.result.Reason
 	switch {
 	case o.worst.proxy == "":
-	case o.worst.result.Outcome == probe.Unreachable:
+	case o.worst.result.Outcome == probe.Unreachable, o.worst.result.Outcome == probe.Closed:
 		detail += " from proxy " + o.worst.proxy
 	default: // people who try the backend themselves usually send GET
-		detail += " to HEAD " + o.path + " from proxy " + o.worst.proxy
+		detail += " to " + o.worst.method + " " + o.path + " from proxy " + o.worst.proxy
 	}
+	detail += o.worst.remark()
 	other := o.old
 	if o.best.works() && o.best.health < o.worst.health {
 		other = o.best
@@ -231,7 +150,7 @@ func (o outcome) detail() string {
 	case other.health == unknown, other.address == o.worst.address && other.result == o.worst.result:
 		return detail
 	case other.address == o.worst.address:
-		return detail + "; with the previous settings, it " + other.result.Reason
+		return detail + "; with the previous settings, it " + other.result.Reason + other.remark()
 	}
-	return detail + "; " + other.address + " " + other.result.Reason
+	return detail + "; " + other.address + " " + other.result.Reason + other.remark()
 }

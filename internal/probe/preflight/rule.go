@@ -276,8 +276,7 @@ func (r *rule) authServer() *backend {
 	}
 	authority := strings.TrimPrefix(config.GetHttpService().GetServerUri().GetUri(), "http://")
 	authority = cmp.Or(authority, config.GetGrpcService().GetEnvoyGrpc().GetAuthority(), r.hostHeader())
-	route := &routev3.Route{Match: everyPath(), Action: &routev3.Route_Route{Route: &routev3.RouteAction{}}}
-	return &backend{cluster: target, host: authority, path: "/", route: route}
+	return &backend{cluster: target, host: authority, path: "/", route: plainRoute()}
 }
 
 // findExtAuthz returns the first ext_authz configuration within a filter's matcher, or nil.

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -39,17 +40,19 @@ func ForSite(f Fleet, site string) (*Plan, error) {
 
 // Results sends the plan's probe, and returns the result for each address.
 func (p *Plan) Results(ctx context.Context, sender probe.Sender) (*wire.SiteProbe, error) {
-	report, err := p.send(ctx, sender, false)
+	results, err := p.observe(ctx, sender, false)
 	if err != nil {
 		return nil, err
 	}
-	out := &wire.SiteProbe{Proxy: report.Proxy}
+	out := &wire.SiteProbe{}
 	for _, t := range p.trials {
 		for _, a := range t.backend {
-			o := a.observe(report)
-			result := wire.ProbeResult{Rule: t.rule.Rule, Backend: o.address, Status: o.result.Status, Detail: o.reason()}
+			o := a.observation(results)
+			out.Proxy = cmp.Or(out.Proxy, o.proxy)
+			result := wire.ProbeResult{Rule: t.rule.Rule, Backend: o.address, Status: o.result.Status, Detail: o.reason() + o.remark()}
 			health := t.relevant(o)
-			result.Failed = health >= failing || health == unknown // nothing counts as healthy without evidence
+			// Nothing counts as healthy without evidence that it serves the rule's requests.
+			result.Failed = health >= failing || health == unknown || o.passesHealthCheck
 			if t.isAuthServer {
 				result.Detail += " (authorization server)"
 			}

@@ -527,7 +527,9 @@ type Request struct {
 	// An envoy.config.route.v3.Route.
 	Route []byte `protobuf:"bytes,3,opt,name=route,proto3" json:"route,omitempty"`
 	// An envoy.config.cluster.v3.Cluster.
-	Cluster       []byte `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Cluster []byte `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// Send GET instead of HEAD.
+	Get           bool `protobuf:"varint,5,opt,name=get,proto3" json:"get,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -588,6 +590,13 @@ func (x *Request) GetCluster() []byte {
 		return x.Cluster
 	}
 	return nil
+}
+
+func (x *Request) GetGet() bool {
+	if x != nil {
+		return x.Get
+	}
+	return false
 }
 
 type Report struct {
@@ -865,12 +874,13 @@ const file_internal_probe_probepb_probe_proto_rawDesc = "" +
 	"\x06stream\x18\x01 \x01(\v2\x14.ecp.probe.v1.StreamR\x06stream\x121\n" +
 	"\brequests\x18\x02 \x03(\v2\x15.ecp.probe.v1.RequestR\brequests\x12\x1a\n" +
 	"\boptional\x18\x03 \x01(\bR\boptional\x12\x17\n" +
-	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"a\n" +
+	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"s\n" +
 	"\aRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05route\x18\x03 \x01(\fR\x05route\x12\x18\n" +
-	"\acluster\x18\x04 \x01(\fR\acluster\"R\n" +
+	"\acluster\x18\x04 \x01(\fR\acluster\x12\x10\n" +
+	"\x03get\x18\x05 \x01(\bR\x03get\"R\n" +
 	"\x06Report\x12.\n" +
 	"\aresults\x18\x01 \x03(\v2\x14.ecp.probe.v1.ResultR\aresults\x12\x18\n" +
 	"\afailure\x18\x02 \x01(\tR\afailure\"R\n" +

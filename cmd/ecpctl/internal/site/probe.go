@@ -19,6 +19,7 @@ func sitesProbe(env *cli.Env) *cobra.Command {
 		Use:   "probe HOST",
 		Short: "Make a proxy send a request to each of a site's backends",
 		Long: `Make one of the fleet's proxies send a HEAD request to each of a site's backends, and show the results.
+A backend that closes the connection, or responds with 502 to 504, also gets a GET request.
 The command exits with code 1 if a backend does not respond, or responds with a 5xx other than 501.
 
 The requests bypass the site's login and allow list, so the command needs the operator role. They do
