@@ -1,6 +1,8 @@
 package api_test
 
 import (
+	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -18,4 +20,19 @@ func TestConsole(t *testing.T) {
 	}
 	r.get("/", "If-None-Match", page.header.Get("ETag")).is(304)
 	r.get("/console/main.js").is(200)
+}
+
+// The console has its own list of the notices that it shows after a write.
+func TestConsoleKnowsEveryFinding(t *testing.T) {
+	t.Parallel()
+	source, err := os.ReadFile("console/src/findings.tsx")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, code := range constants(t) {
+		isFinding := wire.FieldError{Code: code}.IsFinding()
+		if isFinding && !strings.Contains(string(source), strconv.Quote(string(code))) {
+			t.Errorf("findings.tsx lacks %s", code)
+		}
+	}
 }

@@ -9,7 +9,8 @@ import type { FieldError } from "./wire";
 /** The codes of the refusals that probe=off overrides. */
 const refusals = ["backend_unreachable", "protection_removed", "traffic_removed"];
 
-const findingCodes = [...refusals, "backend_suspect", "backend_failing", "reverted_before"];
+/** The codes for which IsFinding in api/wire is true. */
+const findingCodes = [...refusals, "backend_suspect", "backend_failing", "no_probe", "redirect_loop", "reverted_before"];
 
 /** The findings of the last write. They outlive its form, because the console then opens another page. */
 const written = signal<FieldError[]>([]);
