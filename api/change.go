@@ -245,7 +245,13 @@ func (s *Server) wouldChange(
 			return nil, err
 		}
 	}
-	return body, s.addImpact(c, fleet, from, to, ch, body)
+	if err := s.addImpact(c, fleet, from, to, ch, body); err != nil {
+		return nil, err
+	}
+	if c.r.Header.Get(wire.HeaderFindings) != "true" {
+		body.Notices = slices.DeleteFunc(body.Notices, wire.FieldError.IsFinding)
+	}
+	return body, nil
 }
 
 func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {

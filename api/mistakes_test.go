@@ -13,6 +13,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
+// withFindings is the header that asks a dry run for its findings.
+var withFindings = []string{wire.HeaderFindings, "true"}
+
 // hasMistakes checks the findings among some notices or errors, each by its code and its beginning.
 func hasMistakes(t *testing.T, items []wire.FieldError, want ...string) {
 	t.Helper()
@@ -44,8 +47,9 @@ func TestPolicyThatDropsALimit(t *testing.T) {
 	override := withDocuments("", policyOn("BackendTrafficPolicy", "own", "HTTPRoute", "shop", retry))
 	merge := withDocuments("", policyOn("BackendTrafficPolicy", "own", "HTTPRoute", "shop", `"mergeType":"StrategicMerge",`+retry))
 
-	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", override), 200).Notices, lost)
-	hasMistakes(t, decoded[wire.Applied](r.post("/api/v1/tenants/default/diff?fleet=edge", override), 200).Change.Notices, lost)
+	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", override), 200).Notices)
+	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", override, withFindings...), 200).Notices, lost)
+	hasMistakes(t, decoded[wire.Applied](r.post("/api/v1/tenants/default/diff?fleet=edge", override, withFindings...), 200).Change.Notices, lost)
 	refusal := decoded[wire.Problem](r.post(changePath+"?probe=refuse", override), 409)
 	hasMistakes(t, refusal.Errors, lost)
 	if refusal.Code != wire.CodeProtectionRemoved || r.latest().Info.GetRevision() != 2 {
@@ -56,7 +60,7 @@ func TestPolicyThatDropsALimit(t *testing.T) {
 		hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?probe=refuse", merge), 201).Notices)
 	}
 
-	hasMistakes(t, decoded[wire.Changed](r.post(fleetPath+"/rollback?dry_run=true", `{"to": 1}`), 200).Notices)
+	hasMistakes(t, decoded[wire.Changed](r.post(fleetPath+"/rollback?dry_run=true", `{"to": 1}`, withFindings...), 200).Notices)
 	r.post(changePath+"?probe=refuse", `{"delete_documents":["BackendTrafficPolicy/default/all"]}`).is(201)
 }
 
@@ -115,7 +119,7 @@ func TestRemovedRuleWithTraffic(t *testing.T) {
 	}
 	const removed = "traffic_removed: the change removes busy.test /cart, which has served"
 	typo := with("/cart", "/crat")
-	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", typo), 200).Notices, removed)
+	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", typo, withFindings...), 200).Notices, removed)
 	refusal := decoded[wire.Problem](r.post(changePath+"?probe=refuse", typo), 409)
 	hasMistakes(t, refusal.Errors, removed)
 	if refusal.Code != wire.CodeTrafficRemoved {
@@ -131,6 +135,8 @@ func TestRedirectLoopIsAFinding(t *testing.T) {
 	t.Parallel()
 	r := newShop(t, plainListener+","+tlsListener)
 	toHTTPS := httpRoute("shop", `{"filters":[{"type":"RequestRedirect","requestRedirect":{"scheme":"https"}}]}`)
+	// An older ecpctl fails on any notice of this dry run if it has --fail-on-notice.
+	hasMistakes(t, decoded[wire.Applied](r.post(applyPath+"edge&dry_run=true", withDocuments("", toHTTPS)), 200).Change.Notices)
 	changed := decoded[wire.Changed](r.post(changePath, withDocuments("", toHTTPS)), 201)
 	hasMistakes(t, changed.Notices, string(wire.CodeRedirectLoop)+": "+shopID+": this rule redirects https://shop.example.com/ to itself on listener https")
 	got := decoded[wire.Sites](r.get(siteListPath), 200).Items[0].Traffic

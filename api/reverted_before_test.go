@@ -25,7 +25,8 @@ func TestRepeatingARevertedChangeGetsANotice(t *testing.T) {
 		},
 	}}}}})
 	notice := func(name, query, body string) string {
-		changed := decoded[wire.SiteChanged](r.send(http.MethodPatch, fleetPath+"/sites/"+name+".example.com"+query, body), 200).Change
+		response := r.send(http.MethodPatch, fleetPath+"/sites/"+name+".example.com"+query, body, withFindings...)
+		changed := decoded[wire.SiteChanged](response, 200).Change
 		i := slices.IndexFunc(changed.Notices, func(n wire.FieldError) bool { return n.Code == wire.CodeRevertedBefore })
 		if i < 0 {
 			return ""

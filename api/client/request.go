@@ -152,6 +152,7 @@ func (s *session) build(ctx context.Context, server string, r *request) (*http.R
 	if r.endless {
 		req.Header.Set("Accept", wire.MediaEvents)
 	}
+	req.Header.Set(wire.HeaderFindings, "true")
 	if r.key != "" {
 		req.Header.Set(wire.HeaderIdempotencyKey, r.key)
 	}

@@ -337,6 +337,13 @@ paths:
       parameters:
         - *key
         - &dry_run {name: dry_run, in: query, description: Store nothing, schema: {type: boolean}}
+        - &findings
+          name: Ecp-Findings
+          in: header
+          description: |
+            In a dry run, add the findings to `notices`: `protection_removed`, `traffic_removed`, `redirect_loop` and
+            `reverted_before`. They describe the effect on visitors, which may be intended, so they should not fail a pipeline.
+          schema: {type: string, enum: ['true']}
         - &force {name: force, in: query, description: 'Override `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate` and `rejected_before`', schema: {type: boolean}}
         - &content {name: content, in: query, description: 'In a dry run, include the old and new resources; beyond 8 MB they are marked `omitted`', schema: {type: boolean}}
         - {name: create, in: query, description: 'In a dry run, treat a missing fleet as empty', schema: {type: boolean}}
@@ -386,6 +393,7 @@ paths:
         - &bundleFleet {name: fleet, in: query, description: Required unless the body has only endpoints and secrets, schema: {$ref: '#/components/schemas/OwnName'}}
         - {name: create, in: query, description: Create the fleet if it is missing, schema: {type: boolean}}
         - *probe
+        - *findings
       requestBody: &bundle
         required: true
         content:
@@ -411,6 +419,7 @@ paths:
         - *content
         - *bundleFleet
         - {name: create, in: query, description: Treat a missing fleet as empty, schema: {type: boolean}}
+        - *findings
       requestBody: *bundle
       responses: *appliedAnswers
   /api/v1/tenants/{tenant}/fleets/{fleet}/rollback:
@@ -773,6 +782,7 @@ paths:
         - &createForSite {name: create, in: query, description: Create the fleet if it is missing, schema: {type: boolean}}
         - &keepCertificate {name: keep_certificate, in: query, description: Keep renewing a certificate that the site no longer uses, schema: {type: boolean}}
         - *probe
+        - *findings
       requestBody:
         content:
           application/json: {schema: {$ref: '#/components/schemas/SitePatch'}}

@@ -17,6 +17,10 @@ const (
 	HeaderReplayed = "Idempotent-Replayed"
 	// HeaderRequestID is that of the request, or a new one.
 	HeaderRequestID = "X-Request-Id"
+	// HeaderFindings is "true" if the notices of a dry run may include findings ([FieldError.IsFinding]).
+	// Clients that cannot tell those from other notices would fail a pipeline because of them. It is
+	// a header, because older nodes reject unknown query parameters.
+	HeaderFindings = "Ecp-Findings"
 
 	// HeaderDigest (RFC 9530), HeaderCluster and HeaderTerm describe a backup, with
 	// HeaderEpoch.
