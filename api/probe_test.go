@@ -167,6 +167,11 @@ func TestProbeFindings(t *testing.T) {
 			"failing: " + site + "10.0.0.6:503 responds with 503 to HEAD / from proxy edge-1, but passes its health check; " +
 				"10.0.0.5:503 responds with 503, but passes its health check",
 		},
+		{
+			"fix during an outage that the health check misses", targets("10.0.0.5:502") + `,"health_check":"/up"`, targets("10.0.0.6:1"), "",
+			"failing: " + site + "10.0.0.6:1 refused the connection from proxy edge-1; " +
+				"10.0.0.5:502 responds with 502, but passes its health check",
+		},
 		{"hanging", working, targets("10.0.0.6:2"), "refuse", "suspect: " + site + "10.0.0.6:2 hangs to HEAD / from" + old},
 		{"wrong application", working, targets("10.0.0.6:404"), "refuse", "suspect: " + site + "10.0.0.6:404 responds with 404 to HEAD / from" + old},
 		{"crashing", working, targets("10.0.0.6:500"), "refuse", "suspect: " + site + "10.0.0.6:500 responds with 500 to HEAD / from" + old},

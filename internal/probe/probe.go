@@ -84,10 +84,10 @@ const (
 	// Responded means that the backend sent a status. For 502 to 504, it did so three times.
 	Responded
 	// Unreachable means that the name did not resolve or the connection did not open within five
-	// seconds, or that three attempts in a row failed to connect or timed out.
+	// seconds, or that three attempts in a row failed, and the last did not connect or timed out.
 	Unreachable
 	// Silent means that the backend accepted the connection, but did not respond within five seconds.
 	Silent
-	// Closed means that the backend accepted three connections, and each ended without a valid response.
+	// Closed means that three attempts in a row failed, and the last connection ended without a valid response.
 	Closed
 )

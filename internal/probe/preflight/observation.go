@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"time"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/internal/probe"
 )
+
+// minSecondProbeTime is the time that must be left for a second probe. With less, it would have no
+// result, and the proxy would seem unable to probe.
+const minSecondProbeTime = 300 * time.Millisecond
 
 // health classifies the result of an attempt. Higher values are worse.
 type health uint8
@@ -61,8 +66,11 @@ type observation struct {
 	passesHealthCheck bool
 }
 
-// works reports whether the server responded without an error of its own.
-func (o observation) works() bool { return o.health != unknown && o.health < failing }
+// works reports whether the server responded without an error of its own. A health check does not
+// show that, since a web server may respond to it for an application that is down.
+func (o observation) works() bool {
+	return o.health != unknown && o.health < failing && !o.passesHealthCheck
+}
 
 // reason also describes a request that the probe has not finished.
 func (o observation) reason() string { return cmp.Or(o.result.Reason, "has not responded in time") }
@@ -78,7 +86,8 @@ func (o observation) remark() string {
 // observe returns an observation for each of the plan's requests. After an error, they are all unknown.
 func (p *Plan) observe(ctx context.Context, sender probe.Sender, optional bool) ([]observation, error) {
 	observations, err := p.send(ctx, sender, p.requests, optional)
-	if err != nil {
+	deadline, hasDeadline := ctx.Deadline()
+	if err != nil || hasDeadline && time.Until(deadline) < minSecondProbeTime {
 		return observations, err
 	}
 	requests, origins := p.secondRequests(observations)
