@@ -63,6 +63,8 @@ type Options struct {
 	Authorities *x509.CertPool
 	// UserAgent is sent as the User-Agent header.
 	UserAgent string
+	// Findings makes dry runs include findings ([wire.FieldError.IsFinding]) in their notices.
+	Findings bool
 	// Transport sends the requests. If it is nil, the client creates its own.
 	Transport http.RoundTripper
 }
@@ -89,6 +91,7 @@ type session struct {
 	onStale       func(string)
 
 	waitForReady bool
+	findings     bool
 
 	// current is the index in servers of the one to ask first.
 	current atomic.Int64
@@ -107,7 +110,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, strong: o.Strong, retryFor: o.RetryFor, attempt: attemptOneOfMany, userAgent: o.UserAgent,
 		http:      &http.Client{Transport: o.Transport, CheckRedirect: noRedirect},
 		tokenFunc: o.TokenFunc, tokenRejected: o.TokenRejected, beforeWrite: o.BeforeWrite, waitForReady: o.WaitForReady,
-		onStale: o.OnStale,
+		onStale: o.OnStale, findings: o.Findings,
 	}
 	for _, server := range o.Servers {
 		base, err := baseURL(server)

@@ -152,7 +152,9 @@ func (s *session) build(ctx context.Context, server string, r *request) (*http.R
 	if r.endless {
 		req.Header.Set("Accept", wire.MediaEvents)
 	}
-	req.Header.Set(wire.HeaderFindings, "true")
+	if s.findings {
+		req.Header.Set(wire.HeaderFindings, "true")
+	}
 	if r.key != "" {
 		req.Header.Set(wire.HeaderIdempotencyKey, r.key)
 	}

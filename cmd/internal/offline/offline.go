@@ -51,7 +51,9 @@ func NewClient(ctx context.Context) (*client.Client, error) {
 	}
 	// The context of each request has the client's own time limit.
 	handler := func(w http.ResponseWriter, req *http.Request) { server.Handler().ServeHTTP(w, req.WithContext(ctx)) }
-	return client.New(client.Options{Servers: []string{"http://localhost"}, Transport: transport{http.HandlerFunc(handler)}})
+	return client.New(client.Options{
+		Servers: []string{"http://localhost"}, Transport: transport{http.HandlerFunc(handler)}, Findings: true,
+	})
 }
 
 // emptyCluster implements the methods of api.Cluster that reads and dry runs use.
