@@ -149,6 +149,8 @@ func newFixtureOn(t testing.TB, n network, change ...func(*Config)) *fixture {
 	t.Helper()
 	f := &fixture{t: t, network: n, state: fsm.New(), registry: prometheus.NewRegistry(), apply: true}
 	config := Config{NodeID: "node-1", NodeStart: nodeStart, ReportInterval: 10 * time.Millisecond, ProxyGrace: -1, PlainSecrets: true}
+	// The default follows the CPUs, and would admit one stream at a time under the race detector.
+	config.Admissions = 2
 	for _, c := range change {
 		c(&config)
 	}

@@ -344,9 +344,20 @@ func checkProbeCauses(t *testing.T, bin string, sotw bool) {
 	for _, c := range cases {
 		p.Requests = append(p.Requests, c.request())
 	}
+	// The slowest cases take most of a probe's time, so an overloaded machine needs another attempt.
 	began := time.Now()
-	report, err := sender.Send(t.Context(), p)
-	check(t, err)
+	var report *probe.Report
+	testkit.Eventually(t, "a result for each case", func() error {
+		if report, err = sender.Send(t.Context(), p); err != nil {
+			return err
+		}
+		for i, c := range cases {
+			if report.Results[i] == (probe.Result{}) {
+				return fmt.Errorf("%s has none", c.name)
+			}
+		}
+		return nil
+	})
 	repeated := time.Since(began) > probe.MaxTime-time.Second // only on an overloaded machine
 	(&realEnvoy{process, t}).wantClusters("backend:")
 	backends.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
@@ -56,6 +57,7 @@ func TestAgentRestartsDuringAProbe(t *testing.T) {
 	if err := probe.Start(); err != nil {
 		t.Fatal(err)
 	}
+	defer time.AfterFunc(testkit.Patience, func() { hanging.Close() }).Stop() // in case the probe never connects
 	request, err := hanging.Accept()
 	if err != nil {
 		t.Fatal(err)

@@ -129,6 +129,9 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 			testkit.Eventually(t, spread.command, func() error { return s.try(spread, 0) })
 			err = s.try(step, 4)
 		case strings.Contains(text, ":10088"):
+			// A proxy sends no probe until it has accepted the rollback of the previous step.
+			probe := guideStep{command: "bin/ecpctl sites probe app.localhost"}
+			testkit.Eventually(t, probe.command, func() error { return s.try(probe, 0) })
 			err = step.check(decline(t, s.command(text)), nil)
 		case strings.Contains(text, "--wait"), strings.HasPrefix(text, "git "):
 			err = s.try(step, 0)

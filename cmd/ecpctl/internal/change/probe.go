@@ -154,11 +154,12 @@ type backendWait struct {
 
 // pause returns when the next attempt is due, or fails if the time is up.
 func (w *backendWait) pause(ctx context.Context, env *cli.Env, refusal *client.Error) error {
+	now := time.Now()
 	if w.until.IsZero() {
-		w.until = time.Now().Add(w.limit)
+		w.until = now.Add(w.limit)
 		env.Note("waiting up to %s for the backend before applying the change", w.limit)
 	}
-	left := time.Until(w.until)
+	left := w.until.Sub(now)
 	if left <= 0 {
 		err := notApplied(refusal, fmt.Sprintf("a backend is still down after %s", w.limit))
 		return &cli.ExitError{Code: cli.ExitRejected, Err: err}
