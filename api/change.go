@@ -53,6 +53,9 @@ func (s *Server) rollbackFleet(c *call) (*answer, error) {
 	}
 	command := &fsmpb.Command{Op: &fsmpb.Command_RollbackFleet{RollbackFleet: to}}
 	st := s.deps.Cluster.State()
+	if err := checkUndo(st, to); err != nil {
+		return nil, err
+	}
 	source, inMemory := st.Revision(to.Tenant, to.Fleet, to.To)
 	if !inMemory {
 		if source, err = s.archivedTarget(c, st, to); err != nil {

@@ -39,6 +39,25 @@ func revertedBefore(st *fsm.State, tenant, fleet string, r *fsmpb.Result) []wire
 	return nil
 }
 
+// checkUndo refuses an urgent undo of the site check's own revert. Nothing checks a rollback, so the
+// site would stay down. An older "ecpctl rollout undo" sends this request, because it takes the revert
+// for an ordinary change. Any other rollback to the same revision is an explicit statement.
+func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
+	isUndo := to.GetForce() && to.GetStrategy().GetPreset() == "now"
+	if !isUndo {
+		return nil
+	}
+	for r := range st.Rollouts(to.GetTenant(), to.GetFleet()) {
+		hasFaultyChange := r.GetTo() <= to.GetTo() && to.GetTo() < r.GetRevertedBy()
+		if hasFaultyChange && r.GetRevertedBy() == to.GetExpectRevision() {
+			return refuse(wire.CodeRevertedBefore, "revision %d broke a site, and revision %d has already reverted it, so nothing "+
+				`was changed; to restore it anyway, run "ecpctl rollback --to %d --fleet %s --tenant %s"`,
+				r.GetTo(), r.GetRevertedBy(), to.GetTo(), to.GetFleet(), to.GetTenant())
+		}
+	}
+	return nil
+}
+
 // restoresContent reports whether a revision has given anything the content that it had in an earlier
 // one. It spares most writes the comparisons of repeatsMove.
 func restoresContent(rev, earlier *fsm.Revision) bool {

@@ -430,7 +430,8 @@ paths:
       summary: Roll back to an earlier revision
       description: |
         Creates a new revision with the earlier content. A revision that is no longer in memory is loaded from the archive, if
-        configured, as a change of at most 10 MiB.
+        configured, as a change of at most 10 MiB. With `force`, the strategy `now` and `expect_revision`, it fails with 409
+        `reverted_before` if the expected revision is the site check's revert of a change that the target still has.
       parameters: [*key, *dry_run, *force, *content]
       requestBody:
         required: true
@@ -814,8 +815,9 @@ paths:
       summary: Probe a site's backends
       description: |
         Makes one proxy send a `HEAD` request to each of the site's backends and authorization servers, at up to 16 addresses
-        each. It writes nothing, but requires the operator role, because the requests bypass logins and allow lists. It fails
-        with 409 `no_probe` if the fleet has no suitable proxy, or has turned probes off.
+        each, and a `GET` to those that close the connection or respond with 502 to 504. It writes nothing, but requires the
+        operator role, because the requests bypass logins and allow lists. It fails with 409 `no_probe` if the fleet has no
+        suitable proxy, or has turned probes off.
       responses:
         '200':
           description: The results, also if a backend fails
@@ -2664,7 +2666,7 @@ components:
         | 401, 403 | `unauthenticated`, `forbidden` |
         | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `document_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found`, `agent_not_found`, `site_not_found` |
         | 405, 408, 426 | `method_not_allowed`; `request_timeout`, `too_slow` (ends a stream; never an HTTP status); `upgrade_required` |
-        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `no_upgrade` (likewise), `upgrade_running`, `machines_not_ready`, `last_machine`, `address_conflict`, `hostname_taken` (only in warnings), `generated_resource`, `site_edited`, `host_in_use`, `backend_unreachable`, `protection_removed`, `traffic_removed`, `no_probe`, `revert_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
+        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `no_upgrade` (likewise), `upgrade_running`, `machines_not_ready`, `last_machine`, `address_conflict`, `hostname_taken` (only in warnings), `generated_resource`, `site_edited`, `host_in_use`, `backend_unreachable`, `protection_removed`, `traffic_removed`, `no_probe`, `reverted_before`, `revert_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
         | 410 | `epoch_changed`, `events_gone` |
         | 413, 415, 422 | `body_too_large`, `unsupported_media_type`, `idempotency_mismatch` or `apply_failed` |
         | 421 | `wrong_node` |

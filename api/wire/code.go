@@ -51,6 +51,7 @@ const (
 	CodeBackendUnreachable  Code = "backend_unreachable"   // a proxy could not use a new backend, although the previous one works; probe=off allows the change
 	CodeProtectionRemoved   Code = "protection_removed"    // the change removes a path's protection without naming it; only probe=refuse or the fleet's probe mode refuses that
 	CodeTrafficRemoved      Code = "traffic_removed"       // the change removes a rule that has steady traffic; only probe=refuse or the fleet's probe mode refuses that
+	CodeRevertedBefore      Code = "reverted_before"       // the site check has already reverted the same change; this refuses only an urgent undo of that revert, and is otherwise a notice
 	CodeNoProbe             Code = "no_probe"              // backends cannot be probed, for example because the fleet has no suitable proxy
 	CodeRevertConflict      Code = "revert_conflict"       // a later revision changed the same document or resource, or the revert would leave a path with less protection
 	CodeUnusableCertificate Code = "unusable_certificate"  // a site's valid certificate would be replaced by one that is expired, not yet valid or for other names; force allows it
@@ -102,7 +103,6 @@ const (
 const (
 	CodeBackendSuspect Code = "backend_suspect" // a new backend responds with 400, 404 or 5xx or not in time, unlike the previous one
 	CodeBackendFailing Code = "backend_failing" // a new backend fails, but nothing that worked is lost, or only some of its addresses fail
-	CodeRevertedBefore Code = "reverted_before" // the site check has already reverted the same change
 	CodeRedirectLoop   Code = "redirect_loop"   // a rule of an HTTPRoute redirects requests to their own URL
 )
 

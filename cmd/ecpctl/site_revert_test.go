@@ -35,7 +35,34 @@ func TestWaitHasTheResultOfItsOwnRevision(t *testing.T) {
 			got.prints("endpoints web: back to 1").complains("revision 2 failed")
 		}
 		p.writesNothing("", "rollout undo --fleet edge").exits(cli.ExitDone).complains("already reverted")
+		// An older ecpctl sends the same request without --to.
+		p.writesNothing("", "rollout undo --fleet edge --to 3").exits(cli.ExitFailed).complains("to restore it anyway")
+		p.run("", "rollback --to 3 --fleet edge --strategy now").exits(cli.ExitDone)
 	}
+}
+
+// A pipeline may watch once after several writes.
+func TestWatchFailsIfAnEarlierChangeIsReverted(t *testing.T) {
+	t.Parallel()
+	p, _, bad := stableSite(t)
+	p.run(bad, applyToEdge).exits(cli.ExitDone)
+	p.node.apply(t, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: addRuntime("later")}})
+	var looks atomic.Int32
+	watching := p.behind(func(r *http.Request) wire.Code {
+		if strings.HasSuffix(r.URL.Path, "/rollout") && looks.Add(1) == 2 {
+			p.revertAlone(2)
+			p.node.verdict(t, fsmpb.RolloutVerdict_BAKED, "")
+		}
+		return ""
+	})
+	const watch = "rollout status --fleet edge --watch"
+	watching.run("", watch).exits(cli.ExitRejected).complains("revision 2 failed")
+	p.run("", watch).exits(cli.ExitRejected).complains("revision 2 failed")
+
+	p.node.apply(t, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: addRuntime("next")}})
+	p.spread()
+	p.node.verdict(t, fsmpb.RolloutVerdict_BAKED, "")
+	p.run("", watch).exits(cli.ExitDone)
 }
 
 func addRuntime(name string) *fsmpb.ChangeFleet {

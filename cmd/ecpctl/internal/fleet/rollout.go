@@ -44,7 +44,8 @@ func rolloutStatus(env *cli.Env) *cobra.Command {
 		Short:   "Show a fleet's current or most recent rollout",
 		Long: `Show the steps of the current or most recent rollout, and how many proxies have the revision. With
 --watch, print progress until the revision is stable, or the rollout fails (exit code 4) or pauses
-(exit code 3). A broken site that is not rolled back also gives exit code 3.
+(exit code 3). A broken site also gives exit code 4 if the change that broke it is reverted, and exit
+code 3 otherwise.
 
 Healthy and Degraded describe the rollout, not the fleet's traffic. For that, use "ecpctl top".`,
 		Example: `  ecpctl rollout status --fleet edge
@@ -64,13 +65,7 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 		if !watch {
 			return env.Show(r, func(t *cli.Table) { rolloutDetail(cmd.Context(), env, c, t, fleet, r) })
 		}
-		said := ""
-		r, err = change.FollowRollout(cmd.Context(), env, c, fleet, r.To, change.WaitHealthy, time.Time{}, func(line string) {
-			if line != said {
-				env.Say("%s", line)
-			}
-			said = line
-		})
+		r, err = watchRollout(cmd.Context(), env, c, fleet, r.To)
 		if restored := change.RolledBackTo(err); restored > 0 {
 			change.ReportLeftovers(cmd.Context(), env, c, fleet, restored)
 		} else if err == nil {
@@ -79,6 +74,34 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 		return err
 	})
 	return cmd
+}
+
+// watchRollout prints the progress of a revision until it is stable. It also fails if the site check has
+// reverted an earlier revision in the meantime, because a pipeline may watch once after several writes.
+func watchRollout(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) (*wire.Rollout, error) {
+	said := ""
+	say := func(line string) {
+		if line != said {
+			env.Say("%s", line)
+		}
+		said = line
+	}
+	follow := func(n uint64) (*wire.Rollout, error) {
+		return change.FollowRollout(ctx, env, c, fleet, n, change.WaitHealthy, time.Time{}, say)
+	}
+	last, err := follow(revision)
+	if err != nil {
+		return nil, err
+	}
+	for r, err := range c.Rollouts(ctx, fleet) {
+		if err != nil {
+			return nil, err
+		}
+		if r.RevertedBy >= revision {
+			return follow(r.To) // this returns its failure
+		}
+	}
+	return last, nil
 }
 
 func rolloutDetail(ctx context.Context, env *cli.Env, c *client.Client, t *cli.Table, fleet string, r *wire.Rollout) {
