@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -35,6 +36,35 @@ func AwaitChange(
 		return status, err
 	}
 	return status, checkRepeated(ctx, env, changed.Revision, later, repeat)
+}
+
+// WatchRollout prints the progress of a revision until it is stable. It also fails if the site check has
+// reverted an earlier revision in the meantime, because a pipeline may watch once after several writes.
+func WatchRollout(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) (*wire.Rollout, error) {
+	said := ""
+	say := func(line string) {
+		if line != said {
+			env.Say("%s", line)
+		}
+		said = line
+	}
+	follow := func(n uint64) (*wire.Rollout, error) {
+		return FollowRollout(ctx, env, c, fleet, n, WaitHealthy, time.Time{}, say)
+	}
+	last, err := follow(revision)
+	if err != nil {
+		return nil, err
+	}
+	for r, err := range c.Rollouts(ctx, fleet) {
+		if err != nil {
+			warnUnchecked(env, err)
+			break
+		}
+		if r.RevertedBy >= revision {
+			return follow(r.To) // this returns its failure
+		}
+	}
+	return last, nil
 }
 
 // revisionsAfter returns the revisions that follow one, newest first.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -65,7 +64,7 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 		if !watch {
 			return env.Show(r, func(t *cli.Table) { rolloutDetail(cmd.Context(), env, c, t, fleet, r) })
 		}
-		r, err = watchRollout(cmd.Context(), env, c, fleet, r.To)
+		r, err = change.WatchRollout(cmd.Context(), env, c, fleet, r.To)
 		if restored := change.RolledBackTo(err); restored > 0 {
 			change.ReportLeftovers(cmd.Context(), env, c, fleet, restored)
 		} else if err == nil {
@@ -74,34 +73,6 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 		return err
 	})
 	return cmd
-}
-
-// watchRollout prints the progress of a revision until it is stable. It also fails if the site check has
-// reverted an earlier revision in the meantime, because a pipeline may watch once after several writes.
-func watchRollout(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) (*wire.Rollout, error) {
-	said := ""
-	say := func(line string) {
-		if line != said {
-			env.Say("%s", line)
-		}
-		said = line
-	}
-	follow := func(n uint64) (*wire.Rollout, error) {
-		return change.FollowRollout(ctx, env, c, fleet, n, change.WaitHealthy, time.Time{}, say)
-	}
-	last, err := follow(revision)
-	if err != nil {
-		return nil, err
-	}
-	for r, err := range c.Rollouts(ctx, fleet) {
-		if err != nil {
-			return nil, err
-		}
-		if r.RevertedBy >= revision {
-			return follow(r.To) // this returns its failure
-		}
-	}
-	return last, nil
 }
 
 func rolloutDetail(ctx context.Context, env *cli.Env, c *client.Client, t *cli.Table, fleet string, r *wire.Rollout) {
