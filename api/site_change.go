@@ -228,9 +228,7 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 		return nil, err
 	}
 	plan, credentials := x.plan, ch.request.With.Secrets
-	if plan.OrdersCertificate() {
-		ch.request.With.Secrets = append(slices.Clip(credentials), x.Host)
-	}
+	ch.request.With.Secrets = slices.Concat(credentials, plan.OrderedSecrets())
 	if x.DryRun || plan.OrdersCertificate() {
 		if err := x.preview(); err != nil {
 			return nil, err

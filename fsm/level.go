@@ -63,8 +63,11 @@ const (
 	LevelTime = 21
 	// LevelProbes stores a fleet's probe mode, and lets the site check undo a single revision.
 	LevelProbes = 22
+	// LevelSiteOptions allows the options of sites that older nodes would overwrite or serve differently,
+	// such as headers, aliases and trusted proxies. Apply is unchanged.
+	LevelSiteOptions = 23
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 22
+	SupportedLevel = 23
 )
 
 // FeatureLevel returns the level that decides how commands behave.

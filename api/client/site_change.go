@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -29,10 +30,36 @@ func (c *Client) ProbeSite(ctx context.Context, fleet, host string) (*wire.SiteP
 	return send[wire.SiteProbe](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "sites", host, "probe"), nil, nil)
 }
 
+// SiteSetOptions holds the options for applying a [wire.SiteSet].
+type SiteSetOptions struct {
+	SiteOptions
+	// Prune deletes the sites of `ecpctl expose` that the set does not list.
+	Prune bool
+}
+
+// PutSites gives the listed sites exactly the listed settings, in one revision. The error code is
+// unknown_path if the nodes are too old.
+func (c *Client) PutSites(ctx context.Context, fleet string, in wire.SiteSet, o SiteSetOptions) (*wire.SitesChanged, error) {
+	query := o.siteQuery()
+	if o.Prune {
+		query.Set("prune", "true")
+	}
+	return send[wire.SitesChanged](ctx, c, http.MethodPut, c.ofTenant("fleets", fleet, "sites"), query, in)
+}
+
+// ExportSites returns the settings of the sites that `ecpctl expose` manages, without their secrets.
+func (c *Client) ExportSites(ctx context.Context, fleet string) (*wire.SiteExport, error) {
+	return send[wire.SiteExport](ctx, c, http.MethodGet, c.ofTenant("fleets", fleet, "sites"), nil, nil)
+}
+
 func (c *Client) changeSite(ctx context.Context, method, fleet, host string, in any, o SiteOptions) (*wire.SiteChanged, error) {
+	return send[wire.SiteChanged](ctx, c, method, c.ofTenant("fleets", fleet, "sites", host), o.siteQuery(), in)
+}
+
+func (o SiteOptions) siteQuery() url.Values {
 	query := o.query()
 	if o.KeepCertificate {
 		query.Set("keep_certificate", "true")
 	}
-	return send[wire.SiteChanged](ctx, c, method, c.ofTenant("fleets", fleet, "sites", host), query, in)
+	return query
 }

@@ -66,7 +66,40 @@ type SiteSpec struct {
 	// Redirect is the URL to which requests are redirected, with their path and query. It replaces
 	// Targets and Service.
 	Redirect string `json:"redirect,omitempty"`
+
+	// Header and RequestHeader have items "[PREFIX ]NAME: VALUE", for responses and for requests. An empty
+	// value removes the header.
+	Header        []string `json:"header,omitempty"`
+	RequestHeader []string `json:"request_header,omitempty"`
+	// Respond has items "PREFIX=STATUS[ TEXT]", to which the proxy responds itself.
+	Respond []string `json:"respond,omitempty"`
+	// Strip lists the prefixes of Path that their backends do not get.
+	Strip []string `json:"strip,omitempty"`
+	// ProxyHeaders is ProxyHeadersSet or ProxyHeadersRemove. The first is the default for a new site, and
+	// responses omit it.
+	ProxyHeaders string `json:"proxy_headers,omitempty"`
+	// TrustedProxies lists the networks whose X-Forwarded-For is trusted. It is a setting of the Gateway.
+	TrustedProxies []string `json:"trusted_proxies,omitempty"`
+	// IdleTimeout is how long a request, WebSocket or event stream may be silent, such as 1h.
+	IdleTimeout string `json:"idle_timeout,omitempty"`
+	// Upgrade lists the protocols besides WebSocket to which a connection may switch.
+	Upgrade []string `json:"upgrade,omitempty"`
+	// Maintenance is a page that every request gets, with the status 503.
+	Maintenance string `json:"maintenance,omitempty"`
+	// Alias lists further hostnames of the site.
+	Alias []string `json:"alias,omitempty"`
+	// Split is PERCENT%=TARGET, which sends a share of the requests to another backend.
+	Split string `json:"split,omitempty"`
 }
+
+// What a site does with the request headers X-Real-IP and X-Forwarded-Host. A client's own values never
+// reach the backend, unless the Gateway has trusted hops.
+const (
+	// ProxyHeadersSet sends the client's address and the original Host.
+	ProxyHeadersSet = "set"
+	// ProxyHeadersRemove sends neither.
+	ProxyHeadersRemove = "remove"
+)
 
 // SiteTLS says how a site gets its certificate.
 type SiteTLS struct {

@@ -50,8 +50,16 @@ func (p *Plan) CheckReferences(ctx context.Context, t Tenant) error {
 }
 
 // OrdersCertificate reports whether [Plan.OrderCertificate] must come before the change. Call that
-// only after a dry run has succeeded, which must assume the secret that is named after the host.
+// only after a dry run has succeeded, which must assume [Plan.OrderedSecrets].
 func (p *Plan) OrdersCertificate() bool { return p.tls != nil && p.tls.Mode == wire.TLSAuto }
+
+// OrderedSecrets returns the secrets that [Plan.OrderCertificate] creates if they are missing.
+func (p *Plan) OrderedSecrets() []string {
+	if !p.OrdersCertificate() {
+		return nil
+	}
+	return []string{p.change.Host}
+}
 
 // OrderCertificate ensures that the site has a managed certificate that the fleet may use. It reads
 // the current state first, so another run completes an interrupted one.

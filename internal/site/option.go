@@ -43,11 +43,13 @@ func options() []option {
 }
 
 // OptionFields returns the JSON names of the fields that only null removes.
-func OptionFields() (fields []string) {
-	for _, o := range options() {
-		fields = append(fields, o.fields...)
+func OptionFields() (names []string) {
+	for _, f := range Fields() {
+		if f.Without != "" {
+			names = append(names, f.Name)
+		}
 	}
-	return append(fields, "path", "public", "redirect")
+	return append(names, "oidc_providers")
 }
 
 // NeedsPolicies reports whether a patch, which may be nil, needs Envoy Gateway's kinds.

@@ -130,8 +130,7 @@ func (p *Plan) writePaths() error {
 		return nil
 	}
 	if p.change.Lacks(policyapi.LevelApplications) && len(p.patch.Path)+len(p.patch.Public) > 0 {
-		return refuse(wire.CodeNotFinalized, field, "the option %s needs feature level %d; upgrade all nodes, then run: ecpctl cluster finalize",
-			field, policyapi.LevelApplications)
+		return notFinalized(field, policyapi.LevelApplications)
 	}
 	var stored wire.SiteSpec
 	p.before.readPaths(&stored)

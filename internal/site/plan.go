@@ -90,9 +90,20 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 	p.isNew = p.before.listenerSet() == nil
 	// Each step may read what the earlier ones have chosen or written.
 	steps := []func() error{
-		p.checkIngressHosts, p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
-		p.writeBind, p.writeAccessLog, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
-		p.writePaths, p.updatePublicRules, p.removeUnusedBackends, p.writePublicPolicy, p.writeOptions,
+		p.checkLevel, p.checkIngressHosts,
+		// The listeners:
+		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
+		// The Gateway's settings:
+		p.writeBind, p.writeAccessLog,
+		// The main rule:
+		p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
+		// The rules for prefixes:
+		p.writePaths, p.updatePublicRules,
+		// Whatever depends on all rules:
+		p.removeUnusedBackends, p.writePublicPolicy,
+		// The policies:
+		p.writeOptions,
+		// The checks of the result:
 		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop,
 	}
 	if c.Patch == nil {

@@ -13,6 +13,7 @@ const (
 	LevelAccess       = 16
 	LevelApplications = 18
 	LevelIngresses    = 20
+	LevelSiteOptions  = 23
 )
 
 // RequiredLevel returns the lowest feature level at which all nodes understand a document of one of
