@@ -55,8 +55,11 @@ func normalizeHostname(name string) (string, error) {
 
 func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return r > '~' }) }
 
-// ParseHost returns the normalized hostname of a site, which may start with "*.".
+// ParseHost returns the normalized hostname of a site, which may start with "*.", or its :PORT.
 func ParseHost(text string) (string, error) {
+	if strings.HasPrefix(text, ":") {
+		return parsePortHost(text)
+	}
 	domain, wildcard := strings.CutPrefix(text, "*.")
 	if strings.Contains(domain, "*") {
 		return "", fmt.Errorf("%q: a wildcard must be the whole first label, as in *.example.com", text)

@@ -52,19 +52,26 @@ func URL(host string, documents Lookup) string {
 
 // site is a host's part of a set of documents.
 type site struct {
-	// host is in lower case and ASCII, and may start with "*.".
+	// host is in lower case and ASCII, and may start with "*.". It may also be :PORT.
 	host string
 	Lookup
 }
 
 // name returns the name of the site's documents, with a suffix. Names cannot contain "*".
+// The name for :PORT is the number, because no hostname has only digits.
 func (s site) name(suffix string) string {
+	if s.isPort() {
+		return s.host[1:] + suffix
+	}
 	return shorten(strings.Replace(s.host, "*", "wildcard", 1), maxObjectName-len(suffix)) + suffix
 }
 
 // label returns the value of [wire.LabelExpose] on the site's documents. Unlike their names, it
 // differs between *.example.com and wildcard.example.com.
 func (s site) label() string {
+	if s.isPort() {
+		return policyapi.PortSitePrefix + s.host[1:]
+	}
 	return shorten(strings.Replace(s.host, "*.", "wildcard_", 1), maxLabelValue)
 }
 
