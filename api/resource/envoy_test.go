@@ -32,7 +32,8 @@ func TestWhatEnvoyTakes(t *testing.T) {
 	}
 	seed := testkit.Seed(t)
 	random, taken := rand.New(rand.NewPCG(seed, 0)), 0
-	for range 500 {
+	changes := 125 * int(testkit.Scale(t)) // each one starts an Envoy
+	for range changes {
 		item := read(t, files[random.IntN(len(files))])
 		typeURL := item["@type"]
 		changed, ok := mutated(random, item).(map[string]any)
@@ -49,7 +50,7 @@ func TestWhatEnvoyTakes(t *testing.T) {
 			t.Errorf("seed %d: Envoy takes %s: %+v", seed, text(t, changed), problems)
 		}
 	}
-	if taken < 50 {
+	if taken < changes/10 {
 		t.Errorf("Envoy took only %d", taken)
 	}
 }

@@ -16,7 +16,7 @@
 //   - machine failures are detected sooner
 //
 // TestStatefulSet simulates rolling updates, scaling, and evictions; TestStatefulSetFailures
-// simulates machine failures and kills all pods.
+// simulates machine failures and kills all pods. Some of their scenarios run only in `make soak`.
 // Meanwhile, clients read and write through the API Service, as in internal/test/faults,
 // proxies stay connected, and HTTP requests pass through a real Envoy. At the end both check that:
 //

@@ -26,11 +26,14 @@ func TestStatefulSet(t *testing.T) {
 			w.set.scale(4)
 		}},
 		scenario{"scaled to 5", true, func(w *world) { w.set.scale(5) }},
-		scenario{"scaled to 7", true, func(w *world) { w.set.scale(7) }},
-		scenario{"scaled to 3, four pods deleted at once", true, func(w *world) { w.set.scale(3) }},
-		scenario{"evictions", true, evictAll},
-		scenario{"update to a pod that does not get ready, and back", true, updateWrongly},
 	)
+	w.runInSoak(scenario{"scaled to 7", true, func(w *world) { w.set.scale(7) }})
+	w.run(
+		scenario{"scaled to 3, several pods deleted at once", true, func(w *world) { w.set.scale(3) }},
+		scenario{"evictions", true, evictAll},
+	)
+	// TestManifests in internal/test/kubernetes also stops and reverts such an update.
+	w.runInSoak(scenario{"update to a pod that does not get ready, and back", true, updateWrongly})
 }
 
 // Crashes and lost machines, with 1000 proxies. The cluster has been larger before.
@@ -42,11 +45,17 @@ func TestStatefulSetFailures(t *testing.T) {
 	w.run(
 		scenario{"scaled to 4", true, func(w *world) { w.set.scale(4) }},
 		scenario{"scaled back to 3", true, func(w *world) { w.set.scale(3) }},
+	)
+	// internal/test/faults also kills, stops and wipes nodes, and TestPod and TestHangingProgram
+	// cover the restart of a container.
+	w.runInSoak(
 		scenario{"leader's program killed", true, func(w *world) { w.again(w.leader(), syscall.SIGKILL) }},
 		scenario{"leader's machine lost", true, func(w *world) { w.lose(w.leader(), false) }},
-		scenario{"leader's machine lost with its volume", true, func(w *world) { w.lose(w.leader(), true) }},
 		scenario{"follower's machine lost with its volume", true, func(w *world) { w.lose(w.follower(), true) }},
 		scenario{"leader's program hangs", true, func(w *world) { w.again(w.leader(), syscall.SIGSTOP) }},
+	)
+	w.run(
+		scenario{"leader's machine lost with its volume", true, func(w *world) { w.lose(w.leader(), true) }},
 		scenario{"all pods killed together", false, killAll},
 	)
 }

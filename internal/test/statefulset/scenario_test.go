@@ -5,6 +5,8 @@ package statefulset
 import (
 	"strconv"
 	"time"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // scenario is an event that the set must survive.
@@ -20,6 +22,14 @@ func (w *world) run(scenarios ...scenario) {
 		if !w.t.Failed() {
 			w.during(s.name, s.majority, func() { s.do(w) })
 		}
+	}
+}
+
+// runInSoak runs scenarios only in `make soak`, or with ECP_SCHEDULES=2. It is for slow ones whose
+// subject another test covers.
+func (w *world) runInSoak(scenarios ...scenario) {
+	if testkit.Scale(w.t) > 1 {
+		w.run(scenarios...)
 	}
 }
 
