@@ -375,7 +375,7 @@ func TestExposeUsageErrors(t *testing.T) {
 		"a.test /run/a.sock":               "Unix socket",
 		"a.test unix//run/a.sock":          "Unix socket",
 		"a.test,b.test web":                "once for each",
-		":8080 web":                        "has no hostname",
+		":8080 web --secret s":             "has no hostname",
 		"a.test https://app app:80":        "both https:// and plain",
 		"a.test http://app/api":            "has a path",
 		"a.test web --wait 30s":            "--wait=30s",

@@ -107,7 +107,7 @@ var ecpctlImports = map[string][]string{
 	"fleet":   {"change", "proxy"},
 	"secret":  {"change"},
 	"service": {"change"},
-	"site":    {"change", "secret"},
+	"site":    {"change", "secret", "sitefile"},
 }
 
 func TestEcpctlCommandGroups(t *testing.T) {

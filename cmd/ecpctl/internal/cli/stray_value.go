@@ -33,3 +33,16 @@ func optionalValues(cmd *cobra.Command, name string) []string {
 	}
 	return values
 }
+
+// ArgumentAfter returns the first argument that directly follows a flag's value and that isStray
+// selects, together with that value. It returns empty strings if there is none.
+func (env *Env) ArgumentAfter(flag string, args []string, isStray func(value, word string) bool) (value, word string) {
+	for i := 1; i < len(env.args); i++ {
+		value, isJoined := strings.CutPrefix(env.args[i-1], flag+"=")
+		isValue := isJoined || i > 1 && env.args[i-2] == flag
+		if word := env.args[i]; isValue && slices.Contains(args, word) && isStray(value, word) {
+			return value, word
+		}
+	}
+	return "", ""
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -30,7 +31,7 @@ func newChange(f *exposeFlags, args []string) (*site.Change, error) {
 	if _, err := time.ParseDuration(args[len(args)-1]); err == nil && f.Wait.On {
 		return nil, cli.Misuse("unexpected argument %q; use --wait=%[1]s", args[len(args)-1])
 	}
-	c.Patch = f.patch(args[1:])
+	c.Patch = f.patch(host, args[1:])
 	errs := site.Normalize(c.Patch)
 	switch {
 	case errs == nil:
@@ -40,31 +41,26 @@ func newChange(f *exposeFlags, args []string) (*site.Change, error) {
 	case errs[0].Path == "targets":
 		return nil, cli.Misuse("a site %s", errs[0].Detail)
 	}
-	return nil, cli.Misuse("--%s %s", flagFor(errs[0].Path), errs[0].Detail)
+	return nil, cli.Misuse("--%s %s", site.FlagFor(errs[0].Path), errs[0].Detail)
 }
 
 // patch returns the settings in the flags and targets.
-func (f *exposeFlags) patch(targets []string) *wire.SitePatch {
-	p := &wire.SitePatch{SiteSpec: f.spec, AcceptTerms: f.acceptTerms, Email: f.email, Reset: f.reset}
-	p.BasicAuth, p.OIDCClientSecret, p.BackendCA = f.basicAuth, f.clientSecret, f.backendCA
-	switch {
-	case f.noTLS:
-		p.TLS = &wire.SiteTLS{Mode: wire.TLSNone}
-	case f.secret != "":
-		p.TLS = &wire.SiteTLS{Mode: wire.TLSSecret, Secret: f.secret}
-	case f.namesTLS || len(targets) > 0: // scripts rely on this default
-		p.TLS = &wire.SiteTLS{Mode: wire.TLSAuto, Issuer: f.issuer}
+func (f *exposeFlags) patch(host string, targets []string) *wire.SitePatch {
+	p := new(f.settings.Patch)
+	p.TLS = f.settings.TLS()
+	namesDefault := f.namesTLS || len(targets) > 0 // scripts rely on this default
+	if p.TLS == nil && namesDefault && !isPortSite(host) {
+		p.TLS = &wire.SiteTLS{Mode: wire.TLSAuto}
 	}
-	if f.namesAccessLog && (len(p.AccessLog) == 0 || slices.Equal(p.AccessLog, []string{"none"})) {
+	if f.namesAccessLog && (len(p.AccessLog) == 0 || slices.Equal(p.AccessLog, []string{wire.None})) {
 		p.AccessLog, p.Reset = nil, append(p.Reset, "access_log")
 	}
-	if len(targets) == 1 && site.IsServiceName(targets[0]) {
-		p.Service = targets[0]
-	} else if len(targets) > 0 {
-		p.Targets = strings.Split(strings.Join(targets, ","), ",")
-	}
+	sitefile.SetTargets(&p.SiteSpec, targets)
 	return p
 }
+
+// isPortSite reports whether a normalized host has the form :PORT.
+func isPortSite(host string) bool { return strings.HasPrefix(host, ":") }
 
 // validate checks the number of arguments and the combination of flags.
 func (f *exposeFlags) validate(args []string) error {
@@ -72,9 +68,9 @@ func (f *exposeFlags) validate(args []string) error {
 		both  bool
 		flags string
 	}{
-		{f.noTLS && f.secret != "", "--no-tls or --secret"},
-		{f.noTLS && f.issuer != "", "--no-tls or --issuer"},
-		{f.secret != "" && f.issuer != "", "--secret or --issuer"},
+		{f.settings.NoTLS && f.settings.Secret != "", "--no-tls or --secret"},
+		{f.settings.NoTLS && f.settings.Issuer != "", "--no-tls or --issuer"},
+		{f.settings.Secret != "" && f.settings.Issuer != "", "--secret or --issuer"},
 		{f.DryRun && f.Wait.On, "--dry-run or --wait"},
 		{f.print && f.Wait.On, "--print or --wait"},
 		{f.print && f.remove, "--print or --delete"},
@@ -83,12 +79,13 @@ func (f *exposeFlags) validate(args []string) error {
 			return cli.Misuse("specify either %s, not both", pair.flags)
 		}
 	}
+	needsNoTargets := f.settings.Patch.Redirect != "" || len(f.settings.Patch.Respond) > 0
 	switch {
 	case len(args) == 0:
 		return cli.Misuse("specify a hostname and its targets, as in: ecpctl expose shop.example.com 10.0.0.5:8080")
 	case f.remove && len(args) > 1:
 		return cli.Misuse("--delete removes the whole site and takes no targets; to remove a target, list the others without --delete")
-	case !f.remove && len(args) == 1 && (f.print && f.spec.Redirect == "" || !f.namesSetting):
+	case !f.remove && len(args) == 1 && (f.print && !needsNoTargets || !f.namesSetting):
 		return cli.Misuse(specifyTargets)
 	}
 	return nil
@@ -98,7 +95,7 @@ func (f *exposeFlags) validate(args []string) error {
 func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 	scheme, authority, rest := site.SplitURL(arg)
 	portFlag := "--https-port"
-	if f.noTLS {
+	if f.settings.NoTLS {
 		portFlag = "--http-port"
 	}
 	host, port, err := net.SplitHostPort(authority)
@@ -107,6 +104,8 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 	}
 	_, notIP := netip.ParseAddr(strings.Trim(host, "[]"))
 	switch {
+	case host == "" && port != "":
+		return parsePortSite(arg, f)
 	case host == "":
 		return "", cli.Misuse("%q has no hostname; for a local test, use a name such as app.localhost, "+
 			"and %s to choose the port", arg, portFlag)
@@ -117,9 +116,9 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 			"for a local test, use a name such as app.localhost, and --bind to choose the address", host)
 	case scheme != "" && scheme != "http" && scheme != "https":
 		return "", cli.Misuse("%q: expose serves only HTTP and HTTPS; for other protocols, apply Gateway API documents", arg)
-	case scheme == "http" && !f.noTLS && !f.remove:
+	case scheme == "http" && !f.settings.NoTLS && !f.remove:
 		return "", cli.Misuse("%q is an HTTP URL; add --no-tls to serve plain HTTP, or omit the scheme to serve HTTPS", arg)
-	case scheme == "https" && f.noTLS:
+	case scheme == "https" && f.settings.NoTLS:
 		return "", cli.Misuse("%q is an HTTPS URL, which contradicts --no-tls", arg)
 	case rest != "":
 		return "", cli.Misuse("%q has a path, but expose serves whole hostnames; "+
@@ -128,6 +127,24 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 		return "", cli.Misuse("%q has a port; specify only the hostname, and use %s %s", arg, portFlag, port)
 	}
 	if host, err = site.ParseHost(host); err != nil {
+		return "", cli.Misuse("%w", err)
+	}
+	return host, nil
+}
+
+// parsePortSite is like parseSiteHost, for an argument that has only a port.
+func parsePortSite(arg string, f *exposeFlags) (string, error) {
+	scheme, authority, rest := site.SplitURL(arg)
+	wantsTLS := scheme != "" && scheme != "http" || f.settings.Secret != "" || f.settings.Issuer != ""
+	switch {
+	case wantsTLS:
+		return "", cli.Misuse("%q has no hostname, so it can serve only plain HTTP; for HTTPS, use a name such as "+
+			"app.localhost, and --https-port to choose the port", arg)
+	case rest != "":
+		return "", cli.Misuse("%q has a path; to route by path, add --path PREFIX=TARGET", arg)
+	}
+	host, err := site.ParseHost(authority)
+	if err != nil {
 		return "", cli.Misuse("%w", err)
 	}
 	return host, nil

@@ -41,6 +41,9 @@ func (e *exposure) followCertificate(ctx context.Context) (err error) {
 // releaseCertificate stops renewing a certificate that the site no longer uses. The node could do
 // that too, but with --wait it must follow the rollout, which may restore the site.
 func (e *exposure) releaseCertificate(ctx context.Context) error {
+	if isPortSite(e.Host) {
+		return nil
+	}
 	err := e.ReleaseCertificate(ctx, tenant{e.c})
 	e.sayActions()
 	if err == nil {

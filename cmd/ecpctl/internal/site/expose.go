@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -27,14 +28,9 @@ const firstFleet = "edge"
 type exposeFlags struct {
 	change.Flags
 
-	// spec has the flags that are fields of a site as they are.
-	spec                  wire.SiteSpec
-	secret, issuer, email string
-	noTLS, acceptTerms    bool
-	print, remove         bool
-	// readOptions replaces these names of files with their content, and turns without into reset.
-	basicAuth, clientSecret, backendCA string
-	without, reset                     []string
+	settings      sitefile.Flags
+	without       []string
+	print, remove bool
 	// These record which flags were given.
 	namesTLS, namesAccessLog, namesSetting bool
 	// reportsMissing means that the caller reports a missing site, so expose does not mention it.
@@ -50,13 +46,16 @@ type exposed struct {
 
 const exposeHelp = `Serve an application at https://HOST, with a certificate that is ordered and renewed automatically,
 and redirect HTTP to HTTPS. The targets are the application's addresses, as HOST:PORT or
-https://HOST:PORT, or the name of one service that has endpoints. WebSocket, HTTP/2 and streaming work
-without further settings.
+https://HOST:PORT, or the name of one service that has endpoints. With :PORT in place of HOST, the site
+serves plain HTTP on that port, for every hostname that no other site has.
+
+WebSocket, HTTP/2 and streaming work without further settings. A WebSocket or event stream that has
+been silent for 5 minutes is cut; --idle-timeout changes that time.
 
 Options such as --basic-auth-user, --allow and --rate-limit apply to all routes of the site. They keep
-their values until you give the flag again, or remove them with --without. --path sends a path to
-another backend, and --public exempts one from the login; both add to the earlier ones. A site with
---redirect needs no targets.
+their values until you give the flag again, or remove them with --without. --path, --strip,
+--respond, --public, --header and --request-header change only the items that they name. A site with
+--redirect, or with --respond for the path /, needs no targets.
 
 Run the command again to change the site. Without targets, it changes only the settings whose flags
 you give. With targets, it also selects an automatic certificate unless you give --secret or --no-tls.
@@ -93,27 +92,15 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 	change.AddProbeFlag(cmd, &f.Flags)
 	flags.Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	flags.Lookup("force").Usage = "overwrite conflicting edits, take the hostname from another route, and skip the safety checks"
-	flags.StringVar(&f.spec.Gateway, "gateway", "",
-		"Gateway to attach to, as `NAMESPACE/NAME` (default: the one that has the ports, or default/expose)")
-	flags.StringVar(&f.spec.Bind, "bind", "", "IP `ADDRESS` that the proxies listen on; :: is dual-stack (default: 0.0.0.0)")
-	flags.Uint16Var(&f.spec.HTTPPort, "http-port", 0, "`PORT` for HTTP (default: that of the Gateway, or 80)")
-	flags.Uint16Var(&f.spec.HTTPSPort, "https-port", 0, "`PORT` for HTTPS (default: 443)")
-	flags.StringVar(&f.issuer, "issuer", "", "issuer to order the certificate from (default: the tenant's only issuer)")
-	flags.BoolVar(&f.acceptTerms, "accept-terms", false,
-		"if the tenant has no issuer, create one and accept the terms of service of its CA, usually Let's Encrypt")
-	flags.StringVar(&f.email, "email", "", "contact email address for the issuer that --accept-terms creates")
-	flags.StringVar(&f.secret, "secret", "", "use the certificate in the secret `NAME` instead of ordering one")
-	flags.BoolVar(&f.noTLS, "no-tls", false, "serve plain HTTP only")
-	flags.StringSliceVar(&f.spec.AccessLog, "access-log", nil,
-		"access logs for all sites of the Gateway: a `LIST` of stdout, json and otlp, or none")
-	addOptionFlags(cmd, f)
+	addSiteFlags(cmd, f)
 	flags.BoolVar(&f.print, "print", false, "only print the documents, without contacting the control plane")
 	flags.BoolVar(&f.remove, "delete", false, "remove the site, and stop renewing its certificate if nothing else uses it")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if flags.Changed("expect-revision") {
 			f.Expect = expect
 		}
-		if flags.Changed("http-port") && f.spec.HTTPPort == 0 || flags.Changed("https-port") && f.spec.HTTPSPort == 0 {
+		spec := &f.settings.Patch
+		if flags.Changed("http-port") && spec.HTTPPort == 0 || flags.Changed("https-port") && spec.HTTPSPort == 0 {
 			return cli.Misuse("a port must be between 1 and 65535")
 		}
 		f.namesTLS = slices.ContainsFunc([]string{"no-tls", "secret", "issuer"}, flags.Changed)
@@ -177,7 +164,7 @@ func (e *exposure) run(ctx context.Context) error {
 		err = e.changeOnOlderNodes(ctx)
 	}
 	if err != nil {
-		return e.explainFailure(err)
+		return e.explainFailure(ctx, err)
 	}
 	if err := e.sayChange(); err != nil {
 		return err
@@ -195,19 +182,6 @@ func (e *exposure) run(ctx context.Context) error {
 	err = e.followCertificate(ctx)
 	e.sayNextSteps(ctx)
 	return err
-}
-
-// sayRoutes prints where the site's requests go.
-func (e *exposure) sayRoutes() {
-	spec, origin := e.Result.Spec, strings.TrimSuffix(e.Result.URL, "/")
-	backend := cmp.Or(strings.Join(spec.Targets, ", "), cli.Prefixed("service ", spec.Service), cli.Prefixed("redirect to ", spec.Redirect))
-	e.Say("%s -> %s", e.Result.URL, cli.Clean(cmp.Or(backend, "the backends in its route")))
-	for _, item := range spec.Path {
-		e.Say("%s%s", origin, cli.Clean(strings.NewReplacer("=", " -> ", ",", ", ").Replace(item)))
-	}
-	for _, prefix := range spec.Public {
-		e.Say("%s%s is public", origin, cli.Clean(prefix))
-	}
 }
 
 // send has a node make the change.
@@ -323,6 +297,8 @@ func (e *exposure) sayNextSteps(ctx context.Context) {
 		}
 		e.Say("  Send a request from the proxy's machine: curl --resolve %s %s",
 			wire.ShellWord(fmt.Sprintf("%s:%d:%s", u.Hostname(), port, address)), example)
+	} else if isPortSite(e.Host) {
+		e.Say("  Open %s on the proxies.", ports)
 	} else {
 		e.Say("  Point the DNS record for %s at the proxies, and open %s.", e.Host, ports)
 	}

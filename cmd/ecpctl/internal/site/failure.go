@@ -2,6 +2,7 @@ package site
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,8 +25,8 @@ func adviceFor(e wire.FieldError) (string, bool) {
 	if e.Code == wire.CodeSiteEdited {
 		return "Edit the documents instead. To overwrite the edit, run the command again with --force.", true
 	}
-	if e.Code == wire.CodeInvalid && slices.Contains(site.OptionFields(), e.Path) {
-		return `see --` + flagFor(strings.Replace(e.Path, "providers", "issuer", 1)) + ` and --without in "ecpctl expose --help"`, true
+	if e.Code == wire.CodeInvalid && slices.Contains(optionFields(), e.Path) {
+		return `see --` + site.FlagFor(strings.Replace(e.Path, "providers", "issuer", 1)) + ` and --without in "ecpctl expose --help"`, true
 	}
 	advice, ok := map[wire.FieldError]string{
 		{Code: wire.CodeInvalid, Path: "targets"}:      specifyTargets,
@@ -70,9 +71,12 @@ func explainRefusal(err error) error {
 }
 
 // explainFailure prints the steps that a failed change has completed, and adds what to do.
-func (e *exposure) explainFailure(err error) error {
-	if cli.Unsupported(err, site.OptionFields()...) {
+func (e *exposure) explainFailure(ctx context.Context, err error) error {
+	if cli.Unsupported(err, optionFields()...) {
 		return cli.NeedsUpgrade(err)
+	}
+	if form := e.newerForm(); form != "" && e.isRefusedByOlderNodes(ctx, err) {
+		return cli.NeedsUpgrade(fmt.Errorf("the nodes do not support %s", form))
 	}
 	hint := ""
 	if problem, ok := errors.AsType[*client.Error](err); ok {

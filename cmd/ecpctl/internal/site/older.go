@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -26,6 +28,12 @@ func (e *exposure) changeOnOlderNodes(ctx context.Context) error {
 	if e.f.namesAccessLog {
 		return cli.NeedsUpgrade(errors.New("the nodes do not support --access-log"))
 	}
+	if form := e.newerForm(); form != "" {
+		return cli.NeedsUpgrade(fmt.Errorf("the nodes do not support %s", form))
+	}
+	if e.Patch != nil && e.Patch.ProxyHeaders != "" {
+		return cli.NeedsUpgrade(errors.New("the nodes do not support --proxy-headers"))
+	}
 	if site.NeedsPolicies(e.Patch) {
 		return cli.NeedsUpgrade(errors.New("the nodes do not support policies or https:// targets, nor paths and redirects"))
 	}
@@ -34,6 +42,7 @@ func (e *exposure) changeOnOlderNodes(ctx context.Context) error {
 		return err
 	}
 	e.Managed = certificate != nil
+	e.Level = policyapi.LevelSiteOptions - 1 // so that a new site gets no default that these nodes lack
 	for attempt := 1; ; attempt++ {
 		stored, revision, err := readDocuments(ctx, e.c, e.Fleet)
 		if err != nil {
@@ -56,6 +65,28 @@ func (e *exposure) changeOnOlderNodes(ctx context.Context) error {
 		}
 		time.Sleep(rand.N(time.Duration(attempt) * 10 * time.Millisecond))
 	}
+}
+
+// newerForm names a value of the change that older nodes take for invalid, or returns "".
+func (e *exposure) newerForm() string {
+	isRemoval := func(item string) bool { return strings.HasPrefix(item, site.RemoveItem) }
+	switch {
+	case isPortSite(e.Host):
+		return "sites without a hostname"
+	case e.Patch != nil && slices.ContainsFunc(e.Patch.Allow, isRemoval):
+		return "--without allow=CIDR"
+	}
+	return ""
+}
+
+// isRefusedByOlderNodes reports whether err is a validation error from nodes that have no sets of sites.
+// Those came in the same version as the values that newerForm names.
+func (e *exposure) isRefusedByOlderNodes(ctx context.Context, err error) bool {
+	if code := client.CodeOf(err); code != wire.CodeInvalid && code != wire.CodeInvalidName {
+		return false
+	}
+	_, err = e.c.ExportSites(ctx, e.Fleet)
+	return client.CodeOf(err) == wire.CodeUnknownPath
 }
 
 // readDocuments returns a fleet's current documents by ID, and their revision. A missing fleet has

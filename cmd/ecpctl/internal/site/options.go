@@ -6,67 +6,42 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
-// removable lists the values of --without.
-const removable = "basic-auth hide-credentials allow auth-url auth-signin forward-auth forward-auth-header oidc oidc-allow rate-limit " +
-	"health-check sticky sticky-target compress max-body backend-ca backend-insecure path public redirect"
-
-// addOptionFlags adds the flags that become policies.
-func addOptionFlags(cmd *cobra.Command, f *exposeFlags) {
-	flags, s := cmd.Flags(), &f.spec
-	flags.StringVar(&f.basicAuth, "basic-auth", "", "require a password from the htpasswd `FILE`, which must have apr1 or SHA hashes")
-	flags.StringSliceVar(&s.BasicAuthUser, "basic-auth-user", nil,
-		"require a password; repeat for each user's `NAME`. New users get a random password, and unlisted users are removed")
-	flags.BoolVar(&s.HideCredentials, "hide-credentials", false, "do not forward the password to the targets, which may have logins of their own")
-	flags.StringSliceVar(&s.Allow, "allow", nil, "admit only clients from the address or range `CIDR`; repeatable")
-	flags.StringVar(&s.AuthURL, "auth-url", "", "admit a request only if `URL` responds to its headers with 2xx, as in nginx, Caddy and Traefik")
-	flags.StringVar(&s.AuthSignin, "auth-signin", "", "redirect to this `URL` when --auth-url responds with 401")
-	flags.StringVar(&s.ForwardAuth, "forward-auth", "", "like --auth-url, with Envoy's protocol: append the request's path to `URL`, and require 200")
-	flags.StringSliceVar(&s.ForwardAuthHeader, "forward-auth-header", nil,
-		"copy the header `NAME` from the response of either server to the request; repeatable (default: Remote-User, -Groups, -Email and -Name)")
-	flags.StringVar(&s.OIDCIssuer, "oidc-issuer", "", "require a login at the OpenID Connect provider with this `URL`")
-	flags.StringVar(&s.OIDCClientID, "oidc-client-id", "", "the site's client `ID` at that provider")
-	flags.StringVar(&f.clientSecret, "oidc-client-secret-file", "", "`FILE` with the site's client secret")
-	flags.StringArrayVar(&s.OIDCAllow, "oidc-allow", nil, "admit only accounts whose ID token has `CLAIM=VALUE`, or email=@DOMAIN; repeat for alternatives, but email_verified=true must always hold")
-	flags.StringVar(&s.RateLimit, "rate-limit", "", "limit each client address to a `RATE` per proxy: N/s, N/m or N/h")
-	flags.StringVar(&s.HealthCheck, "health-check", "", "request `PATH` from each target, and skip those that do not respond with 2xx")
-	flags.BoolVar(&s.Sticky, "sticky", false, "keep each client on one target, with a cookie")
-	flags.BoolVar(&s.StickyTarget, "sticky-target", false, "like --sticky, but adding targets moves no client; the cookie reveals the target's address")
-	flags.BoolVar(&s.Compress, "compress", false, "compress responses with zstd, Brotli or gzip")
-	flags.StringVar(&s.MaxBody, "max-body", "", "refuse request bodies larger than `SIZE`, such as 10MB")
-	flags.StringVar(&f.backendCA, "backend-ca", "", "verify https:// targets with the PEM certificates in `FILE` (default: the proxy's system CAs)")
-	flags.BoolVar(&s.BackendInsecure, "backend-insecure", false, "do not verify the certificates of https:// targets")
-	flags.StringArrayVar(&s.Path, "path", nil, "send a path and those below it to other targets, as `PREFIX=TARGET`; repeatable, and keeps other paths")
-	flags.StringSliceVar(&s.Public, "public", nil, "require no login under the path `PREFIX`; repeatable, and keeps other public paths")
-	flags.StringVar(&s.Redirect, "redirect", "", "redirect requests to `URL` with their path and query, instead of forwarding them to targets")
-	flags.StringSliceVar(&f.without, "without", nil,
-		"remove a `LIST` of options: "+strings.ReplaceAll(removable, " ", ", ")+"; path=PREFIX and public=PREFIX remove one prefix")
-	cli.CompleteFlag(cmd, "without", cli.OneOf(removable))
-}
-
-// flagFor returns the name of the flag for a field of a patch.
-func flagFor(field string) string {
-	if field == "oidc_client_secret" {
-		return "oidc-client-secret-file"
+// addSiteFlags adds the flags that describe a site.
+func addSiteFlags(cmd *cobra.Command, f *exposeFlags) {
+	f.settings.AddTo(cmd.Flags())
+	var lists []string
+	for _, field := range site.Fields() {
+		if field.Items != site.ReplaceAll {
+			lists = append(lists, field.Without)
+		}
 	}
-	return strings.ReplaceAll(field, "_", "-")
+	removable := sitefile.Removable()
+	cmd.Flags().StringSliceVar(&f.without, "without", nil, "remove a `LIST` of options: "+strings.Join(removable, ", ")+
+		"; OPTION=ITEM, as in path=/api or header=Server, removes one item of "+strings.Join(lists, ", "))
+	cli.CompleteFlag(cmd, "without", cli.OneOf(strings.Join(removable, " ")))
 }
 
-// readOptions validates the flags that become policies, and replaces the names of files with their
-// content.
+// optionFields returns the JSON names of a site's options. Unlike the settings of its listeners and of
+// its issuer, they cannot be empty, and the oldest nodes have none of them.
+func optionFields() []string { return append(site.OptionFields(), "proxy_headers") }
+
+// readOptions validates the flags of the options, and completes the patch: it adds the items and
+// fields to remove, and replaces the names of files with their content.
 func (f *exposeFlags) readOptions(flags *pflag.FlagSet) error {
-	for _, field := range append(site.OptionFields(), "without") {
-		flag := flags.Lookup(flagFor(field))
+	patch := &f.settings.Patch
+	for _, field := range append(optionFields(), "without") {
+		flag := flags.Lookup(site.FlagFor(field))
 		if flag == nil || !flag.Changed {
 			continue
 		}
@@ -77,59 +52,98 @@ func (f *exposeFlags) readOptions(flags *pflag.FlagSet) error {
 		case value == "" || value == "[]": // an unset variable in a script must not leave the site open
 			return cli.Misuse("--%s needs a value", flag.Name)
 		case value == "false" && flag.Value.Type() == "bool":
-			f.reset = append(f.reset, field)
+			patch.Reset = append(patch.Reset, field)
 		}
 	}
-	f.signPaths()
-	for _, name := range f.without {
-		if !slices.Contains(strings.Fields(removable), name) {
-			return cli.Misuse("--without takes %s, not %q", strings.ReplaceAll(removable, " ", ", "), name)
-		}
-		for _, field := range site.OptionFields() {
-			if field == "forward_auth_header" && name == "forward-auth" && f.spec.AuthURL != "" || field == "sticky_target" && name == "sticky" {
-				continue
-			}
-			if flag := flagFor(field); (flag == name || strings.HasPrefix(flag, name+"-")) && flags.Changed(flag) {
-				return cli.Misuse("specify either --%s or --without %s, not both", flag, name)
-			}
-		}
-		if name == "oidc" {
-			name = "oidc-issuer"
-		}
-		f.reset = append(f.reset, strings.ReplaceAll(name, "-", "_"))
-	}
-	for _, file := range []*string{&f.basicAuth, &f.clientSecret, &f.backendCA} {
-		if *file == "" {
-			continue
-		}
-		content, err := os.ReadFile(*file)
-		switch {
-		case err != nil:
+	for _, field := range site.Fields() {
+		if err := f.signItems(field); err != nil {
 			return err
-		case len(content) == 0:
-			return cli.Misuse("%s is empty", *file)
-		case !utf8.Valid(content):
-			return cli.Misuse("%s is not UTF-8 text", *file)
 		}
-		*file = string(content)
 	}
+	if slices.Equal(patch.TrustedProxies, []string{wire.None}) {
+		patch.TrustedProxies = nil
+		patch.Reset = append(patch.Reset, "trusted_proxies")
+	}
+	for _, name := range f.without {
+		if err := f.removeOption(flags, name); err != nil {
+			return err
+		}
+	}
+	return readFiles(patch)
+}
+
+// signItems makes a list change only the items that its flag and --without name, if the field allows
+// that. It takes those items out of f.without.
+func (f *exposeFlags) signItems(field site.Field) error {
+	if field.Items == site.ReplaceAll {
+		return nil
+	}
+	items, _ := field.In(&f.settings.Patch).(*[]string)
+	for i, item := range *items {
+		switch {
+		case field.Items == site.AddOrRemove:
+			(*items)[i] = site.AddItem + item
+		case strings.HasPrefix(item, site.AddItem), strings.HasPrefix(item, site.RemoveItem):
+			return cli.Misuse("--%s must be the whole list, without signs, not %q; to remove one item, use --without %s=ITEM",
+				field.Flag(), item, field.Without)
+		}
+	}
+	replaces := field.Items == site.ReplaceOrRemove && len(*items) > 0
+	var others []string
+	for _, name := range f.without {
+		item, found := strings.CutPrefix(name, field.Without+"=")
+		switch {
+		case !found:
+			others = append(others, name)
+		case replaces:
+			return cli.Misuse("specify either --%s, which replaces the whole list, or --without %s, not both", field.Flag(), name)
+		default:
+			*items = append(*items, site.RemoveItem+item)
+		}
+	}
+	f.without = others
 	return nil
 }
 
-// signPaths makes the flags change only the prefixes that they name.
-func (f *exposeFlags) signPaths() {
-	for name, items := range map[string]*[]string{"path": &f.spec.Path, "public": &f.spec.Public} {
-		for i, item := range *items {
-			(*items)[i] = site.AddItem + item
-		}
-		f.without = slices.DeleteFunc(f.without, func(item string) bool {
-			prefix, found := strings.CutPrefix(item, name+"=")
-			if found {
-				*items = append(*items, site.RemoveItem+prefix)
-			}
-			return found
-		})
+// removeOption resets the field that a value of --without names.
+func (f *exposeFlags) removeOption(flags *pflag.FlagSet, name string) error {
+	patch, fields := &f.settings.Patch, site.Fields()
+	// Of the fields that share a name, the first one takes the others with it.
+	first := slices.IndexFunc(fields, func(field site.Field) bool { return field.Without == name })
+	if first < 0 || name == "" {
+		return cli.Misuse("--without takes %s, not %q", strings.Join(sitefile.Removable(), ", "), name)
 	}
+	for _, field := range fields {
+		flag := field.Flag()
+		isPart := flag == name || strings.HasPrefix(flag, name+"-")
+		// These two belong to the alternative that replaces the removed option.
+		isAlternative := name == "sticky" && flag == "sticky-target" ||
+			name == "forward-auth" && flag == "forward-auth-header" && patch.AuthURL != ""
+		if isPart && !isAlternative && flags.Changed(flag) {
+			return cli.Misuse("specify either --%s or --without %s, not both", flag, name)
+		}
+	}
+	patch.Reset = append(patch.Reset, fields[first].Name)
+	return nil
+}
+
+// readFiles replaces the names of files in a patch with their content.
+func readFiles(patch *wire.SitePatch) error {
+	for _, field := range site.Fields() {
+		if field.Type != site.File || !field.IsSet(patch) {
+			continue
+		}
+		value, _ := field.In(patch).(*string)
+		content, err := os.ReadFile(*value)
+		if err != nil {
+			return err
+		}
+		if err := sitefile.CheckContent(*value, content); err != nil {
+			return cli.Misuse("%w", err)
+		}
+		*value = string(content)
+	}
+	return nil
 }
 
 // discover adds the endpoints of an OIDC issuer, which may be empty, to a patch. Nodes never fetch them.

@@ -13,12 +13,14 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
 const sitesHelp = `List the hostnames that the tenant's fleets serve, worst first, with their traffic, backends,
-certificates and protection. With HOST, show that site and the figures of each of its rules.
+certificates and protection. With HOST, show that site, its settings as flags of "ecpctl expose",
+and the figures of each of its rules.
 Several fleets can serve the same hostname, so -o json and -o yaml print a list even with HOST.
 
 HEALTH is failing with an unusable certificate, without a healthy backend, or if half of the latest
@@ -226,6 +228,7 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	if s.Spec != nil && s.Spec.Public != nil {
 		t.Row("Public:", strings.Join(s.Spec.Public, " "))
 	}
+	printSettings(t, s.Spec)
 	named := map[string]bool{"": true}
 	for _, r := range s.Rules {
 		if id := kinds.IngressOfRoute(r.Name); !named[id] {
@@ -272,6 +275,19 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	}
 	if s.MoreRules > 0 {
 		t.Line("... and %s", cli.Plural(s.MoreRules, "more rule"))
+	}
+}
+
+// printSettings prints the settings of a site of expose, as that command would take them.
+func printSettings(t *cli.Table, spec *wire.SiteSpec) {
+	for _, setting := range sitefile.Settings(spec) {
+		if setting.IsTargets() {
+			t.Row("Targets:", strings.Join(setting.Values, " "))
+			continue
+		}
+		for _, flag := range setting.Flags() {
+			t.Row("Setting:", flag)
+		}
 	}
 }
 
