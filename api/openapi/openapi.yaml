@@ -3752,6 +3752,19 @@ components:
         endpoints: {type: array, items: {type: string}, description: The first of the current addresses}
         more_endpoints: {type: integer}
         problem: {type: string, description: Why the configuration makes requests to the cluster fail}
+        traffic: {$ref: '#/components/schemas/SiteBackendTraffic'}
+    SiteBackendTraffic:
+      type: object
+      additionalProperties: false
+      description: |
+        The responses of a cluster during the window. Set only if the site splits its requests, and proxies send metrics. Lists omit it,
+        unless they select a host.
+      required: [requests, client_errors, errors]
+      properties:
+        requests: {type: integer}
+        client_errors: {type: integer, description: 4xx responses}
+        errors: {type: integer, description: "5xx responses, including the proxy's own when it cannot reach the cluster"}
+        shared: {type: boolean, description: 'Other sites use the cluster, so their requests count too'}
     SiteCertificate:
       type: object
       additionalProperties: false
@@ -3769,12 +3782,13 @@ components:
       properties:
         health:
           type: string
-          enum: [no_data, idle, failing, degraded, slow, healthy]
+          enum: [no_data, idle, failing, degraded, slow, healthy, maintenance]
           description: |
             The first that applies: `no_data` without statistics, `idle` without requests, `failing` from 50% errors in the latest requests,
             `degraded` from 1% errors, with a rule whose five or more responses were all 5xx, or with ten or more requests that all got an
             unintended 4xx, `slow` if half are slow. Whatever the
             requests, an unusable certificate or the lack of a healthy backend means `failing`, and an unhealthy endpoint `degraded`.
+            A site that responds with its maintenance page has `maintenance`, unless its certificate is unusable.
         reason: {type: string, description: 'The most frequent cause of failures, or empty. For `no_data`, gives the remedy'}
         requests: {type: integer}
         requests_per_second: {type: number}

@@ -13,8 +13,11 @@ const (
 )
 
 // SiteSlow is the health of a site at which half of the responses take a second or more to begin.
-// A site's other health values are the Traffic constants.
+// A site's other health values are SiteMaintenance and the Traffic constants.
 const SiteSlow = "slow"
+
+// SiteMaintenance is the health of a site that responds with its maintenance page.
+const SiteMaintenance = "maintenance"
 
 // Site is a domain of a fleet's virtual hosts, merged over listeners.
 type Site struct {
@@ -31,7 +34,7 @@ type Site struct {
 	Backends     []SiteBackend    `json:"backends"`
 	MoreBackends int              `json:"more_backends,omitempty"`
 	Certificate  *SiteCertificate `json:"certificate,omitempty"`
-	// Spec is set only for SiteFromExpose.
+	// Spec is set only for SiteFromExpose. Lists omit its maintenance page, unless they select a host.
 	Spec    *SiteSpec   `json:"spec,omitempty"`
 	Traffic SiteTraffic `json:"traffic"`
 	// Rules are the first of the site's routes that forward requests. MoreRules counts the rest. Lists
@@ -98,6 +101,19 @@ type SiteBackend struct {
 	MoreEndpoints int      `json:"more_endpoints,omitempty"`
 	// Problem says why the configuration makes requests to the cluster fail.
 	Problem string `json:"problem,omitempty"`
+	// Traffic is set only if the site splits its requests, and proxies send metrics. Lists omit it, unless
+	// they select a host.
+	Traffic *SiteBackendTraffic `json:"traffic,omitempty"`
+}
+
+// SiteBackendTraffic counts the responses of a cluster during a window.
+type SiteBackendTraffic struct {
+	Requests     int64 `json:"requests"`
+	ClientErrors int64 `json:"client_errors"`
+	// Errors are 5xx responses, including the proxy's own when it cannot reach the cluster.
+	Errors int64 `json:"errors"`
+	// Shared is set if other sites use the cluster, so that their requests count too.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // SiteCertificate is the secret with which a site terminates TLS. Of several, it is the one that is
