@@ -44,9 +44,10 @@ func (r *route) pathServices() []*service {
 	var paths, others []*service
 	names := r.ruleNames()
 	for i, x := range r.rules {
+		isCopy := strings.HasPrefix(names[i], policyapi.ExposePublicRule) || strings.HasPrefix(names[i], policyapi.ExposeHeaderRule)
 		if strings.HasPrefix(names[i], policyapi.ExposePathRule) {
 			paths = append(paths, x.services()...)
-		} else if !strings.HasPrefix(names[i], policyapi.ExposePublicRule) {
+		} else if !isCopy {
 			others = append(others, x.services()...)
 		}
 	}

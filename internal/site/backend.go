@@ -28,7 +28,7 @@ func (r rule) matchesAll() bool {
 // some requests only. A site that has not been edited has one.
 func (s site) backends() []objectRef {
 	route := s.own(s.id("HTTPRoute"))
-	if route == nil || s.redirect("") != nil {
+	if route == nil || s.hasSuspendedTargets() {
 		return nil
 	}
 	var main, all []objectRef
@@ -115,7 +115,7 @@ func (p *Plan) backendField() string {
 
 // writeBackend sets the site's targets or service, and creates its route if that is missing.
 func (p *Plan) writeBackend() error {
-	if p.after.redirect("") != nil {
+	if p.after.hasSuspendedTargets() {
 		return nil
 	}
 	var old wire.SiteSpec

@@ -68,6 +68,7 @@ func Normalize(patch *wire.SitePatch) (errs []wire.FieldError) {
 	}
 	normalizePaths(patch, fail)
 	normalizeRedirect(patch, fail)
+	normalizeRuleOptions(patch, fail)
 	normalizeOptions(patch, fail)
 	return errs
 }

@@ -12,25 +12,47 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// Each prefix in the fields path and public is a rule of the site's route, so it shares the route's
-// listener and policies. The start of the rule's name says which of the fields list the prefix.
+// Each prefix in the fields path, public, respond, header and request_header is a rule of the site's route,
+// so it shares the route's listener and policies. The start of the rule's name says what the rule does.
 const (
-	pathRule       = policyapi.ExposePathRule
+	// These have a backend or a response of their own. If the prefix is public, publicMark follows.
+	pathRule     = policyapi.ExposePathRule
+	responseRule = "expose-respond-"
+	publicMark   = "public-"
+	// These are derived: they treat requests as the enclosing rule does, apart from the login and headers.
 	publicRule     = policyapi.ExposePublicRule
-	publicPathRule = pathRule + "public-"
+	headerOnlyRule = policyapi.ExposeHeaderRule
+	// This one matches a single path, so it can exist beside a rule for the same prefix.
+	redirectRule = "expose-redirect-"
 )
 
-// maxPaths is the number of distinct prefixes that --path and --public can give a site, because an
-// HTTPRoute has at most 16 rules. More get invalid_argument, and belong in a route of your own.
+// maxPaths is the number of distinct prefixes that --path, --public, --respond, --header and
+// --request-header can give a site, because an HTTPRoute has at most 16 rules. Each redirect counts
+// separately. More get invalid_argument, and belong in a route of your own.
 const maxPaths = 15
 
 func isPathRule(name string) bool { return strings.HasPrefix(name, pathRule) }
 
+func isResponseRule(name string) bool { return strings.HasPrefix(name, responseRule) }
+
+func isRedirectRule(name string) bool { return strings.HasPrefix(name, redirectRule) }
+
 func isPublicRule(name string) bool {
-	return strings.HasPrefix(name, publicRule) || strings.HasPrefix(name, publicPathRule)
+	return hasAnyPrefix(name, publicRule, pathRule+publicMark, responseRule+publicMark)
 }
 
-func isPrefixRule(name string) bool { return isPathRule(name) || isPublicRule(name) }
+func derivedRules() []string { return []string{publicRule, headerOnlyRule} }
+
+func isDerivedRule(name string) bool { return hasAnyPrefix(name, derivedRules()...) }
+
+// isPrefixRule reports whether an option has added a rule to the site's route.
+func isPrefixRule(name string) bool {
+	return isDerivedRule(name) || hasAnyPrefix(name, pathRule, responseRule, redirectRule)
+}
+
+func hasAnyPrefix(name string, starts ...string) bool {
+	return slices.ContainsFunc(starts, func(start string) bool { return strings.HasPrefix(name, start) })
+}
 
 func prefixHash(prefix string) string {
 	sum := sha256.Sum256([]byte(prefix))
@@ -45,12 +67,23 @@ func (r rule) prefix() string {
 	return strings.TrimSuffix(r.Matches[0].Path.Value, "/")
 }
 
+// matchesExactly reports whether a rule has a match for one path only, without further conditions.
+func (r rule) matchesExactly(path string) bool {
+	for _, m := range r.Matches {
+		unconditional := m.Method == nil && len(m.Headers)+len(m.QueryParams) == 0
+		if m.Path.Type == "Exact" && m.Path.Value == path && unconditional {
+			return true
+		}
+	}
+	return false
+}
+
 // ruleFor returns the index and prefix of the rule that gets all ordinary requests for a path, or -1.
 // It skips the rules whose names start with one of except.
 func ruleFor(rules []rule, path string, except ...string) (index int, prefix string) {
 	index = -1
 	for i, r := range rules {
-		if slices.ContainsFunc(except, func(start string) bool { return strings.HasPrefix(r.Name, start) }) {
+		if hasAnyPrefix(r.Name, except...) {
 			continue
 		}
 		if index < 0 && r.matchesAll() {
@@ -70,9 +103,16 @@ func ruleFor(rules []rule, path string, except ...string) (index int, prefix str
 // rules returns the rules of the site's route, if that exists.
 func (s site) rules() []rule { return cmp.Or(s.own(s.id("HTTPRoute")), &document{}).Spec.Rules }
 
-// ruleObject returns a copy of one of [site.rules].
-func (s site) ruleObject(i int) object {
-	return list(get[object](s.decode(s.id("HTTPRoute")), "spec"), "rules")[i]
+// ruleObjects returns copies of [site.rules].
+func (s site) ruleObjects() []object {
+	return list(get[object](s.decode(s.id("HTTPRoute")), "spec"), "rules")
+}
+
+func (s site) ruleObject(i int) object { return s.ruleObjects()[i] }
+
+// putRules replaces all rules of the site's route.
+func (p *Plan) putRules(rules []object) {
+	p.edit(p.after.id("HTTPRoute"), func(route object) { at(route, "spec")["rules"] = rules })
 }
 
 // putRule replaces one of the rules of the site's route, or for -1 appends one.
@@ -123,7 +163,7 @@ func (s site) readPaths(spec *wire.SiteSpec) {
 	}
 }
 
-// writePaths adds, changes and removes the rules for the fields path and public.
+// writePaths adds, changes and removes the rules for prefixes.
 func (p *Plan) writePaths() error {
 	field := p.pathField()
 	if field == "" {
@@ -135,77 +175,132 @@ func (p *Plan) writePaths() error {
 	var stored wire.SiteSpec
 	p.before.readPaths(&stored)
 	old := p.after.rules()
-	paths, public := p.applyItems("path", p.patch.Path, prefixes(old, isPathRule)), p.applyItems("public", p.patch.Public, stored.Public)
-	names := map[string]string{}
-	for prefix := range paths {
-		names[prefix] = pathRule
+	paths := p.applyItems("path", p.patch.Path, prefixes(old, isPathRule))
+	names, redirects, err := p.ruleNames(paths, p.applyItems("public", p.patch.Public, stored.Public))
+	if err != nil {
+		return err
 	}
-	for prefix := range public {
-		names[prefix] = map[string]string{"": publicRule, pathRule: publicPathRule}[names[prefix]]
+	room := maxPaths + 1 - len(old) + len(prefixes(old, isPrefixRule))
+	if n := len(names) + len(redirects); n > room {
+		return invalid(field, "the site's route has room for %d prefixes, not %d; use shorter prefixes, or attach another HTTPRoute", room, n)
 	}
-	if room := maxPaths + 1 - len(old) + len(prefixes(old, isPrefixRule)); len(names) > room {
-		return invalid(field, "the site's route has room for %d prefixes, not %d; use shorter prefixes, or attach another HTTPRoute", room, len(names))
-	}
-	p.edit(p.after.id("HTTPRoute"), func(route object) {
-		var kept []object
-		for i, r := range list(at(route, "spec"), "rules") {
-			// A rule that loses its own backend is derived again.
-			name := names[old[i].prefix()]
-			if !isPrefixRule(old[i].Name) || name != "" && (isPathRule(name) || !isPathRule(old[i].Name)) {
-				kept = append(kept, r)
-			}
+	var kept []object
+	stale := map[string]bool{}
+	for i, r := range p.after.ruleObjects() {
+		was, prefix := old[i].Name, old[i].prefix()
+		switch name := names[prefix]; {
+		case !isPrefixRule(was), slices.Contains(redirects, old[i].redirectsPath()):
+		case isRedirectRule(was), name == "":
+			continue
+		case isPathRule(was) && !isPathRule(name), isResponseRule(was) && !isResponseRule(name):
+			// A rule that loses its own backend or response is derived again.
+			r["name"] = headerOnlyRule
+			stale[prefix] = true
 		}
-		at(route, "spec")["rules"] = kept
-	})
+		kept = append(kept, r)
+	}
+	p.putRules(kept)
 	for _, prefix := range slices.Sorted(maps.Keys(names)) { // enclosing prefixes come first
-		if err := p.writePrefixRule(prefix, names[prefix]+prefixHash(prefix), paths[prefix]); err != nil {
+		if err := p.writePrefixRule(prefix, names[prefix]+prefixHash(prefix), paths[prefix], stale[prefix]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pathField returns path or public if the change names that field, or else "".
+// ruleNames returns the start of the rule's name for each prefix that needs a rule, and the paths that
+// need one for a redirect.
+func (p *Plan) ruleNames(paths, public map[string]string) (names map[string]string, redirects []string, _ error) {
+	names = map[string]string{}
+	for _, headers := range p.rules.now.headers {
+		for _, h := range headers {
+			names[h.prefix] = headerOnlyRule
+		}
+	}
+	for prefix := range paths {
+		names[prefix] = pathRule
+	}
+	rules := p.after.rules()
+	for _, r := range p.rules.now.responses {
+		hasRedirectRule := slices.ContainsFunc(rules, func(x rule) bool { return x.redirectsPath() == r.path })
+		switch {
+		case r.redirects(), r.isUnreadable() && hasRedirectRule:
+			redirects = append(redirects, r.path)
+		case names[r.path] == pathRule:
+			return nil, nil, invalid(p.pathField(), "%s cannot have both targets and a response; remove one, "+
+				"with --without path=%[1]s or --without respond=%[1]s", r.path)
+		default:
+			names[r.prefix()] = responseRule
+		}
+	}
+	for prefix := range public {
+		if name := names[prefix]; name == pathRule || name == responseRule {
+			names[prefix] += publicMark
+		} else {
+			names[prefix] = publicRule
+		}
+	}
+	delete(names, "") // the main rule
+	return names, redirects, nil
+}
+
+// pathField returns the first field of the change that can add or remove a rule, or else "".
 func (p *Plan) pathField() string {
-	switch {
-	case p.patch.Path != nil || p.resets("path"):
-		return "path"
-	case p.patch.Public != nil || p.resets("public"):
-		return "public"
+	in := p.patch
+	fields := []string{"path", "public", "respond", "header", "request_header"}
+	for i, items := range [][]string{in.Path, in.Public, in.Respond, in.Header, in.RequestHeader} {
+		if items != nil || p.resets(fields[i]) {
+			return fields[i]
+		}
 	}
 	return ""
 }
 
-// writePrefixRule creates or renames the rule for a prefix, and sets its targets unless those are "".
-func (p *Plan) writePrefixRule(prefix, name, targets string) error {
+// writePrefixRule creates or renames the rule for a prefix. It sets the rule's response, or its targets
+// unless those are "". Of a stale rule, only the position stays.
+func (p *Plan) writePrefixRule(prefix, name, targets string, stale bool) (err error) {
 	rules := p.after.rules()
-	i := slices.IndexFunc(rules, func(r rule) bool { return isPrefixRule(r.Name) && r.prefix() == prefix })
+	i := slices.IndexFunc(rules, func(r rule) bool {
+		return isPrefixRule(r.Name) && !isRedirectRule(r.Name) && r.prefix() == prefix
+	})
 	var r object
 	var old rule
-	if i >= 0 {
+	if i >= 0 && !stale {
 		r, old = p.after.ruleObject(i), rules[i]
-	} else if err := p.checkEnclosingRule(prefix); err != nil {
+	} else if err := p.checkEnclosingRule(prefix, false); err != nil {
 		return err
 	} else {
 		r = p.after.deriveRule(prefix)
 	}
-	if r["name"] = name; targets != "" && (!isPathRule(old.Name) || targets != p.after.pathTargets(old)) {
-		if err := p.writePathBackend(r, old, prefix, targets); err != nil {
-			return err
+	r["name"] = name
+	to, _ := p.rules.now.responseFor(prefix)
+	switch {
+	case isResponseRule(name) && !slices.Contains(p.rules.old.responses, to):
+		if !isResponseRule(old.Name) {
+			dropFilters(r, isApplicationFilter)
 		}
+		err = p.writeResponse(r, to)
+	case targets != "" && (!isPathRule(old.Name) || targets != p.after.pathTargets(old)):
+		err = p.writePathBackend(r, old, prefix, targets)
 	}
 	p.putRule(i, r)
-	return nil
+	return err
 }
 
-// checkEnclosingRule refuses a new prefix that would take requests from the user's own route or policy.
-func (p *Plan) checkEnclosingRule(prefix string) error {
-	id, rules, field := p.after.id("HTTPRoute"), p.after.rules(), p.pathField()
+// checkEnclosingRule refuses a new rule for a prefix, or for exactly one path, that would take requests
+// from the user's own route or policy.
+func (p *Plan) checkEnclosingRule(prefix string, exact bool) error {
+	id, field := p.after.id("HTTPRoute"), p.pathField()
+	rules := slices.DeleteFunc(p.after.rules(), func(r rule) bool { return r.Name == headerOnlyRule }) // the stale ones
 	i, enclosing := ruleFor(rules, prefix)
+	isTaken := enclosing == prefix
+	if exact {
+		isTaken = slices.ContainsFunc(rules, func(r rule) bool { return r.matchesExactly(prefix) })
+	}
 	switch {
 	case i < 0:
 		return invalid(field, "no rule of %s serves %s; add a rule to that document instead", id, prefix)
-	case enclosing == prefix:
+	case isTaken:
 		return invalid(field, "%s has a rule for %s that expose did not create; change or remove that rule", id, prefix)
 	}
 	for d := range p.users(id) {
@@ -224,10 +319,7 @@ func (p *Plan) checkEnclosingRule(prefix string) error {
 // writePathBackend sets the backend of r, whose stored form is old.
 func (p *Plan) writePathBackend(r object, old rule, prefix, targets string) error {
 	if !isPathRule(old.Name) {
-		// Header filters and raw filters may protect the site. The others are about its application.
-		p.keepForwardingFilters(r, func(f object) bool {
-			return get[string](f, "extensionRef", "kind") != "HTTPRouteFilter" && f["urlRewrite"] == nil && f["requestMirror"] == nil
-		})
+		p.keepForwardingFilters(r, func(f object) bool { return !isApplicationFilter(f) })
 	} else if n := len(old.BackendRefs); n > 1 && !p.change.Force {
 		return p.edited("path", "the rule for %s in %s has %d backends instead of one", prefix, p.after.id("HTTPRoute"), n)
 	}

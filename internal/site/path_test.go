@@ -49,7 +49,7 @@ func TestPathsChangeOnlyWhatTheyName(t *testing.T) {
 	f.patch(`{"service":"web","path":["+/api=https://api","+/c=ns/c","+/c/d=d"]}`)
 	f.routes("=web /api/open=https://api:443! /api=https://api:443 /b=b:1,b:2 /c=ns/c! /c/d=d!")
 	f.patch(`{"path":["-/api","-/c","-/missing"]}`)
-	f.routes("=web /api/open=web! /b=b:1,b:2 /c/d=d! /c=web!")
+	f.routes("=web /api/open=web! /b=b:1,b:2 /c=web! /c/d=d!")
 
 	before := maps.Clone(f.stored)
 	spec, _ := json.Marshal(f.result.Spec)

@@ -68,6 +68,7 @@ type Plan struct {
 	isNew         bool
 	// replacedBackend means that the site has other targets or another service than before.
 	replacedBackend bool
+	rules           rulePlan
 	// Unlike notices, warnings are about a setting that is probably a mistake.
 	notices, warnings []wire.FieldError
 
@@ -95,16 +96,18 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
 		// The Gateway's settings:
 		p.writeBind, p.writeAccessLog,
+		// Until writeHeaders, the rules lack the site's headers.
+		p.chooseRuleOptions, p.takeHeaders,
 		// The main rule:
-		p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
+		p.writeRootResponse, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
 		// The rules for prefixes:
-		p.writePaths, p.updatePublicRules,
+		p.writePaths, p.writeStrip, p.updateDerivedRules, p.writeRedirectRules, p.writeHeaders, p.writeOptionRecord,
 		// Whatever depends on all rules:
-		p.removeUnusedBackends, p.writePublicPolicy,
+		p.removeUnusedBackends, p.removeUnusedResponses, p.writePublicPolicy,
 		// The policies:
 		p.writeOptions,
 		// The checks of the result:
-		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop,
+		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop, p.checkResponses, p.warnOfIdentityHeaders,
 	}
 	if c.Patch == nil {
 		steps = []func() error{p.removeSite}
@@ -140,7 +143,7 @@ func (p *Plan) finish() error {
 		}
 		p.Delete = append(p.Delete, id)
 	}
-	order := []string{"Gateway", "ReferenceGrant", "ListenerSet", "ConfigMap", "Service", backendKind, "HTTPRoute", security, traffic}
+	order := []string{"Gateway", "ReferenceGrant", "ListenerSet", "ConfigMap", "Service", backendKind, routeFilterKind, "HTTPRoute", security, traffic}
 	rank := func(d Document) int {
 		kind, _, _ := splitID(d.ID)
 		return slices.Index(order, kind)

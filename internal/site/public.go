@@ -23,7 +23,7 @@ func (s site) isPublic(path string) bool {
 // deriveRule returns a rule that treats the requests under a prefix as the enclosing rule does, or nil
 // if there is none.
 func (s site) deriveRule(prefix string) object {
-	i, enclosing := ruleFor(s.rules(), prefix, publicRule)
+	i, enclosing := ruleFor(s.rules(), prefix, derivedRules()...)
 	if i < 0 {
 		return nil
 	}
@@ -42,18 +42,22 @@ func (s site) deriveRule(prefix string) object {
 	return r
 }
 
-// updatePublicRules repeats the change to a rule in the public rules below it, unless they differed from it.
-func (p *Plan) updatePublicRules() error {
+// updateDerivedRules repeats the change to a rule in the derived rules below it, unless they differed from it.
+func (p *Plan) updateDerivedRules() error {
 	for i, x := range p.after.rules() {
-		if !strings.HasPrefix(x.Name, publicRule) {
+		if !isDerivedRule(x.Name) {
 			continue
 		}
-		r, was, now := p.after.ruleObject(i), p.before.deriveRule(x.prefix()), p.after.deriveRule(x.prefix())
+		r, was, now := p.after.ruleObject(i), p.rules.plain.deriveRule(x.prefix()), p.after.deriveRule(x.prefix())
 		for _, key := range []string{"backendRefs", "filters"} {
 			switch {
 			case now == nil || reflect.DeepEqual(was[key], now[key]) || reflect.DeepEqual(r[key], now[key]):
 			case !reflect.DeepEqual(r[key], was[key]) && !p.change.Force:
-				return p.edited("public", "in %s, the %s of the public path %s differ from those of the enclosing rule, which would change",
+				field := "header"
+				if isPublicRule(x.Name) {
+					field = "public"
+				}
+				return p.edited(field, "in %s, the %s of the rule for %s differ from those of the enclosing rule, which would change",
 					p.after.id("HTTPRoute"), key, x.prefix())
 			case now[key] == nil:
 				delete(r, key)
@@ -80,7 +84,7 @@ func (p *Plan) writePublicPolicy() error {
 			p.notice("public", "%s keeps its login, because expose did not create its rule", r.prefix())
 			continue
 		}
-		if !isPublicRule(r.Name) {
+		if isPathRule(r.Name) && !isPublicRule(r.Name) {
 			p.notice("public", "%s needs no login, because it is under a public path", r.prefix())
 		}
 		targets = append(targets, object{"group": kinds.GatewayGroup, "kind": "HTTPRoute", "name": p.after.name(""), "sectionName": r.Name})

@@ -14,8 +14,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// suspendedBackends is the annotation in which the route of a site that redirects keeps the backendRefs
-// of its main rule, for when the redirect is removed. A rule cannot have both.
+// suspendedBackends is the annotation in which the route of a site that redirects or responds keeps the
+// backendRefs of its main rule, for when that ends. A rule cannot have both.
 const suspendedBackends = "expose.ecp.internal/suspended-backends"
 
 // maxRedirects is the number of redirects after which browsers give up.
@@ -28,6 +28,9 @@ type destination struct {
 }
 
 func (d destination) String() string {
+	if d.host == "" && d.scheme == "" && d.port == 0 {
+		return d.path
+	}
 	if d.port != 0 {
 		d.host += ":" + strconv.Itoa(d.port)
 	}
@@ -77,7 +80,8 @@ func normalizeRedirect(patch *wire.SitePatch, fail failFunc) {
 func (s site) redirect(path string) *destination {
 	rules := s.rules()
 	i, prefix := ruleFor(rules, path)
-	if i < 0 || len(rules[i].BackendRefs) > 0 {
+	hasOwnRule := slices.ContainsFunc(rules, func(r rule) bool { return r.matchesExactly(path) })
+	if i < 0 || len(rules[i].BackendRefs) > 0 || hasOwnRule {
 		return nil
 	}
 	for _, filter := range list(s.ruleObject(i), "filters") {
@@ -102,7 +106,10 @@ func (s site) readRedirect(spec *wire.SiteSpec) {
 func (p *Plan) writeRedirect() error {
 	id, old := p.after.id("HTTPRoute"), p.after.redirect("")
 	if old != nil && (p.namesBackend() || p.resets("redirect")) {
-		return p.endRedirect(old)
+		if !p.resets("redirect") {
+			p.notice("redirect", "the site no longer redirects to %s, because it now has a backend", old)
+		}
+		return p.restoreBackends("the redirect")
 	}
 	if p.patch.Redirect == "" || old != nil && old.String() == p.patch.Redirect {
 		return nil
@@ -112,11 +119,7 @@ func (p *Plan) writeRedirect() error {
 	if i >= 0 {
 		r = p.after.ruleObject(i)
 	}
-	if refs := list(r, "backendRefs"); refs != nil {
-		text, _ := json.Marshal(refs) // it has only JSON values
-		p.annotate(id, suspendedBackends, string(text))
-		p.notice("redirect", "the site's own backend gets no requests until you remove the redirect")
-	}
+	p.suspendBackends(r, "redirect", "the redirect")
 	to, _ := parseDestination(p.patch.Redirect) // it is normalized
 	to.writeTo(r)
 	if p.after.own(id) == nil {
@@ -147,18 +150,24 @@ func (d destination) writeTo(r object) {
 	delete(r, "backendRefs")
 }
 
-// endRedirect restores the site's backend, which writeBackend may then replace.
-func (p *Plan) endRedirect(old *destination) error {
+// suspendBackends saves the backends of the main rule, if it has any. cause names what replaces them.
+func (p *Plan) suspendBackends(r object, field, cause string) {
+	if refs := list(r, "backendRefs"); refs != nil {
+		text, _ := json.Marshal(refs) // it has only JSON values
+		p.annotate(p.after.id("HTTPRoute"), suspendedBackends, string(text))
+		p.notice(field, "the site's own backend gets no requests until you remove %s", cause)
+	}
+}
+
+// restoreBackends restores the site's backend, which writeBackend may then replace.
+func (p *Plan) restoreBackends(cause string) error {
 	id := p.after.id("HTTPRoute")
 	var refs []object
 	if json.Unmarshal([]byte(p.after.own(id).Metadata.Annotations[suspendedBackends]), &refs) != nil {
 		if !p.namesBackend() {
-			return invalid("targets", "without the redirect, the site needs targets or a service")
+			return invalid("targets", "without %s, the site needs targets or a service", cause)
 		}
 		refs = []object{objectRef{Name: p.after.name(""), Port: defaultHTTPPort}.backendRef()}
-	}
-	if !p.resets("redirect") {
-		p.notice("redirect", "the site no longer redirects to %s, because it now has a backend", old)
 	}
 	i, _ := ruleFor(p.after.rules(), "")
 	r := p.after.ruleObject(i)
@@ -169,20 +178,16 @@ func (p *Plan) endRedirect(old *destination) error {
 	return nil
 }
 
-// keepForwardingFilters keeps some filters of a rule that starts to forward. A redirect gives way to the
-// removal of forged headers.
+// keepForwardingFilters keeps some filters of a rule that starts to forward. A redirect or a response
+// gives way to the removal of forged headers.
 func (p *Plan) keepForwardingFilters(r object, keep func(filter object) bool) {
 	filters := list(r, "filters")
-	has := func(kind string) bool {
-		return slices.ContainsFunc(filters, func(f object) bool { return f["type"] == kind })
-	}
-	if has("RequestRedirect") && !has("RequestHeaderModifier") && p.after.gatewaySettings().TrustedHops == 0 {
+	responds := func(f object) bool { return isRedirectFilter(f) || p.after.isResponseFilter(f) }
+	modifiesRequests := filterSettings(r, "RequestHeaderModifier") != nil
+	if slices.ContainsFunc(filters, responds) && !modifiesRequests && p.after.gatewaySettings().TrustedHops == 0 {
 		filters = append(filters, forgedHeaderFilter())
 	}
-	filters = slices.DeleteFunc(filters, func(f object) bool { return f["type"] == "RequestRedirect" || !keep(f) })
-	if r["filters"] = filters; len(filters) == 0 {
-		delete(r, "filters")
-	}
+	setList(r, "filters", slices.DeleteFunc(filters, func(f object) bool { return responds(f) || !keep(f) }))
 }
 
 // checkRedirectLoop follows the site's redirect through the fleet's sites.
@@ -194,8 +199,7 @@ func (p *Plan) checkRedirectLoop() error {
 			return nil
 		}
 		s := p.siteFor(to.host)
-		// A router or load balancer may forward the default ports to the site's.
-		if port := int(s.port(to.scheme)); to.port != 0 && to.port != port && to.port != port+int(s.gatewaySettings().PortOffset) {
+		if !s.servesPort(*to) {
 			return nil
 		}
 		if !slices.Contains(chain[:len(chain)-1], chain[len(chain)-1]) {
@@ -208,9 +212,10 @@ func (p *Plan) checkRedirectLoop() error {
 		}
 		to = s.redirect(to.path)
 	}
+	changesPaths := slices.Contains([]string{"path", "public", "respond"}, p.pathField())
 	const loop = "the redirects would form a loop: %s"
 	switch {
-	case p.patch.Redirect == "" && (!certain || p.pathField() == "" && p.patch.HTTPPort|p.patch.HTTPSPort == 0):
+	case p.patch.Redirect == "" && (!certain || !changesPaths && p.patch.HTTPPort|p.patch.HTTPSPort == 0):
 		return nil // an existing loop must not block other changes
 	case certain:
 		return invalid("redirect", loop, strings.Join(chain, " -> "))
@@ -218,6 +223,13 @@ func (p *Plan) checkRedirectLoop() error {
 		return nil
 	}
 	return invalid("redirect", loop+"; if another server or route handles one of these requests, force the change", strings.Join(chain, " -> "))
+}
+
+// servesPort reports whether the port of a redirect is the site's. A router or load balancer may forward
+// the default ports to the site's.
+func (s site) servesPort(to destination) bool {
+	port := int(s.port(to.scheme))
+	return to.port == 0 || to.port == port || to.port == port+int(s.gatewaySettings().PortOffset)
 }
 
 // siteFor returns the most specific site for a hostname. If there is none, the result has no documents.

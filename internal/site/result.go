@@ -88,6 +88,8 @@ func (p *Plan) field(id, path string) string {
 	switch {
 	case id == p.after.publicID():
 		return "public"
+	case p.ruleOptionField(id, path) != "":
+		return p.ruleOptionField(id, path)
 	case kind == "HTTPRoute" && p.patch.Redirect != "":
 		return "redirect"
 	case kind == "HTTPRoute" && p.patch.Path != nil && !p.namesBackend(),

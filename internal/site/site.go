@@ -29,6 +29,7 @@ func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
 	s.readBackend(spec)
 	s.readRedirect(spec)
 	s.readPaths(spec)
+	s.readRuleOptions(spec)
 	s.readPorts(spec)
 	s.readTLS(spec, managed)
 	s.readGateway(spec)

@@ -8,10 +8,12 @@ const LabelExposePolicy = "ecp.internal/expose-policy"
 // HTTP/1.1 uploads to add Content-Length. With a larger one, those uploads are streamed without it.
 const MaxBufferedSiteBytes = 16 << 20
 
-// The names of the rules that `ecpctl expose` adds for --path, and for --public alone, start with these.
+// The names of the rules that `ecpctl expose` adds for --path, for --public alone, and for the headers
+// of a prefix alone, start with these.
 const (
 	ExposePathRule   = "expose-path-"
 	ExposePublicRule = "expose-public-"
+	ExposeHeaderRule = "expose-header-"
 )
 
 // SiteClaimRulePrefix starts the names of the authorization rules that `ecpctl expose --oidc-allow` writes.
