@@ -37,6 +37,7 @@ var limitSections = []struct {
 	{"Names, labels and messages", []string{
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
 		"api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
+		"internal/site.maxMaintenanceBytes",
 	}},
 	{"Gateway API documents", []string{
 		"internal/gateway/document.maxDocumentBytes", "internal/gateway/document.maxDocumentValues",

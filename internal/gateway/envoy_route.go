@@ -104,7 +104,8 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 				continue
 			}
 			c := compiledMatch{
-				rank: m.rank, match: m.envoy, protection: x.protection().with(r.branches[i][0].policies), anyPath: m.envoy.GetPrefix() == "/",
+				rank: r.precedence(m), match: m.envoy, protection: x.protection().with(r.branches[i][0].policies),
+				anyPath:           m.envoy.GetPrefix() == "/",
 				ignoresParameters: m.rank[0] == rankRegex && !strings.Contains(m.envoy.GetSafeRegex().GetRegex(), ";"),
 			}
 			matches := []*routev3.RouteMatch{m.envoy}

@@ -214,7 +214,7 @@ func (a attachment) candidates() (out []candidate) {
 	for declared := range covering(a.hostname) {
 		start := len(out)
 		for _, r := range a.listener.routes[declared] {
-			if seen[r] {
+			if seen[r] || r.isMaintenance() {
 				continue
 			}
 			seen[r] = true

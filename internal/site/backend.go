@@ -31,6 +31,9 @@ func (s site) backends() []objectRef {
 	if route == nil || s.hasSuspendedTargets() {
 		return nil
 	}
+	if x := s.split(); x != nil {
+		route.Spec.Rules[x.rule].BackendRefs = []objectRef{x.main}
+	}
 	var main, all []objectRef
 	for _, r := range route.Spec.Rules {
 		for _, ref := range r.BackendRefs {
@@ -100,7 +103,8 @@ func (p *Plan) checkServices(ctx context.Context, t Tenant) error {
 		_, target, _ := strings.Cut(item, "=")
 		err = cmp.Or(err, check("path", target))
 	}
-	return err
+	_, target, _ := strings.Cut(p.patch.Split, "=")
+	return cmp.Or(err, check("split", target))
 }
 
 func (p *Plan) namesBackend() bool { return len(p.patch.Targets) > 0 || p.patch.Service != "" }
@@ -203,16 +207,21 @@ func (p *Plan) removeUnusedBackends() error {
 // writeService returns the reference to targets or to a named service. The site has a document for
 // addresses, and for a service whose name a reference cannot have. old holds the references so far.
 func (p *Plan) writeService(document string, targets []string, name string, old []objectRef) (objectRef, error) {
+	return p.writeLabelledService(wire.LabelExpose, document, targets, name, old)
+}
+
+// writeLabelledService is like writeService, with a choice of the label that marks a new document.
+func (p *Plan) writeLabelledService(label, document string, targets []string, name string, old []objectRef) (objectRef, error) {
 	id := wire.DocumentID("Service", "", document)
 	if slices.ContainsFunc(targets, usesTLS) {
-		return objectRef{Kind: backendKind, Name: document}, p.writeEndpoints(wire.LabelExpose, wire.DocumentID(backendKind, "", document), targets)
+		return objectRef{Kind: backendKind, Name: document}, p.writeEndpoints(label, wire.DocumentID(backendKind, "", document), targets)
 	}
 	if name != "" && !strings.Contains(name, "/") {
 		return objectRef{Name: name, Port: p.servicePort(name)}, nil
 	}
 	ref := objectRef{Name: document, Port: defaultHTTPPort}
 	if service := p.before.own(id); service == nil {
-		if err := p.create(id, object{"ports": []object{{"name": "http", "port": ref.Port}}}); err != nil {
+		if err := p.createWith(label, id, object{"ports": []object{{"name": "http", "port": ref.Port}}}); err != nil {
 			return ref, err
 		}
 	} else if i := slices.IndexFunc(old, func(ref objectRef) bool { return p.before.ownService(ref, document) != nil }); i >= 0 {
@@ -265,10 +274,7 @@ func replaceInRule(r object, old []objectRef, to objectRef) {
 			continue
 		default:
 			replaced = true
-			for _, key := range []string{"group", "kind", "namespace", "port"} {
-				delete(ref, key)
-			}
-			maps.Copy(ref, to.backendRef())
+			pointAt(ref, to)
 			if len(old) > 1 {
 				delete(ref, "weight") // it may be 0
 			}
@@ -276,6 +282,14 @@ func replaceInRule(r object, old []objectRef, to objectRef) {
 		kept = append(kept, ref)
 	}
 	r["backendRefs"] = kept
+}
+
+// pointAt changes the backend of an item of backendRefs, and keeps its weight and filters.
+func pointAt(ref object, to objectRef) {
+	for _, key := range []string{"group", "kind", "namespace", "port"} {
+		delete(ref, key)
+	}
+	maps.Copy(ref, to.backendRef())
 }
 
 // refersTo reports whether a backend reference in one of the site's routes equals x.

@@ -54,7 +54,7 @@ func (p *Plan) writeBackendTLS(to object) error {
 	case !isSet && !isReset:
 		return nil
 	}
-	for _, field := range []string{"caCertificateRefs", "insecureSkipVerify", "wellKnownCACertificates"} {
+	for _, field := range verificationFields() {
 		delete(tls, field)
 	}
 	if in.BackendCA == "" {

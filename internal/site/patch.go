@@ -69,6 +69,8 @@ func Normalize(patch *wire.SitePatch) (errs []wire.FieldError) {
 	normalizePaths(patch, fail)
 	normalizeRedirect(patch, fail)
 	normalizeRuleOptions(patch, fail)
+	normalizeSplit(patch, fail)
+	normalizeMaintenance(patch, fail)
 	normalizeOptions(patch, fail)
 	return errs
 }

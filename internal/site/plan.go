@@ -98,14 +98,18 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 		p.writeBind, p.writeAccessLog,
 		// Until writeHeaders, the rules lack the site's headers.
 		p.chooseRuleOptions, p.takeHeaders,
-		// The main rule:
+		// The main rule, whose split is set aside while its backend changes:
+		p.suspendSplit,
 		p.writeRootResponse, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
+		p.writeSplit,
 		// The rules for prefixes:
 		p.writePaths, p.writeStrip, p.updateDerivedRules, p.writeRedirectRules, p.writeHeaders, p.writeOptionRecord,
 		// Whatever depends on all rules:
 		p.removeUnusedBackends, p.removeUnusedResponses, p.writePublicPolicy,
 		// The policies:
 		p.writeOptions,
+		// Whatever copies the result:
+		p.finishSplit, p.writeMaintenance,
 		// The checks of the result:
 		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop, p.checkResponses, p.warnOfIdentityHeaders,
 	}

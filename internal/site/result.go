@@ -88,6 +88,10 @@ func (p *Plan) field(id, path string) string {
 	switch {
 	case id == p.after.publicID():
 		return "public"
+	case id == p.after.maintenanceID(kind):
+		return "maintenance"
+	case id == wire.DocumentID(kind, "", p.after.splitBackend()), p.patch.Split != "" && strings.Contains(path, ".backendRefs[1]"):
+		return "split"
 	case p.ruleOptionField(id, path) != "":
 		return p.ruleOptionField(id, path)
 	case kind == "HTTPRoute" && p.patch.Redirect != "":

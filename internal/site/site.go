@@ -28,6 +28,8 @@ func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
 	spec := &wire.SiteSpec{}
 	s.readBackend(spec)
 	s.readRedirect(spec)
+	s.readSplit(spec)
+	s.readMaintenance(spec)
 	s.readPaths(spec)
 	s.readRuleOptions(spec)
 	s.readPorts(spec)
