@@ -3115,6 +3115,17 @@ components:
         max_body: {type: string, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}
         backend_insecure: {type: boolean, description: 'Do not verify `https://` targets'}
+        header: {type: array, description: 'Items `[PREFIX ]NAME: VALUE` for responses. An empty value removes the header', items: {type: string}}
+        request_header: {type: array, description: 'Like `header`, for the requests that the backend gets', items: {type: string}}
+        respond: {type: array, description: 'Items `PREFIX=STATUS[ TEXT]`, to which the proxy responds itself', items: {type: string}}
+        strip: {type: array, description: 'The prefixes of `path` that their backends do not get', items: {type: string}}
+        proxy_headers: {type: string, description: '`set` or `remove`, for the request headers `X-Real-IP` and `X-Forwarded-Host`. `set` is the default for a new site, and responses omit it'}
+        trusted_proxies: {type: array, description: 'The networks whose `X-Forwarded-For` is trusted, for all sites of the Gateway', items: {type: string}}
+        idle_timeout: {type: string, description: 'How long a request, WebSocket or event stream may be silent, such as `1h`'}
+        upgrade: {type: array, description: 'The protocols besides WebSocket to which a connection may switch', items: {type: string}}
+        maintenance: {type: string, description: 'A page that every request gets, with the status 503'}
+        alias: {type: array, description: 'Further hostnames of the site', items: {type: string}}
+        split: {type: string, description: '`PERCENT%=TARGET`, which sends a share of the requests to another backend'}
     SiteTLS:
       type: object
       additionalProperties: false
@@ -3157,6 +3168,17 @@ components:
         max_body: {type: string, nullable: true, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, nullable: true, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}
         backend_insecure: {type: boolean, nullable: true, description: 'Do not verify `https://` targets'}
+        header: {type: array, nullable: true, description: 'Items `[PREFIX ]NAME: VALUE` for responses. An empty value removes the header. The list replaces the stored one, unless every item is `+ITEM` or `-[PREFIX ]NAME`. Needs feature level 23', items: {type: string}}
+        request_header: {type: array, nullable: true, description: 'Like `header`, for the requests that the backend gets. Needs feature level 23', items: {type: string}}
+        respond: {type: array, nullable: true, description: 'Items `PREFIX=STATUS[ TEXT]`, to which the proxy responds itself. The list replaces the stored one, unless every item is `+ITEM` or `-PREFIX`. Needs feature level 23', items: {type: string}}
+        strip: {type: array, nullable: true, description: 'The prefixes of `path` that their backends do not get. The list replaces the stored one, unless every item is `+PREFIX` or `-PREFIX`. Needs feature level 23', items: {type: string}}
+        proxy_headers: {type: string, nullable: true, description: '`set` or `remove`, for the request headers `X-Real-IP` and `X-Forwarded-Host`. `set` is the default for a new site, and responses omit it. Needs feature level 23'}
+        trusted_proxies: {type: array, nullable: true, description: 'The networks whose `X-Forwarded-For` is trusted, for all sites of the Gateway. Needs feature level 23', items: {type: string}}
+        idle_timeout: {type: string, nullable: true, description: 'How long a request, WebSocket or event stream may be silent, such as `1h`. Needs feature level 23'}
+        upgrade: {type: array, nullable: true, description: 'The protocols besides WebSocket to which a connection may switch. Needs feature level 23', items: {type: string}}
+        maintenance: {type: string, nullable: true, description: 'A page that every request gets, with the status 503. Needs feature level 23'}
+        alias: {type: array, nullable: true, description: 'Further hostnames of the site. Needs feature level 23', items: {type: string}}
+        split: {type: string, nullable: true, description: '`PERCENT%=TARGET`, which sends a share of the requests to another backend. Needs feature level 23'}
         basic_auth: {type: string, nullable: true, writeOnly: true, description: 'The content of an htpasswd file with apr1 or `{SHA}` hashes, instead of `basic_auth_user`. It is stored as a secret of the fleet'}
         oidc_client_secret: {type: string, writeOnly: true, description: It is stored as a secret of the fleet}
         oidc_providers: {type: object, description: 'The endpoints of the issuer, as in a change set', additionalProperties: {$ref: '#/components/schemas/OIDCProvider'}}
