@@ -1,10 +1,10 @@
 // The parts of forms: labelled fields with their errors, and submission.
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useState } from "preact/hooks";
+import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { parameters, setParameter } from "./route";
 
 /** The attributes that connect a control to its label, hint and errors. */
-interface Control { id: string; "aria-describedby": string; "aria-invalid": boolean }
+export interface Control { id: string; "aria-describedby": string; "aria-invalid": boolean }
 
 export function Field({ label, hint, errors = [], children }: {
   label: string; hint?: ComponentChildren; errors?: string[]; children: (control: Control) => ComponentChildren;
@@ -16,6 +16,29 @@ export function Field({ label, hint, errors = [], children }: {
       {children({ id, "aria-describedby": id + "-about", "aria-invalid": errors.length > 0 })}
       <div id={id + "-about"}>{errors.map((text) => <p class="invalid" role="alert">{text}</p>)}{hint && <small>{hint}</small>}</div>
     </div>
+  );
+}
+
+/** The API refuses PEM files and pages of this size; it keeps a wrong file out of the page. */
+const mostBytes = 1 << 20;
+
+/** Loads the text of a file into the field with a label. */
+export function TextFile({ label, load }: { label: string; load: (text: string) => void }) {
+  return <input type="file" aria-label={`${label}: choose a file`} onChange={(e) => e.currentTarget.files?.[0]?.slice(0, mostBytes).text().then(load)} />;
+}
+
+/** A folded part of a form. It opens when it gets a value or an error, and only the user closes it. */
+export function Fold({ title, about, filled, invalid, children }: {
+  title: string; about: string; filled: boolean; invalid: boolean; children: ComponentChildren;
+}) {
+  const details = useRef<HTMLDetailsElement>(null);
+  useLayoutEffect(() => { if (filled) details.current!.open = true; }, [filled]);
+  useLayoutEffect(() => { if (invalid) details.current!.open = true; }, [invalid]);
+  return (
+    <details ref={details} class="fold">
+      <summary><b>{title}</b> <small>{about}</small></summary>
+      <div class="form">{children}</div>
+    </details>
   );
 }
 

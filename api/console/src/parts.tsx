@@ -7,7 +7,7 @@ import { Problem } from "./api";
 const signs: Record<string, [string, string]> = {
   Healthy: ["good", "✓"], synced: ["good", "✓"], connected: ["good", "✓"], Successful: ["good", "✓"], ok: ["good", "✓"], healthy: ["good", "✓"], valid: ["good", "✓"], following: ["good", "✓"],
   Progressing: ["busy", "◐"], pending: ["busy", "◐"], not_sent: ["busy", "◐"], lagging: ["busy", "◐"], ordering: ["busy", "◐"], starting: ["busy", "◐"], Inconclusive: ["busy", "?"],
-  Paused: ["warn", "Ⅱ"], disconnected: ["warn", "○"], overdue: ["warn", "!"], shared: ["warn", "!"], absent: ["warn", "!"], held: ["warn", "!"], empty: ["warn", "!"], degraded: ["warn", "!"], slow: ["warn", "!"],
+  Paused: ["warn", "Ⅱ"], maintenance: ["warn", "Ⅱ"], disconnected: ["warn", "○"], overdue: ["warn", "!"], shared: ["warn", "!"], absent: ["warn", "!"], held: ["warn", "!"], empty: ["warn", "!"], degraded: ["warn", "!"], slow: ["warn", "!"],
   passed: ["good", "✓"], unknown: ["none", "?"], suspect: ["warn", "!"], broken: ["bad", "✕"],
   idle: ["none", "○"], no_data: ["none", "?"],
   Degraded: ["bad", "✕"], rejected: ["bad", "✕"], Failed: ["bad", "✕"], Error: ["bad", "✕"], down: ["bad", "✕"], failing: ["bad", "✕"], unhealthy: ["bad", "✕"],

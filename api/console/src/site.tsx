@@ -1,29 +1,32 @@
 // One site: its figures, its recent failed and slow requests, and its routes.
+import { useState } from "preact/hooks";
 import { mayChange, path, query } from "./api";
 import { Unhealthy, unhealthyOf, useClusters } from "./backends";
 import { Advice, figure, HealthBadge, MissingNodes, severity, trafficPath, useLive } from "./health";
 import { useData } from "./live";
+import { MaintenanceDialog } from "./maintenance";
 import { Badge, Command, count, Trouble, useTitle, word } from "./parts";
 import { RecentRequests } from "./requests";
 import { link } from "./route";
 import { Routes } from "./routes";
 import { Settings } from "./settings";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./sites";
+import { sitePath } from "./sitewrite";
 import { ChangeText, Timeline } from "./timeline";
-import type { Fleet, FleetTraffic, Site } from "./wire";
+import type { Fleet, FleetTraffic, Site, SiteBackendTraffic } from "./wire";
 
 /** The number of unhealthy rules that the page names above the route map. */
 const mostRules = 5;
 
 const mostAddresses = 3;
 
-export function sitePath(tenant: string, fleet: string, host: string): string { return path("tenants", tenant, "fleets", fleet, "sites", host); }
-
 export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet: string; host: string }) {
   useTitle(host);
-  const { data: site, error } = useLive<Site>(query(sitePath(tenant, name, host), { window: chosenWindow() }));
+  const { data: site, error, reload } = useLive<Site>(query(sitePath(tenant, name, host), { window: chosenWindow() }));
   const { data: fleet } = useData<Fleet>(path("tenants", tenant, "fleets", name), { fleet: name });
   const live = useLive<FleetTraffic>(trafficPath(tenant, name)), window = chosenWindow() || "5m";
+  const editable = site?.source === "expose" && mayChange(tenant, name), inMaintenance = !!site?.spec?.maintenance;
+  const [dialog, setDialog] = useState<"start" | "end">();
   return (
     <main>
       <div class="row">
@@ -31,10 +34,20 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
         {site && <p class="state" role="status"><SiteHealth traffic={site.traffic} partial={!!site.missing?.length} /></p>}
         <div class="actions">
           <WindowChoice />
-          {site?.source === "expose" && mayChange(tenant, name) && <a class="button main" href={link(tenant, "sites", name, host, "edit")}>Edit site</a>}
+          {editable && !inMaintenance && <button type="button" onClick={() => setDialog("start")}>Start maintenance</button>}
+          {editable && <a class="button main" href={link(tenant, "sites", name, host, "edit")}>Edit site</a>}
         </div>
       </div>
       <Trouble error={error} />
+      {inMaintenance && (
+        <section class="card note" aria-label="Maintenance">
+          <div class="row">
+            <p><b>This site is in maintenance.</b> Visitors get its maintenance page, with the status 503.</p>
+            {editable && <div class="actions"><button type="button" class="main" onClick={() => setDialog("end")}>End maintenance</button></div>}
+          </div>
+        </section>
+      )}
+      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={host} action={dialog} close={() => { setDialog(undefined); reload(); }} />}
       {site && <><Incident site={site} /><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
       {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}
       {error?.status !== 404 && (
@@ -94,6 +107,7 @@ function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
             <div key={b.cluster}>
               <Backend backend={b} most={mostAddresses} /> {b.service && <small><a href={link(tenant, "services", b.service)}>service {b.service}</a></small>}{" "}
               <BackendHealth tenant={tenant} traffic={traffic} cluster={b.cluster} />
+              {b.traffic && <div><small>{responses(b.traffic)}</small></div>}
             </div>
           ))}
           {s.more_backends ? <small>and {count(s.more_backends, "other backend")}</small> : !s.backends.length && "none"}
@@ -116,6 +130,13 @@ function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
       </div>
     </dl>
   );
+}
+
+/** Describes one side of a split. */
+function responses({ requests, errors, client_errors, shared }: SiteBackendTraffic): string {
+  const share = (n: number) => `${figure(100 * n / requests)}%`;
+  if (!requests) return "no requests";
+  return `${count(requests, "request")}, ${share(errors)} 5xx, ${share(client_errors)} 4xx${shared ? ", including those of other sites" : ""}`;
 }
 
 /** Marks a backend with problems. Envoy only counts its unhealthy addresses; agents name them. */

@@ -2,13 +2,10 @@
 import { useState } from "preact/hooks";
 import { get, path, Problem, query, send } from "./api";
 import { Remarks } from "./diff";
-import { Field, useDraft, useDryRun, useSubmit } from "./form";
+import { Field, TextFile, useDraft, useDryRun, useSubmit } from "./form";
 import { Command, Panel, Trouble, word } from "./parts";
 import { go, link } from "./route";
 import type { SecretWritten } from "./wire";
-
-/** PEM files are far smaller; this keeps a wrong file out of the page. */
-const mostBytes = 1 << 20;
 
 export function UploadButton({ tenant, name }: { tenant: string; name?: string }) {
   const [open, setOpen] = useState(false);
@@ -41,7 +38,7 @@ function Upload({ tenant, fixed, done }: { tenant: string; fixed?: string; done:
       {(control) => (
         <>
           <textarea {...control} {...bind(field)} rows={5} wrap="off" placeholder="-----BEGIN …" />
-          <input type="file" aria-label={`${label}: choose a file`} onChange={(e) => e.currentTarget.files?.[0]?.slice(0, mostBytes).text().then((text) => set(field, text))} />
+          <TextFile label={label} load={(text) => set(field, text)} />
         </>
       )}
     </Field>

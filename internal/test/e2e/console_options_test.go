@@ -30,6 +30,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	}
 	b.press("Add site")
 	b.choose("none")
+	b.unfold("Access", "Traffic", "Listener")
 	b.choose("users")
 	backend := local.Loopback(startUpstream(t, "wiki"))
 	fill("host wiki.example.com", "targets 127.0.0.1:1, "+backend, "http_port "+strconv.Itoa(port), "bind 127.0.0.1")
@@ -75,6 +76,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	})()`)
 	b.lacks(password)
 
+	b.unfold("Paths")
 	fill("path api")
 	b.invalid("path", "")
 	fill("path /api="+backend+",127.0.0.1:1\n/docs="+backend, "public /hooks\n/status")
@@ -124,4 +126,16 @@ func TestConsoleSiteOptions(t *testing.T) {
 	b.press("Apply")
 	b.shows(".properties", backend)
 	b.lacks("Redirect to")
+}
+
+// unfold opens sections of the site form.
+func (b *browser) unfold(titles ...string) {
+	b.t.Helper()
+	for _, title := range titles {
+		b.does("unfold "+title, fmt.Sprintf(`(() => {
+			const found = [...document.querySelectorAll(".fold > summary b")].find((e) => e.innerText === %q);
+			if (found && !found.closest("details").open) found.click();
+			return found ? "" : "not in " + document.body.innerText;
+		})()`, title))
+	}
 }

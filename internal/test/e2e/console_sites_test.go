@@ -145,6 +145,7 @@ func (p *sitesPage) add(backend string) {
 	p.invalid("accept_terms", "")
 	p.picture("console-site-terms")
 	p.choose("none")
+	p.unfold("Listener")
 	p.paste("[name=http_port]", strconv.Itoa(p.port))
 	p.paste("[name=bind]", "127.0.0.1")
 	p.paste("[name=targets]", "no port!")
