@@ -111,6 +111,9 @@ func checkDocumentLevel(st *fsm.State, upsert []*fsmpb.Resource) error {
 		if hasAnnotation(res, kinds.AnnotationSiteCheck) {
 			need = max(need, fsm.LevelSites)
 		}
+		if hasAnnotation(res, kinds.AnnotationTrustedProxies) {
+			need = max(need, fsm.LevelSiteOptions)
+		}
 		if concernsIngresses(res) {
 			need = max(need, fsm.LevelIngresses)
 		}

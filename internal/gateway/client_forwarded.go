@@ -13,7 +13,6 @@ import (
 	rbacfilterv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	earlymutationv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/early_header_mutation/header_mutation/v3"
-	networkinputsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
@@ -62,6 +61,9 @@ type addressHeader struct {
 }
 
 func (l *listener) addressHeader() addressHeader {
+	if trusted := l.trustedProxies(); trusted != nil {
+		return addressHeader{name: forwardedFor, trusted: trusted}
+	}
 	hops := l.port.gateway.TrustedHops
 	if l.clients != nil && l.clients.ClientIPDetection != nil {
 		switch d := l.clients.ClientIPDetection; {
@@ -112,9 +114,7 @@ func (g *generator) guardClientAddress(m *hcmv3.HttpConnectionManager, l *listen
 
 // isUnreadable matches a request whose header should name the client, but has yielded no usable address.
 func (g *generator) isUnreadable(h addressHeader) *predicate {
-	// An address from a header has no port.
-	zero := &xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Exact{Exact: "0"}}
-	fromHeader := g.inputPredicate(&networkinputsv3.SourcePortInput{}, zero)
+	fromHeader := g.addressIsFromHeader()
 
 	// By now, Envoy has appended the peer to a list, even to a missing one.
 	header := &matcherv3.HttpRequestHeaderMatchInput{HeaderName: h.name}

@@ -28,7 +28,9 @@ func (b *builder) checkClientIP(p *policy, spec *clientSpec) {
 	}
 }
 
-func (g *generator) setClientIP(m *hcmv3.HttpConnectionManager, d *policyapi.ClientIPDetection) {
+// setClientIP configures the detection, which may be nil. forgeable names further headers to remove if Envoy
+// no longer sanitizes them.
+func (g *generator) setClientIP(m *hcmv3.HttpConnectionManager, d *policyapi.ClientIPDetection, forgeable ...string) {
 	var config proto.Message
 	switch {
 	case d == nil:
@@ -52,7 +54,7 @@ func (g *generator) setClientIP(m *hcmv3.HttpConnectionManager, d *policyapi.Cli
 	m.UseRemoteAddress, m.XffNumTrustedHops = wrapperspb.Bool(false), 0
 	m.OriginalIpDetectionExtensions = []*corev3.TypedExtensionConfig{{Name: fsm.GeneratedPrefix + "client-ip", TypedConfig: g.pack(config)}}
 	// It then keeps these headers from any client, although logs and redirects trust them.
-	remove := headerMutations(&policyapi.HeaderChanges{Remove: []string{originalHost, originalPath}})
+	remove := headerMutations(&policyapi.HeaderChanges{Remove: append([]string{originalHost, originalPath}, forgeable...)})
 	m.EarlyHeaderMutationExtensions = append(m.EarlyHeaderMutationExtensions, &corev3.TypedExtensionConfig{
 		Name: fsm.GeneratedPrefix + "original-url", TypedConfig: g.pack(&earlymutationv3.HeaderMutation{Mutations: remove}),
 	})

@@ -33,7 +33,7 @@ func (l *listener) nginxHeaders() (out []*mutationv3.HeaderMutation) {
 		}
 	}
 	for _, name := range []string{"x-real-ip", "x-forwarded-for"} {
-		forward(name, "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD)
+		forward(name, clientAddressFormat, corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD)
 	}
 	for _, name := range []string{"x-forwarded-scheme", "x-scheme"} {
 		forward(name, "%REQ(x-forwarded-proto)%", corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD)

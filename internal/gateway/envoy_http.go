@@ -93,6 +93,7 @@ func (g *generator) httpChain(l *listener, routes *routeTable, uses *usage) *lis
 		manager.LocalReplyConfig.Mappers = append(manager.LocalReplyConfig.Mappers, g.passwordPrompt())
 	}
 	g.configureClients(manager, l)
+	g.trustProxies(manager, l)
 	g.guardClientAddress(manager, l, routes)
 	serverName := anyHost
 	if l.usesTLS() {

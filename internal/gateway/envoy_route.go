@@ -231,6 +231,9 @@ func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Rout
 		f.extension.setRewrite(action)
 		setMirrors(action, br)
 		e.Action = &routev3.Route_Route{Route: action}
+		if x.route.setsProxyHeaders(l) {
+			addProxyHeaders(e)
+		}
 		if f.cors == nil && br.policies != nil {
 			return withPreflight(e, br.policies.cors)
 		}

@@ -61,6 +61,7 @@ func (b *builder) addGateway(id string, object *gatewayv1.Gateway) {
 	g.converted = object.Labels[kinds.LabelConverted] == "true"
 	g.gateway, b.parents[id], b.status[id] = g, &g.parent, g.status
 	b.checkTelemetry(g, object.Annotations)
+	b.checkTrustedProxies(g)
 	first := len(b.problems)
 	if f := b.reportAnnotations(id, errs); f != nil {
 		g.conditions.set(accepted, metav1.ConditionFalse, f.reason, f.detail)

@@ -3,6 +3,7 @@ package gateway
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"cel.dev/expr"
@@ -74,7 +75,12 @@ func exemptFromCounting(g *generator, routes []*routev3.Route) (out []*routev3.R
 		upgrade := proto.CloneOf(e)
 		e.TypedPerFilterConfig, upgrade.TypedPerFilterConfig = filters, maps.Clone(filters)
 		upgrade.TypedPerFilterConfig[generated.StreamedSizeFilter] = g.pack(&routev3.FilterConfig{Disabled: true, IsOptional: true})
-		upgrade.Match.Headers = append(upgrade.Match.Headers, &routev3.HeaderMatcher{Name: "upgrade"}, headerMatcher(":method", exactString("GET")))
+		upgrade.Match.Headers = append(upgrade.Match.Headers, &routev3.HeaderMatcher{Name: "upgrade"})
+		// Other protocols than WebSocket may start with a POST. Its body cannot evade the limit: an Envoy that
+		// has the cluster's filter forwards nothing before the 101, and an older one relies on the buffer.
+		if !slices.ContainsFunc(e.GetRoute().GetUpgradeConfigs(), isOtherUpgrade) {
+			upgrade.Match.Headers = append(upgrade.Match.Headers, headerMatcher(":method", exactString("GET")))
+		}
 		out = append(out, upgrade, e)
 	}
 	return out

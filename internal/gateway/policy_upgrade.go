@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,24 +14,18 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-const webSocket = "websocket"
-
-// http2Upgrade matches the names of HTTP/2, in which a client could send the backend any request unchecked.
-// Envoy ignores "Upgrade: h2c", but not the "h2c" that remains of "Upgrade: TLS/1.0, h2c".
-var http2Upgrade = regexp.MustCompile(`^(?:h2c?(?:-.*)?|http/2.*)$`)
-
 // httpUpgrade allows only the listed upgrades, so WebSockets must be listed too.
 func (b *builder) httpUpgrade(p *policy, spec *policyapi.BackendTrafficPolicySpec) *setting {
 	if len(spec.HTTPUpgrade) == 0 {
 		return nil
 	}
-	enabled, names := map[string]bool{webSocket: false}, []string{}
+	enabled, names := map[string]bool{policyapi.WebSocket: false}, []string{}
 	for i, upgrade := range spec.HTTPUpgrade {
 		name := strings.ToLower(upgrade.Type)
 		if name == "connect" {
 			b.rejectField(p, specOf(p.id).item("httpUpgrade", i).field("type"), "CONNECT is not supported; use a TCPRoute or TLSRoute")
 		}
-		if !http2Upgrade.MatchString(name) {
+		if !policyapi.IsHTTP2Upgrade(name) {
 			enabled[name], names = true, append(names, name)
 		}
 	}
@@ -50,7 +43,9 @@ func (b *builder) httpUpgrade(p *policy, spec *policyapi.BackendTrafficPolicySpe
 	}
 }
 
-func isOtherUpgrade(c *routev3.RouteAction_UpgradeConfig) bool { return c.UpgradeType != webSocket }
+func isOtherUpgrade(c *routev3.RouteAction_UpgradeConfig) bool {
+	return c.UpgradeType != policyapi.WebSocket
+}
 
 // Except for WebSocket, an older Envoy forwards the bytes that follow a request for an upgrade without
 // waiting for the 101. A backend that ignores the upgrade reads them as the next request, which no rule

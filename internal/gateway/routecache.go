@@ -24,6 +24,8 @@ type routeKey struct {
 	gateway string // its ID; the names of clusters can depend on it
 	metrics bool
 	widened bool
+	// proxyHeaders is the result of [route.setsProxyHeaders].
+	proxyHeaders bool
 	// policies is the concatenation of the rules' [routePolicies.digest].
 	policies string
 	// These are set only if the route redirects, so that other routes are encoded once for all ports.
@@ -60,6 +62,7 @@ func (x resolution) equal(y resolution) bool {
 func (c *routeCache) lookUp(r *route, l *listener, encode func() []compiledMatch) []compiledMatch {
 	resolved, key := c.scratch[:0], routeKey{object: r.object, gateway: l.port.gateway.id, variant: r.variant}
 	key.metrics, key.widened = l.port.gateway.routeMetrics, r.widened
+	key.proxyHeaders = r.setsProxyHeaders(l)
 	for i := range r.branches {
 		if rp := r.branches[i][0].policies; rp != nil { // all branches of a rule have the same
 			key.policies += rp.digest

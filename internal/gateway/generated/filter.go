@@ -36,6 +36,8 @@ const (
 	AddressMutation = fsm.GeneratedPrefix + "readable-address"
 	// UnreadableAddressFilter refuses a request if Envoy still could not read the header.
 	UnreadableAddressFilter = fsm.GeneratedPrefix + "unreadable-address"
+	// UntrustedPeerFilter replaces the forwarding headers of a peer that is no trusted proxy.
+	UntrustedPeerFilter = fsm.GeneratedPrefix + "untrusted-peer"
 )
 
 // CredentialsSuffix follows the name of a route configuration in that of its credentials filter.
@@ -45,7 +47,7 @@ const CredentialsSuffix = "/credentials"
 // a route's [Description] says what they do.
 func IsFilter(name string) bool {
 	switch name {
-	case LateHeadersFilter, ErrorPagesFilter, StripHeadersFilter, ExtAuthFilter, OIDCFilter, SelectorFilter,
+	case LateHeadersFilter, ErrorPagesFilter, StripHeadersFilter, ExtAuthFilter, OIDCFilter, SelectorFilter, UntrustedPeerFilter,
 		UnreadableAddressFilter, AddressFilter, ClientLimitFilter, DeclaredSizeFilter, BufferedSizeFilter, DigestFilter,
 		BodyLimitFilter, AuthorizationFilter, RateLimitFilter, ZstdFilter, BrotliFilter, GzipFilter, FirstEncodingFilter, StickyFilter:
 		return true

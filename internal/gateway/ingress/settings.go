@@ -94,6 +94,9 @@ func (c *converter) readSettings() Findings {
 		c.trustsScheme = true
 		keys.add(Note, annotationAt(kinds.AnnotationTrustedHops), keptHeaders)
 	}
+	if own.TrustedProxies != nil && c.trustedProxies == nil {
+		c.trustsScheme = true // the listener replaces the headers of other peers
+	}
 	if own.AllowRepeatedSlashes || own.AllowEscapedSlashes {
 		keys.add(Blocked, annotationAt(kinds.AnnotationAllow), "With this, //admin or /%%2Fadmin evades the access control of /admin. Remove the values for slashes.")
 	}

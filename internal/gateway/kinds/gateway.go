@@ -8,11 +8,12 @@ import (
 
 // The annotations of a Gateway.
 const (
-	AnnotationBind          = OwnPrefix + "bind"
-	AnnotationPortOffset    = OwnPrefix + "port-offset"
-	AnnotationTrustedHops   = OwnPrefix + "trusted-hops"
-	AnnotationProxyProtocol = OwnPrefix + "proxy-protocol"
-	AnnotationAllow         = OwnPrefix + "allow"
+	AnnotationBind           = OwnPrefix + "bind"
+	AnnotationPortOffset     = OwnPrefix + "port-offset"
+	AnnotationTrustedHops    = OwnPrefix + "trusted-hops"
+	AnnotationTrustedProxies = OwnPrefix + "trusted-proxies"
+	AnnotationProxyProtocol  = OwnPrefix + "proxy-protocol"
+	AnnotationAllow          = OwnPrefix + "allow"
 )
 
 // LabelManagedBy marks the fleets and objects of a Kubernetes controller.
@@ -47,6 +48,8 @@ type GatewaySettings struct {
 	Bind                    netip.Addr
 	PortOffset, TrustedHops uint32
 	ProxyProtocol           bool
+	// TrustedProxies is a result of [ParseTrustedProxies]. It is nil if there are TrustedHops.
+	TrustedProxies []string
 
 	AllowEscapedSlashes, AllowRepeatedSlashes, AllowUnderscores bool
 
@@ -69,6 +72,7 @@ func (s *GatewaySettings) annotations() []annotation {
 		{AnnotationBind, s.parseBind},
 		{AnnotationPortOffset, func(v string) (err error) { s.PortOffset, err = parseNumber(v, 0, maxPort-1); return err }},
 		{AnnotationTrustedHops, func(v string) (err error) { s.TrustedHops, err = parseNumber(v, 0, 100); return err }},
+		{AnnotationTrustedProxies, s.parseTrustedProxies},
 		{AnnotationProxyProtocol, func(v string) error { s.ProxyProtocol = v == "true"; return oneOf(v, "true", "false") }},
 		{AnnotationAllow, s.parseAllow},
 		{AnnotationProxies, func(v string) error { return oneOf(v, ProxiesManaged, ProxiesExternal) }},

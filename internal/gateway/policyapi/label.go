@@ -4,6 +4,10 @@ package policyapi
 // they need. Pruning spares them, and earlier releases of ecpctl do not know the label.
 const LabelExposePolicy = "ecp.internal/expose-policy"
 
+// AnnotationProxyHeaders, with the value "set", makes a route send X-Real-IP and X-Forwarded-Host. Older
+// nodes and other implementations ignore its prefix, and a site's filter then only removes those headers.
+const AnnotationProxyHeaders = "expose.ecp.internal/proxy-headers"
+
 // MaxBufferedSiteBytes is the largest `--max-body` with which proxies buffer a site's chunked
 // HTTP/1.1 uploads to add Content-Length. With a larger one, those uploads are streamed without it.
 const MaxBufferedSiteBytes = 16 << 20

@@ -55,7 +55,7 @@ func filterTrait(name, typeURL string) trait {
 	switch name {
 	case generated.ExtAuthFilter, generated.OIDCFilter, generated.SelectorFilter, generated.StripHeadersFilter:
 		return trait{Protection, "login"}
-	case generated.UnreadableAddressFilter:
+	case generated.UnreadableAddressFilter, generated.UntrustedPeerFilter:
 		return trait{Protection, "client address check"}
 	case generated.DeclaredSizeFilter, generated.BodyLimitFilter, generated.BufferedSizeFilter:
 		return trait{Protection, "body limit"}
