@@ -38,6 +38,7 @@ var limitSections = []struct {
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
 		"api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes",
+		"internal/site.maxUpgrades", "internal/gateway/kinds.maxTrustedProxies",
 	}},
 	{"Gateway API documents", []string{
 		"internal/gateway/document.maxDocumentBytes", "internal/gateway/document.maxDocumentValues",

@@ -42,6 +42,7 @@ func (s site) readGateway(spec *wire.SiteSpec) {
 		spec.Bind = bind.String()
 	}
 	spec.AccessLog = s.accessLog()
+	spec.TrustedProxies = s.gatewaySettings().TrustedProxies
 }
 
 // chooseGateway sets the ports and the Gateway. Two Gateways cannot share a port, so unless the user
@@ -93,10 +94,10 @@ func (p *Plan) writeGateway() error {
 		if p.isNew || !p.before.find(p.before.listenerSet().gateway()).isManaged() {
 			return nil
 		}
-		// The site keeps its logs, traces and statistics.
+		// The site keeps its logs, traces, statistics and trusted proxies.
 		for _, key := range []string{
 			kinds.AnnotationAccessLog, kinds.AnnotationAccessLogFormat, kinds.AnnotationOTLP, kinds.AnnotationTracing,
-			kinds.AnnotationRequestLog, kinds.AnnotationRouteMetrics,
+			kinds.AnnotationRequestLog, kinds.AnnotationRouteMetrics, kinds.AnnotationTrustedProxies,
 		} {
 			p.annotate(p.gateway, key, p.before.gatewayAnnotations()[key])
 		}

@@ -39,6 +39,7 @@ func options() []option {
 	return []option{
 		basicAuthOption(), hideCredentialsOption(), oidcOption(), oidcAllowOption(), allowOption(), forwardAuthOption(),
 		rateLimitOption(), healthCheckOption(), stickyOption(), stickyTargetOption(), compressOption(), maxBodyOption(), backendTLSOption(),
+		idleTimeoutOption(), upgradeOption(),
 	}
 }
 

@@ -71,6 +71,8 @@ func Normalize(patch *wire.SitePatch) (errs []wire.FieldError) {
 	normalizeRuleOptions(patch, fail)
 	normalizeSplit(patch, fail)
 	normalizeMaintenance(patch, fail)
+	normalizeTrustedProxies(patch, fail)
+	normalizeProxyHeaders(patch, fail)
 	normalizeOptions(patch, fail)
 	return errs
 }

@@ -95,12 +95,12 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 		// The listeners:
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
 		// The Gateway's settings:
-		p.writeBind, p.writeAccessLog,
+		p.writeBind, p.writeAccessLog, p.writeTrustedProxies,
 		// Until writeHeaders, the rules lack the site's headers.
 		p.chooseRuleOptions, p.takeHeaders,
 		// The main rule, whose split is set aside while its backend changes:
 		p.suspendSplit,
-		p.writeRootResponse, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders,
+		p.writeRootResponse, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders, p.writeProxyHeaders,
 		p.writeSplit,
 		// The rules for prefixes:
 		p.writePaths, p.writeStrip, p.updateDerivedRules, p.writeRedirectRules, p.writeHeaders, p.writeOptionRecord,

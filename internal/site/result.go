@@ -111,6 +111,8 @@ func (p *Plan) field(id, path string) string {
 		return "http_port"
 	case strings.Contains(path, kinds.AnnotationAccessLog):
 		return "access_log"
+	case strings.Contains(path, kinds.AnnotationTrustedProxies):
+		return "trusted_proxies"
 	case kind == "Gateway" || kind == "ListenerSet" && strings.HasPrefix(path, "spec.parentRef"):
 		return "gateway"
 	case kind == "Service" || strings.Contains(path, ".backendRefs"):

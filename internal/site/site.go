@@ -35,6 +35,7 @@ func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
 	s.readPorts(spec)
 	s.readTLS(spec, managed)
 	s.readGateway(spec)
+	s.readProxyHeaders(spec)
 	s.readOptions(spec)
 	return spec
 }
