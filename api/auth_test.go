@@ -110,7 +110,7 @@ func TestPermissions(t *testing.T) {
 		"listIssuers": "operator", "getIssuer": "operator", "putIssuer": "operator", "deleteIssuer": "operator", "rotateIssuers": "operator",
 		"putCertificate": "operator", "deleteCertificate": "operator", "renewCertificate": "operator",
 		"putSource": "operator", "deleteSource": "operator", "releaseSource": "operator",
-		"rollbackEndpoints": "operator", "rollbackSecret": "operator", "patchSite": "operator", "deleteSite": "operator",
+		"rollbackEndpoints": "operator", "rollbackSecret": "operator", "patchSite": "operator", "putSites": "operator", "deleteSite": "operator",
 	}
 	roles := []string{"", "viewer", "operator", "admin"}
 	path := strings.NewReplacer("{tenant}", "default", "{fleet}", "edge", "{revision}", "1", "{type}", "cluster",

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -77,7 +78,7 @@ func (s *Server) mistakes(c *call, before, after *fsm.State, ch *changeRequest) 
 // mayBeMistaken reports whether a request can remove more than it names. Rollbacks, reverts and the
 // deletion of a site cannot.
 func mayBeMistaken(c *call, ch *changeRequest) bool {
-	operations := []string{"changeFleet", "applyResources", "diffResources", "patchSite"}
+	operations := []string{"changeFleet", "applyResources", "diffResources", "patchSite", "putSites", "diffSites"}
 	return ch != nil && slices.Contains(operations, c.route.Operation)
 }
 
@@ -112,13 +113,10 @@ func listFindings(code wire.Code, details []string, noun string) (out []wire.Fie
 	return out
 }
 
-// removedRules returns none if the request is a deletion.
+// removedRules omits those of a deletion.
 func (r *removals) removedRules() (out []impact.Change) {
-	if r.ch.isDeletion() {
-		return nil
-	}
 	for _, change := range r.diff.Changes {
-		if change.New == nil {
+		if change.New == nil && !r.ch.isDeletion(change.Site) {
 			out = append(out, change)
 		}
 	}
@@ -129,7 +127,7 @@ func (r *removals) removedRules() (out []impact.Change) {
 func (r *removals) deletedSites() map[string]bool {
 	sites := map[string]bool{}
 	for _, change := range r.diff.Changes {
-		sites[change.Site] = change.SiteDeleted && r.ch.isDeletion()
+		sites[change.Site] = change.SiteDeleted && r.ch.isDeletion(change.Site)
 	}
 	return sites
 }
@@ -161,10 +159,19 @@ func isPolicy(id string) bool {
 	return kindOf(id) == policyapi.KindSecurityPolicy || kindOf(id) == policyapi.KindBackendTrafficPolicy
 }
 
-// isDeletion reports whether a request asks only to remove things, or to remove a site's paths.
-func (ch *changeRequest) isDeletion() bool {
-	if p := ch.patch; p != nil {
+// patchFor returns the part of a request for sites that concerns a hostname, or nil.
+func (ch *changeRequest) patchFor(host string) *wire.SitePatch {
+	return cmp.Or(ch.patch, ch.sites[host])
+}
+
+// isDeletion reports whether a request asks only to remove things, or to remove a site or its paths.
+func (ch *changeRequest) isDeletion(host string) bool {
+	if p := ch.patchFor(host); p != nil {
 		return slices.Contains(p.Reset, "path") || slices.Contains(p.Reset, "public")
+	}
+	if ch.sites != nil {
+		_, deleted := ch.sites[host]
+		return deleted
 	}
 	req := ch.request
 	deletes := len(req.Delete)+len(req.DeleteDocuments) > 0
@@ -174,8 +181,8 @@ func (ch *changeRequest) isDeletion() bool {
 
 // names reports whether a request explicitly asks for a loss.
 func (ch *changeRequest) names(loss impact.Loss) bool {
-	if ch.patch != nil {
-		return namedByPatch(ch.patch)&loss.Kind != 0
+	if p := ch.patchFor(loss.Site); p != nil {
+		return namedByPatch(p)&loss.Kind != 0
 	}
 	deleted := ch.request.DeleteDocuments
 	if loss.Policy != "" {

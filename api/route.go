@@ -329,6 +329,15 @@ func siteChangeRoutes() []Route {
 		{http.MethodPatch, path, "patchSite", operator, ScopeFleet, KindPlain, with(query, "probe"), probing((*Server).patchSite)},
 		{http.MethodPost, path + "/probe", "probeSite", operator, ScopeFleet, KindPlain, nil, (*Server).probeSite},
 		{http.MethodDelete, path, "deleteSite", operator, ScopeFleet, KindPlain, query, (*Server).deleteSite},
+		{http.MethodGet, fleetPath + "/sites", "exportSites", viewer, ScopeFleet, KindPlain, readingState(), read(exportSites)},
+		{
+			http.MethodPut, fleetPath + "/sites", "putSites", operator, ScopeFleet, KindPlain,
+			with(query, "probe", "prune"), probing((*Server).putSites),
+		},
+		{
+			http.MethodPost, fleetPath + "/sites-diff", "diffSites", viewer, ScopeFleet, KindPlain,
+			[]string{"force", "content", "create", "prune"}, (*Server).diffSites,
+		},
 	}
 }
 

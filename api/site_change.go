@@ -15,20 +15,14 @@ import (
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
-// siteChange is one PATCH or DELETE of a site.
+// siteChange is one PATCH or DELETE of a site, or one site of a [siteSet].
 type siteChange struct {
-	site.Change
+	*site.Change
+	siteWrite
 
-	s      *Server
-	c      *call
-	tenant siteTenant
-	// keepCertificate leaves the last step to the client, which can wait for the rollout first.
-	keepCertificate bool
-	// bundle holds the change set. Planning rewrites it, and sets plan.
-	bundle *bundle
-	plan   *site.Plan
-	// planned is the revision that plan was made for.
-	planned *fsm.Revision
+	plan *site.Plan
+	// storesSecret means that a password or the client secret changes.
+	storesSecret bool
 	// users is nil unless the change sets the users of basic authentication.
 	users []string
 }
@@ -71,10 +65,8 @@ func (s *Server) patchSite(c *call) (*answer, error) {
 		d.Errors = errs[:min(len(errs), decode.MaxErrors)]
 	}
 	d.email(in.Email)
-	if in.TLS != nil && in.TLS.Issuer != "" {
-		if detail := checkFreeName(in.TLS.Issuer); detail != "" {
-			d.Fail(wire.CodeInvalidName, "tls.issuer", "%s", detail)
-		}
+	if in.TLS != nil {
+		d.issuerName("tls.issuer", in.TLS.Issuer)
 	}
 	if in.BasicAuth+in.OIDCClientSecret != "" && s.deps.Secrets != nil { // see putSecret
 		if raw, err = s.keyedSum(raw); err != nil {
@@ -111,23 +103,18 @@ func (s *Server) deleteSite(c *call) (*answer, error) {
 
 // changeSite applies a patch, or deletes the site if that is nil. d has decoded the body.
 func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatch, o wire.SiteChangeOptions) (*answer, error) {
-	tenant, fleet := c.param("tenant"), c.param("fleet")
-	x := &siteChange{s: s, c: c, tenant: siteTenant{s, c}, bundle: &bundle{tenant: tenant, fleet: fleet}}
-	x.Change = site.Change{Fleet: fleet, Patch: patch, Result: wire.SiteChanged{Tenant: tenant, Fleet: fleet}}
-	var err error
+	dry, err := c.flag("dry_run")
+	if err != nil {
+		return nil, err
+	}
+	w, change, err := s.newSiteWrite(c, dry)
+	if err != nil {
+		return nil, err
+	}
+	x := &siteChange{Change: &change, siteWrite: w}
+	x.Patch = patch
 	if x.Host, err = site.ParseHost(c.param("host")); err != nil {
 		d.Fail(wire.CodeInvalidName, site.PathHost, "%v", err)
-	}
-	content := false
-	for name, to := range map[string]*bool{
-		"dry_run": &x.DryRun, "force": &x.Force, "create": &x.bundle.create, "content": &content, "keep_certificate": &x.keepCertificate,
-	} {
-		if *to, err = c.flag(name); err != nil {
-			return nil, err
-		}
-	}
-	if content && !x.DryRun {
-		return nil, refuseParameter("content", "requires dry_run=true")
 	}
 	set := wire.ChangeSet{
 		Message: cmp.Or(o.Message, x.Summary()), ExpectRevision: o.ExpectRevision, Strategy: o.Strategy,
@@ -137,7 +124,7 @@ func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatc
 		set.OIDCProviders = patch.OIDCProviders
 	}
 	// Removing the last site empties the fleet, as requested.
-	command := &fsmpb.ChangeFleet{Tenant: tenant, Fleet: fleet, Force: x.Force || patch == nil}
+	command := &fsmpb.ChangeFleet{Tenant: x.bundle.tenant, Fleet: x.Fleet, Force: x.Force || patch == nil}
 	ch := s.changeSet(c.ctx, d, &changeSetBody{ChangeSet: set}, command)
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -204,16 +191,6 @@ func (x *siteChange) describeUsers(st *fsm.State) {
 	}
 }
 
-// replay returns the result of the request's first attempt, or nil if this is the first. A repeated
-// request must not be planned again, or order a certificate for a site that has changed since.
-func (x *siteChange) replay(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
-	key, err := x.c.idempotency(raw)
-	if err != nil || key == nil || x.DryRun {
-		return nil, err
-	}
-	return x.c.replayOr(st, key, nil)
-}
-
 // write orders the certificate and proposes the change. A dry run has no result.
 func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 	s, c, ch := x.s, x.c, x.bundle.change
@@ -230,7 +207,7 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 	plan, credentials := x.plan, ch.request.With.Secrets
 	ch.request.With.Secrets = slices.Concat(credentials, plan.OrderedSecrets())
 	if x.DryRun || plan.OrdersCertificate() {
-		if err := x.preview(); err != nil {
+		if x.Result.FleetCreated, x.Result.Change, err = x.preview(); err != nil {
 			return nil, err
 		}
 	}
@@ -251,26 +228,6 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 	return r, err
 }
 
-// preview returns the error that the change would get. In a dry run, it records the outcome.
-func (x *siteChange) preview() error {
-	s, c, ch := x.s, x.c, x.bundle.change
-	command := x.bundle.batch(c.fleets())
-	before, after, r, err := s.previewChange(c, ch, raiseLevel(fsm.LevelPreconditions), command)
-	switch {
-	case err != nil:
-		return err
-	case x.DryRun:
-		x.Result.FleetCreated = r.GetCreated()
-		x.Result.Change, err = s.wouldChange(c, before, after, x.Fleet, ch, changeResult(r), c.query.Get("content") == "true")
-	case before.FeatureLevel() < fsm.LevelDocuments:
-		err = notFinalized(fsm.LevelDocuments, before)
-	default: // a refused change must not order a certificate
-		s.planProbesBetween(c, before, after, command, ch)
-		err = s.probeBeforeWrite(c)
-	}
-	return err
-}
-
 // prepare plans the change for the fleet's latest revision in st, and fills the change set.
 func (x *siteChange) prepare(st *fsm.State) (err error) {
 	rev, _ := st.Revision(x.Result.Tenant, x.Fleet, 0)
@@ -278,23 +235,13 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 		return nil
 	}
 	x.planned, x.KnownKeys, x.Level = rev, knownKeys(rev), st.FeatureLevel()
-	stored, lookup := map[string][]byte{}, documentLookup(rev)
-	for res := range rev.Resources(fsm.TypeDocument) {
-		stored[res.GetName()] = lookup(res.GetName())
-	}
-	if x.plan, err = x.Plan(stored); err != nil {
+	if x.plan, err = x.Plan(storedDocuments(rev)); err != nil {
 		return err
 	}
 	if x.plan.IsEmpty() {
 		return errNoSite
 	}
-	req, d := x.bundle.change.request, decodeBody(nil, nil)
-	admitted, errs := x.s.translations.Admit(x.c.ctx, x.plan.Objects())
-	for i := range errs {
-		d.addErrors(decode.ItemPath("documents", i), errs[i])
-	}
-	req.Documents, req.DeleteDocuments = admitted, x.plan.Delete
-	return cmp.Or(x.c.ctx.Err(), d.Err())
+	return x.admit(x.plan.Objects(), x.plan.Delete)
 }
 
 func (x *siteChange) checkTakeover() error {
@@ -321,20 +268,21 @@ func (x *siteChange) release() {
 func (x *siteChange) problem(err error) error {
 	p := *problemOf(err)
 	if e, ok := errors.AsType[*site.Error](err); ok {
-		code := e.Code
-		if code.Status() == wire.CodeSecretNotFound.Status() { // a 404 would seem to be about the site
-			code = wire.CodeInvalid
-		}
-		p = *refuse(code, "%s", e.Detail)
-		p.Errors = []wire.FieldError{wire.FieldError(*e)}
+		p = *siteProblem(wire.FieldError(*e))
 	} else if p.Code == wire.CodeInternal {
 		return err // its text must reach the log
 	}
-	p.Errors = x.plan.LocateErrors(p.Errors)
-	for _, action := range x.Result.Actions {
-		if !x.DryRun {
-			p.Errors = append(p.Errors, wire.FieldError{Path: site.PathActions, Detail: action})
-		}
-	}
+	p.Errors = append(x.plan.LocateErrors(p.Errors), x.writtenActions()...)
 	return &p
+}
+
+// writtenActions returns the certificate steps that have been written, for a problem.
+func (x *siteChange) writtenActions() (actions []wire.FieldError) {
+	if x.DryRun {
+		return nil
+	}
+	for _, action := range x.Result.Actions {
+		actions = append(actions, wire.FieldError{Path: site.PathActions, Detail: action})
+	}
+	return actions
 }

@@ -31,6 +31,11 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 			return nil, &site.Error{Code: wire.CodeSecretTaken, Path: c.Field, Detail: fmt.Sprintf(
 				"the secret %s would be replaced, but it is not restricted to fleet %s; use force to replace it", c.Secret, x.Fleet)}
 		}
+		if exists && c.Value != "" && !x.c.asWriter().has(x.Fleet) { // a comparison would confirm a viewer's guess
+			x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: c.Field, Detail: fmt.Sprintf(
+				"the secret %s was not compared, because that needs the operator role", c.Secret)})
+			continue
+		}
 		if c.Key == credentials.PasswordsKey {
 			var before []credentials.User
 			if c.InUse {
@@ -57,6 +62,7 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 		}
 		if !bytes.Equal(command.GetHash(), old.GetHash()) {
 			actions = append(actions, fmt.Sprintf("secret %s %sstored", c.Secret, outcome))
+			x.storesSecret = true
 		}
 	}
 	return func() {

@@ -37,6 +37,9 @@ type changeRequest struct {
 	create bool
 	// patch is the request if it creates or updates a site, and otherwise nil.
 	patch *wire.SitePatch
+	// sites is nil unless the request is a set of sites. For each hostname that may change, it has the
+	// removals that the request names, or nil if it deletes the site.
+	sites map[string]*wire.SitePatch
 	// plan is the latest translation. It is nil if the change needs none.
 	plan *translation.Plan
 	// prepare and review are set if the change's documents depend on the state. Each translation

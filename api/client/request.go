@@ -51,7 +51,7 @@ type request struct {
 
 // changesState reports whether the request is a write other than a dry run or a diff.
 func (r *request) changesState() bool {
-	diff := r.method == http.MethodPost && strings.HasSuffix(r.path, "/diff")
+	diff := r.method == http.MethodPost && (strings.HasSuffix(r.path, "/diff") || strings.HasSuffix(r.path, "/sites-diff"))
 	return r.key != "" && !r.query.Has("dry_run") && !diff
 }
 
@@ -62,7 +62,12 @@ func (c *Client) get(ctx context.Context, path string, query url.Values, out any
 
 // write sends in as JSON under a new Idempotency-Key; a nil in is no body.
 func (c *Client) write(ctx context.Context, method, path string, query url.Values, in, out any) error {
-	r := &request{method: method, path: path, query: query, key: newKey()}
+	return c.writeRequest(ctx, &request{method: method, path: path, query: query}, in, out)
+}
+
+// writeRequest is like write, for a request with further settings.
+func (c *Client) writeRequest(ctx context.Context, r *request, in, out any) error {
+	r.key = newKey()
 	if in != nil {
 		body, err := json.Marshal(in)
 		if err != nil {

@@ -435,6 +435,15 @@ func readDocuments(t *testing.T, c *client.Client) {
 	if _, err := c.ProbeSite(ctx, "edge", "a.test"); client.CodeOf(err) != wire.CodeNoProbe {
 		t.Errorf("without a proxy, the probe gives %v", err)
 	}
+	exported, err := c.ExportSites(ctx, "edge")
+	if err != nil || len(exported.Set.Sites) != 1 {
+		t.Fatalf("the export is %+v: %v", exported, err)
+	}
+	for _, send := range []func(context.Context, string, wire.SiteSet, client.SiteSetOptions) (*wire.SitesChanged, error){c.DiffSites, c.PutSites} {
+		if done, err := send(ctx, "edge", exported.Set, client.SiteSetOptions{Prune: true}); err != nil || done.Unchanged != 1 {
+			t.Fatalf("the exported set gives %+v: %v", done, err)
+		}
+	}
 	_, err = c.DeleteSite(ctx, "edge", "a.test", wire.SiteChangeOptions{}, client.SiteOptions{KeepCertificate: true})
 	must(t, err)
 	service := json.RawMessage(`{"apiVersion":"v1","kind":"Service","metadata":{"name":"shop"}}`)

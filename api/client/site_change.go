@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -40,11 +41,24 @@ type SiteSetOptions struct {
 // PutSites gives the listed sites exactly the listed settings, in one revision. The error code is
 // unknown_path if the nodes are too old.
 func (c *Client) PutSites(ctx context.Context, fleet string, in wire.SiteSet, o SiteSetOptions) (*wire.SitesChanged, error) {
-	query := o.siteQuery()
+	return c.sendSites(ctx, http.MethodPut, c.ofTenant("fleets", fleet, "sites"), in, o)
+}
+
+// DiffSites is like a dry run of [Client.PutSites], but needs only the viewer role. Without the operator
+// role, it does not compare passwords and client secrets.
+func (c *Client) DiffSites(ctx context.Context, fleet string, in wire.SiteSet, o SiteSetOptions) (*wire.SitesChanged, error) {
+	o.DryRun, o.KeepCertificate, o.Probe = false, false, "" // these have no meaning in a diff
+	return c.sendSites(ctx, http.MethodPost, c.ofTenant("fleets", fleet, "sites-diff"), in, o)
+}
+
+func (c *Client) sendSites(ctx context.Context, method, path string, in wire.SiteSet, o SiteSetOptions) (*wire.SitesChanged, error) {
+	r := &request{method: method, path: path, query: o.siteQuery(), wait: time.Duration(len(in.Sites)) * wire.TimePerSite}
 	if o.Prune {
-		query.Set("prune", "true")
+		r.query.Set("prune", "true")
 	}
-	return send[wire.SitesChanged](ctx, c, http.MethodPut, c.ofTenant("fleets", fleet, "sites"), query, in)
+	var out wire.SitesChanged
+	err := c.writeRequest(ctx, r, in, &out)
+	return orNil(&out, err)
 }
 
 // ExportSites returns the settings of the sites that `ecpctl expose` manages, without their secrets.

@@ -823,6 +823,70 @@ paths:
           description: The results, also if a backend fails
           content: {application/json: {schema: {$ref: '#/components/schemas/SiteProbe'}}}
         default: *problem
+  /api/v1/tenants/{tenant}/fleets/{fleet}/sites:
+    parameters: [*tenant, *fleet]
+    get:
+      operationId: exportSites
+      tags: [sites]
+      summary: Export the settings of a fleet's sites
+      description: |
+        Does what `ecpctl sites export` does. The set has the sites of `ecpctl expose`, without secrets and default values, and
+        sending it back changes nothing. To list all sites with their traffic, use `listSites`.
+      parameters: [*min_index, *epoch, *consistency]
+      responses:
+        '200':
+          description: The set, with a warning for each field that an edit has made ambiguous
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/SiteExport'}}}
+        default: *problem
+    put:
+      operationId: putSites
+      tags: [sites]
+      summary: Give many sites exactly the listed settings
+      description: |
+        Does what `ecpctl sites apply` does, in one revision or none. Certificates are ordered and released as in `patchSite`.
+        The `path` of an error is `sites[N].FIELD`, a top-level field, or `prune`.
+
+        The request fails with 409 `would_open` if a site would lose a login, an allow list, `oidc_allow` or a blocked path
+        that its `without` does not name. With `prune`, it fails with 409 `would_prune` if it lists no site, or both adds and
+        prunes sites. `force` overrides neither. Each site adds 100 ms to the node's time limit for the request.
+      parameters:
+        - *key
+        - *dry_run
+        - *content
+        - *forceSite
+        - *createForSite
+        - *keepCertificate
+        - &pruneSites {name: prune, in: query, description: Delete the sites of `ecpctl expose` that are not listed, schema: {type: boolean}}
+        - *probe
+        - *findings
+      requestBody: &siteSetBody
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/SiteSet'}}
+          application/yaml: {schema: {$ref: '#/components/schemas/SiteSet'}}
+      responses:
+        '200':
+          description: The result, also for a dry run
+          headers: *written
+          content: {application/json: {schema: {$ref: '#/components/schemas/SitesChanged'}}}
+        default: *problem
+  /api/v1/tenants/{tenant}/fleets/{fleet}/sites-diff:
+    parameters: [*tenant, *fleet]
+    post:
+      operationId: diffSites
+      tags: [sites]
+      summary: Compare a set of sites with a fleet
+      description: |
+        Like a dry run of `putSites`, but viewers may ask for it. Only operators get an htpasswd file or a client secret
+        compared with the stored one.
+      parameters: [*content, *forceSite, *createForSite, *pruneSites, *findings]
+      requestBody: *siteSetBody
+      responses:
+        '200':
+          description: What `putSites` would do
+          content: {application/json: {schema: {$ref: '#/components/schemas/SitesChanged'}}}
+        default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/status:
     parameters: [*tenant, *fleet]
     get:
@@ -2666,7 +2730,7 @@ components:
         | 401, 403 | `unauthenticated`, `forbidden` |
         | 404 | `unknown_path`, `tenant_not_found`, `fleet_not_found`, `revision_not_found`, `resource_not_found`, `document_not_found`, `endpoints_not_found`, `secret_not_found`, `issuer_not_found`, `certificate_not_found`, `source_not_found`, `proxy_not_found`, `node_not_found`, `binding_not_found`, `token_not_found`, `agent_not_found`, `site_not_found` |
         | 405, 408, 426 | `method_not_allowed`; `request_timeout`, `too_slow` (ends a stream; never an HTTP status); `upgrade_required` |
-        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `no_upgrade` (likewise), `upgrade_running`, `machines_not_ready`, `last_machine`, `address_conflict`, `hostname_taken` (only in warnings), `generated_resource`, `site_edited`, `host_in_use`, `backend_unreachable`, `protection_removed`, `traffic_removed`, `no_probe`, `reverted_before`, `revert_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
+        | 409 | `tenant_not_empty`, `tenant_protected`, `fleet_has_proxies`, `revision_conflict`, `would_open`, `would_prune`, `would_empty`, `would_grow`, `would_shrink`, `unusable_certificate`, `rejected_before`, `in_use`, `no_rollout` (404 for a GET), `no_upgrade` (likewise), `upgrade_running`, `machines_not_ready`, `last_machine`, `address_conflict`, `hostname_taken` (only in warnings), `generated_resource`, `site_edited`, `host_in_use`, `backend_unreachable`, `protection_removed`, `traffic_removed`, `no_probe`, `reverted_before`, `revert_conflict`, `proxy_connected`, `would_lose_quorum`, `foreign_snapshot`, `unsigned_snapshot`, `level_unsupported`, `not_finalized`, `quota_exceeded`, `secret_taken`, `key_missing`, `registration_failed`, `has_source`, `enrolment_disabled`, `login_disabled`, `profile_running` |
         | 410 | `epoch_changed`, `events_gone` |
         | 413, 415, 422 | `body_too_large`, `unsupported_media_type`, `idempotency_mismatch` or `apply_failed` |
         | 421 | `wrong_node` |
@@ -2732,6 +2796,8 @@ components:
         - revision_conflict
         - would_empty
         - would_grow
+        - would_open
+        - would_prune
         - would_shrink
         - unusable_certificate
         - rejected_before
@@ -3085,7 +3151,7 @@ components:
       type: object
       description: The settings of a site that `ecpctl expose` manages. A field is absent if an edit to the site's documents has made it ambiguous
       additionalProperties: false
-      properties:
+      properties: &siteSettings
         targets: {type: array, description: 'Addresses, as `HOST:PORT` or `https://HOST:PORT`', items: {type: string}}
         service: {type: string, description: 'The name of a service, instead of `targets`'}
         tls: {$ref: '#/components/schemas/SiteTLS'}
@@ -3115,12 +3181,12 @@ components:
         max_body: {type: string, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}
         backend_insecure: {type: boolean, description: 'Do not verify `https://` targets'}
-        header: {type: array, description: 'Items `[PREFIX ]NAME: VALUE` for responses. An empty value removes the header', items: {type: string}}
+        header: {type: array, description: 'Items `[PREFIX ]NAME: VALUE`, which set response headers. An empty value removes the header', items: {type: string}}
         request_header: {type: array, description: 'Like `header`, for the requests that the backend gets', items: {type: string}}
-        respond: {type: array, description: 'Items `PREFIX=STATUS[ TEXT]`, to which the proxy responds itself', items: {type: string}}
+        respond: {type: array, description: 'Items `PREFIX=STATUS[ TEXT]`, to which the proxy responds itself. The text of a redirect is its location', items: {type: string}}
         strip: {type: array, description: 'The prefixes of `path` that their backends do not get', items: {type: string}}
-        proxy_headers: {type: string, description: '`set` or `remove`, for the request headers `X-Real-IP` and `X-Forwarded-Host`. `set` is the default for a new site, and responses omit it'}
-        trusted_proxies: {type: array, description: 'The networks whose `X-Forwarded-For` is trusted, for all sites of the Gateway', items: {type: string}}
+        proxy_headers: {type: string, description: '`set` or `remove`, for the request headers `X-Real-IP` and `X-Forwarded-Host`. Responses omit `set`, which is the default for a new site'}
+        trusted_proxies: {type: array, description: 'The CIDR ranges whose `X-Forwarded-For` the Gateway trusts, for all its sites', items: {type: string}}
         idle_timeout: {type: string, description: 'How long a request, WebSocket or event stream may be silent, such as `1h`'}
         upgrade: {type: array, description: 'The protocols besides WebSocket to which a connection may switch', items: {type: string}}
         maintenance: {type: string, description: 'A page that every request gets, with the status 503'}
@@ -3148,7 +3214,7 @@ components:
         bind: {type: string, nullable: true, description: 'An IP address. It can change only on a Gateway that was created for sites and has no other site'}
         access_log: {type: array, nullable: true, description: 'Any of `stdout`, `json` and `otlp`, for all sites of a Gateway that was created for sites', items: {type: string}}
         basic_auth_user: {type: array, nullable: true, description: 'All users of basic authentication. Each new user gets a random password, and the others keep theirs. `null` removes basic authentication', items: {type: string}}
-        allow: {type: array, nullable: true, description: 'The only addresses and CIDR ranges whose clients are admitted', items: {type: string}}
+        allow: {type: array, nullable: true, description: 'The only addresses and CIDR ranges whose clients are admitted. If every item starts with `-`, those items are removed, but never the last', items: {type: string}}
         auth_url: {type: string, nullable: true, description: 'The URL that must admit each request with a 2xx, as in nginx, Caddy and Traefik. It excludes `forward_auth`, and needs feature level 16'}
         auth_signin: {type: string, nullable: true, description: 'The URL or path to which clients are redirected when `auth_url` responds with 401'}
         forward_auth: {type: string, nullable: true, description: 'Like `auth_url`, with Envoy''s protocol: the request''s path is appended, and only 200 admits'}
@@ -3168,16 +3234,16 @@ components:
         max_body: {type: string, nullable: true, description: 'The largest request body, such as `10MB` or `512KiB`'}
         backend_ca: {type: string, nullable: true, description: 'The PEM certificates that verify `https://` targets, instead of the system''s'}
         backend_insecure: {type: boolean, nullable: true, description: 'Do not verify `https://` targets'}
-        header: {type: array, nullable: true, description: 'Items `[PREFIX ]NAME: VALUE` for responses. An empty value removes the header. The list replaces the stored one, unless every item is `+ITEM` or `-[PREFIX ]NAME`. Needs feature level 23', items: {type: string}}
+        header: {type: array, nullable: true, description: 'Items `[PREFIX ]NAME: VALUE`, which set response headers. An empty value removes the header. The list replaces the stored one, unless every item starts with `+`, or is `-[PREFIX ]NAME`. Needs feature level 23', items: {type: string}}
         request_header: {type: array, nullable: true, description: 'Like `header`, for the requests that the backend gets. Needs feature level 23', items: {type: string}}
-        respond: {type: array, nullable: true, description: 'Items `PREFIX=STATUS[ TEXT]`, to which the proxy responds itself. The list replaces the stored one, unless every item is `+ITEM` or `-PREFIX`. Needs feature level 23', items: {type: string}}
+        respond: {type: array, nullable: true, description: 'Items `PREFIX=STATUS[ TEXT]`, to which the proxy responds itself. The text of a redirect is its location. The list replaces the stored one, unless every item starts with `+`, or is `-PREFIX`. Needs feature level 23', items: {type: string}}
         strip: {type: array, nullable: true, description: 'The prefixes of `path` that their backends do not get. The list replaces the stored one, unless every item is `+PREFIX` or `-PREFIX`. Needs feature level 23', items: {type: string}}
-        proxy_headers: {type: string, nullable: true, description: '`set` or `remove`, for the request headers `X-Real-IP` and `X-Forwarded-Host`. `set` is the default for a new site, and responses omit it. Needs feature level 23'}
-        trusted_proxies: {type: array, nullable: true, description: 'The networks whose `X-Forwarded-For` is trusted, for all sites of the Gateway. Needs feature level 23', items: {type: string}}
+        proxy_headers: {type: string, nullable: true, description: '`set` or `remove`, for the request headers `X-Real-IP` and `X-Forwarded-Host`. Responses omit `set`, which is the default for a new site. Needs feature level 23'}
+        trusted_proxies: {type: array, nullable: true, description: 'The CIDR ranges whose `X-Forwarded-For` the Gateway trusts, for all its sites. If every item starts with `-`, those items are removed. Needs feature level 23', items: {type: string}}
         idle_timeout: {type: string, nullable: true, description: 'How long a request, WebSocket or event stream may be silent, such as `1h`. Needs feature level 23'}
-        upgrade: {type: array, nullable: true, description: 'The protocols besides WebSocket to which a connection may switch. Needs feature level 23', items: {type: string}}
+        upgrade: {type: array, nullable: true, description: 'The protocols besides WebSocket to which a connection may switch. If every item starts with `-`, those items are removed. Needs feature level 23', items: {type: string}}
         maintenance: {type: string, nullable: true, description: 'A page that every request gets, with the status 503. Needs feature level 23'}
-        alias: {type: array, nullable: true, description: 'Further hostnames of the site. Needs feature level 23', items: {type: string}}
+        alias: {type: array, nullable: true, description: 'Further hostnames of the site. If every item starts with `-`, those items are removed. Needs feature level 23', items: {type: string}}
         split: {type: string, nullable: true, description: '`PERCENT%=TARGET`, which sends a share of the requests to another backend. Needs feature level 23'}
         basic_auth: {type: string, nullable: true, writeOnly: true, description: 'The content of an htpasswd file with apr1 or `{SHA}` hashes, instead of `basic_auth_user`. It is stored as a secret of the fleet'}
         oidc_client_secret: {type: string, writeOnly: true, description: It is stored as a secret of the fleet}
@@ -3194,6 +3260,83 @@ components:
         message: {type: string, maxLength: 4096}
         expect_revision: {type: integer, minimum: 0}
         strategy: {$ref: '#/components/schemas/Strategy'}
+    SiteSet:
+      type: object
+      description: The sites of a fleet, as in a site file. `bind`, `access_log` and `trusted_proxies` apply to the Gateways of the listed sites, and keep their values if they are omitted
+      additionalProperties: false
+      required: [sites]
+      example: {sites: [{host: shop.example.com, targets: ['10.0.0.5:8080'], tls: {mode: none}}]}
+      properties:
+        sites: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/SiteEntry'}}
+        bind: {type: string, description: An IP address. It can change only if all sites of the Gateway are listed}
+        access_log: {type: array, description: 'Any of `stdout`, `json` and `otlp`, or only `none`', items: {type: string}}
+        trusted_proxies: {type: array, description: 'CIDR ranges, or only `none`', items: {type: string}}
+        accept_terms: {type: boolean, description: 'If the tenant has no issuer, create one and accept the terms of service of its CA'}
+        email: {type: string, description: The contact address of that issuer}
+        oidc_providers: {type: object, description: 'The endpoints of the issuers, as in a change set', additionalProperties: {$ref: '#/components/schemas/OIDCProvider'}}
+        message: {type: string, maxLength: 4096}
+        expect_revision: {type: integer, minimum: 0}
+        strategy: {$ref: '#/components/schemas/Strategy'}
+    SiteEntry:
+      type: object
+      description: All the settings of one site. Omitted fields get their defaults, and the default ports are 80 and 443. `bind`, `access_log`, `trusted_proxies` and `maintenance` must be omitted, and keep their values
+      additionalProperties: false
+      required: [host]
+      properties:
+        <<: *siteSettings
+        host: {type: string, description: 'A hostname, a wildcard or `:PORT`'}
+        basic_auth: {type: string, writeOnly: true, description: 'The content of an htpasswd file, instead of `basic_auth_user`'}
+        oidc_client_secret: {type: string, writeOnly: true, description: A site keeps its secret if this is omitted}
+        without: {type: array, description: 'The access control that the site may lose, such as `allow`, `basic-auth`, `oidc` or `respond=/admin`', items: {type: string}}
+        delete: {type: boolean, description: Delete the site if it exists. The other fields are then ignored}
+    SiteExport:
+      type: object
+      additionalProperties: false
+      required: [tenant, fleet, revision, set]
+      properties:
+        tenant: {type: string}
+        fleet: {type: string}
+        revision: {type: integer}
+        set: {$ref: '#/components/schemas/SiteSet'}
+        warnings: {$ref: '#/components/schemas/Notices'}
+    SitesChanged:
+      type: object
+      additionalProperties: false
+      required: [tenant, fleet, change, sites, unchanged]
+      properties:
+        tenant: {type: string}
+        fleet: {type: string}
+        fleet_created: {type: boolean}
+        change: {$ref: '#/components/schemas/Changed'}
+        sites: {type: array, description: The sites that change or have notices, items: {$ref: '#/components/schemas/SiteOutcome'}}
+        unchanged: {type: integer, description: The number of listed sites that stay as they are}
+        gateways: {type: array, description: The changes to the settings that sites share, items: {$ref: '#/components/schemas/GatewayChange'}}
+        unlisted: {type: array, description: 'The sites of `ecpctl expose` that the set omits, and that were not pruned', items: {type: string}}
+        notices: {$ref: '#/components/schemas/Notices'}
+    GatewayChange:
+      type: object
+      description: The old and new values of `bind`, `access_log` and `trusted_proxies`
+      additionalProperties: false
+      required: [gateway, previous, spec]
+      properties:
+        gateway: {type: string, description: '`NAMESPACE/NAME`'}
+        previous: {$ref: '#/components/schemas/SiteSpec'}
+        spec: {$ref: '#/components/schemas/SiteSpec'}
+    SiteOutcome:
+      type: object
+      description: The effect of a set on one site. The fields are those of `SiteChanged`
+      additionalProperties: false
+      required: [host]
+      properties:
+        host: {type: string}
+        op: {type: string, enum: [added, updated, removed], description: Absent if the site stays as it is. Changed passwords and client secrets need no revision}
+        url: {type: string}
+        previous: {$ref: '#/components/schemas/SiteSpec'}
+        spec: {$ref: '#/components/schemas/SiteSpec'}
+        certificate_deleted: {type: string}
+        passwords: {type: object, additionalProperties: {type: string}}
+        actions: {type: array, items: {type: string}}
+        notices: {$ref: '#/components/schemas/Notices'}
     SiteProbe:
       type: object
       additionalProperties: false

@@ -47,6 +47,8 @@ const (
 	CodeResourceNotFound    Code = "resource_not_found"    // the resource does not exist in the fleet
 	CodeWouldEmpty          Code = "would_empty"           // the fleet would lose its last listener or cluster; force allows it
 	CodeWouldGrow           Code = "would_grow"            // the fleet's configuration would become much larger; force allows it
+	CodeWouldOpen           Code = "would_open"            // a site would lose access control that its entry does not name in without
+	CodeWouldPrune          Code = "would_prune"           // a set of sites would prune all sites, or both add and prune some
 	CodeWouldShrink         Code = "would_shrink"          // the fleet would lose most of its listeners, clusters or routes; force allows it
 	CodeBackendUnreachable  Code = "backend_unreachable"   // a proxy could not use a new backend, although the previous one works; probe=off allows the change
 	CodeProtectionRemoved   Code = "protection_removed"    // the change removes a path's protection without naming it; only probe=refuse or the fleet's probe mode refuses that
@@ -156,7 +158,7 @@ func (c Code) Status() int {
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,
 		CodeMachinesNotReady, CodeUpgradeRunning, CodeNoUpgrade,
-		CodeSiteEdited, CodeHostInUse:
+		CodeSiteEdited, CodeHostInUse, CodeWouldOpen, CodeWouldPrune:
 		return http.StatusConflict
 	case CodeWrongNode:
 		return http.StatusMisdirectedRequest

@@ -1,5 +1,10 @@
 package wire
 
+import "time"
+
+// TimePerSite is the time that each site of a [SiteSet] adds to a node's limit for the request.
+const TimePerSite = 100 * time.Millisecond
+
 // None is the only item of [SiteSet.AccessLog] or [SiteSet.TrustedProxies] that removes the setting.
 const None = "none"
 
@@ -55,10 +60,20 @@ type SitesChanged struct {
 	// that stay as they are.
 	Sites     []SiteOutcome `json:"sites"`
 	Unchanged int           `json:"unchanged"`
+	// Gateways has the changes to the settings that sites share.
+	Gateways []GatewayChange `json:"gateways,omitempty"`
 	// Unlisted names the sites of `ecpctl expose` that the set omits, and that were not pruned.
 	Unlisted []string `json:"unlisted,omitempty"`
 	// Notices are advice about the set as a whole.
 	Notices []FieldError `json:"notices,omitempty"`
+}
+
+// GatewayChange has the old and new values of Bind, AccessLog and TrustedProxies.
+type GatewayChange struct {
+	// Gateway is NAMESPACE/NAME.
+	Gateway  string   `json:"gateway"`
+	Previous SiteSpec `json:"previous"`
+	Spec     SiteSpec `json:"spec"`
 }
 
 // SiteOutcome is the effect of a [SiteSet] on one site. Its other fields are as in [SiteChanged].

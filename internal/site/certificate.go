@@ -166,7 +166,9 @@ func (c *Change) chooseIssuer(ctx context.Context, t Tenant, name string) (strin
 	}
 	name = cmp.Or(name, firstIssuer)
 	if c.DryRun {
-		c.record("issuer %s would be created", name)
+		if c.plansIssuer() {
+			c.record("issuer %s would be created", name)
+		}
 		return name, nil
 	}
 	if err := t.PutIssuer(ctx, name, wire.IssuerPut{Email: email, AcceptTerms: true}); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"reflect"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -32,6 +33,8 @@ type document struct {
 	}
 	// raw is the whole document.
 	raw []byte
+	// references is nil until referencesTo needs it.
+	references []objectRef
 }
 
 type listener struct {
@@ -92,19 +95,38 @@ func (d *document) referencesTo(id string) (refs []objectRef) {
 	if _, _, name := splitID(id); !bytes.Contains(d.raw, []byte(`"`+name+`"`)) {
 		return nil // this avoids decoding most documents again
 	}
-	var whole struct{ Spec any }
-	_ = json.Unmarshal(d.raw, &whole) // documents are valid JSON
-	for _, found := range kinds.References(d.Kind, whole.Spec) {
-		port, _ := found.Value["port"].(float64)
-		ref := objectRef{
-			Kind: found.Kind(), Namespace: found.Text("namespace"), Name: found.Text("name"),
-			SectionName: found.Text("sectionName"), Port: int(port),
-		}
+	if d.references == nil {
+		d.references = d.decodeReferences()
+	}
+	for _, ref := range d.references {
 		if d.target(ref) == id {
 			refs = append(refs, ref)
 		}
 	}
 	return refs
+}
+
+func (d *document) decodeReferences() []objectRef {
+	refs := []objectRef{}
+	var whole struct{ Spec any }
+	_ = json.Unmarshal(d.raw, &whole) // documents are valid JSON
+	for _, found := range kinds.References(d.Kind, whole.Spec) {
+		port, _ := found.Value["port"].(float64)
+		refs = append(refs, objectRef{
+			Kind: found.Kind(), Namespace: found.Text("namespace"), Name: found.Text("name"),
+			SectionName: found.Text("sectionName"), Port: int(port),
+		})
+	}
+	return refs
+}
+
+// sameDocument reports whether two documents, which may be nil, differ only in their spelling.
+func sameDocument(a, b []byte) bool {
+	if a == nil || b == nil || bytes.Equal(a, b) {
+		return bytes.Equal(a, b)
+	}
+	var first, second any
+	return json.Unmarshal(a, &first) == nil && json.Unmarshal(b, &second) == nil && reflect.DeepEqual(first, second)
 }
 
 // gateway returns the ID of the Gateway that the document's listeners belong to.

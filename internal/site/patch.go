@@ -27,6 +27,8 @@ func Normalize(patch *wire.SitePatch) (errs []wire.FieldError) {
 	fail := func(path, format string, args ...any) {
 		errs = append(errs, wire.FieldError{Code: wire.CodeInvalid, Path: path, Detail: fmt.Sprintf(format, args...)})
 	}
+	restoreSigns := cutRemovals(patch, fail)
+	defer restoreSigns()
 	if len(patch.Targets) > maxTargets {
 		fail("targets", "must have at most %d addresses, not %d; use a service", maxTargets, len(patch.Targets))
 		patch.Targets = nil

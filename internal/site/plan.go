@@ -29,6 +29,9 @@ type Change struct {
 	Level uint32
 	// Result records what has been done so far.
 	Result wire.SiteChanged
+
+	// set is nil unless the change is part of one.
+	set *Set
 }
 
 // Lacks reports whether the cluster is below a feature level.
@@ -60,8 +63,11 @@ type Plan struct {
 
 	change *Change
 	patch  *wire.SitePatch
-	stored map[string][]byte
-	ids    []string // of stored, sorted
+	stored *collection
+	// overwritten keeps the old documents for before, once a set has added the plan's edits to stored.
+	overwritten map[string][]byte
+	// companions has the labels of the other sites that the same request lists.
+	companions map[string]bool
 	// edits holds the written documents, and nil for the removed ones. after includes them.
 	edits         map[string][]byte
 	before, after site
@@ -80,22 +86,32 @@ type Plan struct {
 
 // Plan plans the change for a fleet's documents, which are keyed by ID. A refusal is an [*Error].
 func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
-	p := &Plan{change: c, patch: c.Patch, stored: stored, ids: slices.Sorted(maps.Keys(stored)), edits: map[string][]byte{}}
-	p.before = site{c.Host, func(id string) []byte { return stored[id] }}
-	p.after = site{c.Host, func(id string) []byte {
-		if raw, edited := p.edits[id]; edited {
-			return raw
-		}
-		return stored[id]
-	}}
+	p := c.newPlan(newCollection(stored))
+	if err := p.run(); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// newPlan returns a plan that changes nothing yet.
+func (c *Change) newPlan(stored *collection) *Plan {
+	p := &Plan{change: c, patch: c.Patch, stored: stored, edits: map[string][]byte{}, overwritten: map[string][]byte{}}
+	p.before = site{c.Host, stored.overlay(p.overwritten)}
+	p.after = site{c.Host, stored.overlay(p.edits)}
 	p.isNew = p.before.listenerSet() == nil
+	return p
+}
+
+func (p *Plan) run() error {
+	if p.patch == nil {
+		return runSteps(p.removeSite, p.finish)
+	}
 	// Each step may read what the earlier ones have chosen or written.
-	steps := []func() error{
-		p.checkLevel, p.checkIngressHosts,
+	return runSteps(
+		p.checkLevel, p.resolveRemovals, p.checkIngressHosts,
 		// The listeners:
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
-		// The Gateway's settings:
-		p.writeBind, p.writeAccessLog, p.writeTrustedProxies,
+		p.writeGatewaySettings,
 		// Until writeHeaders, the rules lack the site's headers.
 		p.chooseRuleOptions, p.takeHeaders,
 		// The main rule, whose split is set aside while its backend changes:
@@ -112,20 +128,26 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 		p.finishSplit, p.writeMaintenance,
 		// The checks of the result:
 		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop, p.checkResponses, p.warnOfIdentityHeaders,
-	}
-	if c.Patch == nil {
-		steps = []func() error{p.removeSite}
-	}
-	for _, step := range append(steps, p.finish) {
+		p.finish,
+	)
+}
+
+// writeGatewaySettings writes the fields that all sites of the Gateway share.
+func (p *Plan) writeGatewaySettings() error {
+	return runSteps(p.writeBind, p.writeAccessLog, p.writeTrustedProxies)
+}
+
+func runSteps(steps ...func() error) error {
+	for _, step := range steps {
 		if err := step(); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return p, nil
+	return nil
 }
 
 func (p *Plan) removeSite() error {
-	for d := range p.mentioning(p.before.label()) {
+	for d := range p.mentioning(`"` + p.before.label() + `"`) {
 		p.remove(d.id())
 	}
 	return nil
@@ -133,7 +155,9 @@ func (p *Plan) removeSite() error {
 
 // finish turns the edits into Documents and Delete.
 func (p *Plan) finish() error {
-	p.removeUnusedGateway()
+	if p.change.set == nil { // see [SetPlan.finish]
+		p.removeUnusedGateway()
+	}
 	for _, id := range slices.Sorted(maps.Keys(p.edits)) {
 		if p.edits[id] != nil {
 			p.Documents = append(p.Documents, Document{id, p.edits[id]})
@@ -161,8 +185,10 @@ func (p *Plan) finish() error {
 func (p *Plan) IsEmpty() bool { return len(p.Documents)+len(p.Delete) == 0 }
 
 // Objects returns the documents for a change set.
-func (p *Plan) Objects() (objects []json.RawMessage) {
-	for _, d := range p.Documents {
+func (p *Plan) Objects() []json.RawMessage { return objectsOf(p.Documents) }
+
+func objectsOf(documents []Document) (objects []json.RawMessage) {
+	for _, d := range documents {
 		objects = append(objects, d.JSON)
 	}
 	return objects
@@ -176,8 +202,8 @@ func (p *Plan) checkIngressHosts() error {
 	}
 	host := p.change.Host
 	_, parent, _ := strings.Cut(host, ".")
-	for _, id := range p.ids {
-		if !kinds.IsIngressID(id) || !bytes.Contains(bytes.ToLower(p.stored[id]), []byte(parent)) {
+	for _, id := range p.stored.ingresses {
+		if !bytes.Contains(bytes.ToLower(p.stored.raw[id]), []byte(parent)) {
 			continue
 		}
 		d := p.before.find(id)
@@ -212,7 +238,7 @@ func (p *Plan) MayTakeOver() bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(p.ids, kinds.IsIngressID)
+	return len(p.stored.ingresses) > 0
 }
 
 // resets reports whether the change resets a field.
@@ -230,18 +256,8 @@ func (p *Plan) notice(field, format string, args ...any) {
 	p.notices = append(p.notices, wire.FieldError{Path: field, Detail: fmt.Sprintf(format, args...)})
 }
 
-// mentioning returns the stored documents that contain a text, by ID. In a large fleet, decoding
-// all documents would take most of a change's time.
-func (p *Plan) mentioning(text string) iter.Seq[*document] {
-	needle := []byte(text)
-	return func(yield func(*document) bool) {
-		for _, id := range p.ids {
-			if bytes.Contains(p.stored[id], needle) && !yield(p.before.find(id)) {
-				return
-			}
-		}
-	}
-}
+// mentioning returns the stored documents that contain a text; see [collection.mentioning].
+func (p *Plan) mentioning(text string) iter.Seq[*document] { return p.stored.mentioning(text) }
 
 // users returns the stored documents outside the site that reference a document.
 func (p *Plan) users(id string) iter.Seq[*document] {
@@ -255,10 +271,12 @@ func (p *Plan) users(id string) iter.Seq[*document] {
 	}
 }
 
-// isShared reports whether a document has users outside the site.
+// isShared reports whether a document has users outside the site and its companions.
 func (p *Plan) isShared(id string) bool {
-	for range p.users(id) {
-		return true
+	for d := range p.users(id) {
+		if !p.companions[d.Metadata.Labels[wire.LabelExpose]] {
+			return true
+		}
 	}
 	return false
 }

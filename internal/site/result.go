@@ -3,6 +3,7 @@ package site
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -41,7 +42,8 @@ func (p *Plan) Describe() {
 		r.Notices = append(r.Notices, p.warnings...)
 		return
 	}
-	r.Change.Warnings, r.Change.Notices = append(p.locate(r.Change.Warnings, false), p.warnings...), p.locate(r.Change.Notices, false)
+	r.Change.Warnings = append(locate(r.Change.Warnings, p.Documents, nil), p.warnings...)
+	r.Change.Notices = locate(r.Change.Notices, p.Documents, nil)
 }
 
 // LocateErrors makes the errors of the plan's change set refer to the fields of the request, or else
@@ -50,27 +52,41 @@ func (p *Plan) LocateErrors(errs []wire.FieldError) []wire.FieldError {
 	if p == nil {
 		return errs
 	}
-	return p.locate(errs, true)
+	return locate(errs, p.Documents, p.field)
 }
 
-// locate replaces positions in the change set, which the user has never seen.
-func (p *Plan) locate(errs []wire.FieldError, byField bool) []wire.FieldError {
+// locate replaces positions in the change set, which the user has never seen. fieldOf may be nil. It
+// returns the path in the request for a path in a document, or "".
+func locate(errs []wire.FieldError, documents []Document, fieldOf func(id, path string) string) []wire.FieldError {
 	errs = slices.Clone(errs)
 	for i, e := range errs {
-		for n, d := range p.Documents {
-			within, ok := strings.CutPrefix(e.Path, fmt.Sprintf("documents[%d]", n))
-			if !ok {
-				continue
-			}
-			within = strings.TrimPrefix(within, ".")
-			if field := p.field(d.ID, within); byField && field != "" {
-				errs[i] = wire.FieldError{Path: field, Detail: e.Detail}
-			} else {
-				errs[i].Path, errs[i].Detail = strings.TrimSuffix(d.ID+": "+within, ": "), strings.TrimPrefix(e.Detail, d.ID+": ")
-			}
+		d, within, found := documentAt(documents, e.Path)
+		if !found {
+			continue
 		}
+		field := ""
+		if fieldOf != nil {
+			field = fieldOf(d.ID, within)
+		}
+		if field != "" {
+			errs[i] = wire.FieldError{Path: field, Detail: e.Detail}
+			continue
+		}
+		errs[i].Path = strings.TrimSuffix(d.ID+": "+within, ": ")
+		errs[i].Detail = strings.TrimPrefix(e.Detail, d.ID+": ")
 	}
 	return errs
+}
+
+// documentAt returns the document that a path in a change set refers to, and the rest of the path.
+func documentAt(documents []Document, path string) (d Document, within string, found bool) {
+	rest, isDocument := strings.CutPrefix(path, "documents[")
+	digits, within, _ := strings.Cut(rest, "]")
+	n, err := strconv.Atoi(digits)
+	if !isDocument || err != nil || n < 0 || n >= len(documents) {
+		return d, "", false
+	}
+	return documents[n], strings.TrimPrefix(within, "."), true
 }
 
 // field returns the field of the request that owns a path in one of the plan's documents, or "".

@@ -1,0 +1,282 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/site"
+)
+
+// siteSet is one PUT or diff of a set of sites. It has the steps of a [siteChange], but all sites share one
+// change set, so the fleet gets one revision or none.
+type siteSet struct {
+	site.Set
+	siteWrite
+
+	// plan was made for the revision planned.
+	plan *site.SetPlan
+	// changes has the certificate and credential steps of each host.
+	changes map[string]*siteChange
+	// needs is nil until those steps have run. It then lists the secrets that they have provided.
+	needs  []string
+	result wire.SitesChanged
+}
+
+func (s *Server) putSites(c *call) (*answer, error) {
+	dry, err := c.flag("dry_run")
+	if err != nil {
+		return nil, err
+	}
+	return s.changeSites(c, dry)
+}
+
+// diffSites is a dry run that viewers may ask for, like diffBundle.
+func (s *Server) diffSites(c *call) (*answer, error) { return s.changeSites(c, true) }
+
+func (s *Server) changeSites(c *call, dry bool) (*answer, error) {
+	raw, err := c.body()
+	if err != nil {
+		return nil, withoutText(err)
+	}
+	in, d := decodeSiteSet(raw)
+	x := &siteSet{changes: map[string]*siteChange{}}
+	x.Sites = in
+	if x.Prune, err = c.flag("prune"); err != nil {
+		return nil, err
+	}
+	if x.siteWrite, x.Template, err = s.newSiteWrite(c, dry); err != nil {
+		return nil, err
+	}
+	set := wire.ChangeSet{
+		Message: cmp.Or(in.Message, "apply sites"), ExpectRevision: in.ExpectRevision, Strategy: in.Strategy,
+		OIDCProviders: in.OIDCProviders,
+		Documents:     []json.RawMessage{}, // not nil, so that the change is translated
+	}
+	command := &fsmpb.ChangeFleet{Tenant: x.bundle.tenant, Fleet: x.bundle.fleet, Force: x.Template.Force}
+	ch := s.changeSet(c.ctx, d, &changeSetBody{ChangeSet: set}, command)
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	hasSecret := func(entry wire.SiteEntry) bool { return entry.BasicAuth+entry.OIDCClientSecret != "" }
+	if slices.ContainsFunc(in.Sites, hasSecret) && s.deps.Secrets != nil { // see putSecret
+		if raw, err = s.keyedSum(raw); err != nil {
+			return nil, err
+		}
+	}
+	ch.create, ch.prepare, ch.review = x.bundle.create, x.prepare, x.checkTakeover
+	x.bundle.change = ch
+	x.result = wire.SitesChanged{Tenant: x.bundle.tenant, Fleet: x.bundle.fleet, Sites: []wire.SiteOutcome{}}
+	c.limitTime(s.cfg.RequestLimit + time.Duration(len(in.Sites))*wire.TimePerSite)
+	if err := x.run(raw); err != nil {
+		return nil, x.problem(err)
+	}
+	return &answer{body: x.result}, nil
+}
+
+func decodeSiteSet(raw []byte) (*wire.SiteSet, decoder) {
+	in := &wire.SiteSet{}
+	d := decodeBody(raw, in)
+	if !d.Present("sites") && len(d.Errors) == 0 {
+		d.Fail(wire.CodeInvalid, "sites", "a list of sites is required")
+	}
+	if len(d.Errors) == 0 {
+		errs := site.NormalizeSet(in)
+		d.Errors = errs[:min(len(errs), decode.MaxErrors)]
+	}
+	d.email(in.Email)
+	for i, entry := range in.Sites {
+		if entry.TLS != nil {
+			d.issuerName(site.EntryPath(i, "tls.issuer"), entry.TLS.Issuer)
+		}
+	}
+	return in, d
+}
+
+// run makes the change and the certificate steps around it; see [siteChange.run].
+func (x *siteSet) run(raw []byte) error {
+	s, c := x.s, x.c
+	st, err := s.confirmed(c.ctx)
+	if err != nil {
+		return err
+	}
+	r, err := x.replay(st, raw)
+	if err == nil && r == nil {
+		r, err = x.write(st, raw)
+	}
+	if err != nil {
+		return err
+	}
+	replayed := c.replayed
+	if r != nil {
+		st = s.since(c, r)
+		x.result.FleetCreated = r.GetCreated()
+		x.result.Change = s.changed(c, st, x.bundle.change, changeResult(r))
+	}
+	if replayed {
+		x.result.Notices = []wire.FieldError{{Detail: "the request was repeated, and only its first response described the sites " +
+			"and had any new passwords; to generate another password, remove the user and add them again"}}
+		return nil
+	}
+	x.describe()
+	c.replayed = false
+	return nil
+}
+
+// write orders the certificates and proposes the change. A dry run has no result.
+func (x *siteSet) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
+	s, c, ch := x.s, x.c, x.bundle.change
+	if err := ch.checkFleet(c, st); err != nil {
+		return nil, err
+	}
+	if err := x.prepare(st); err != nil {
+		return nil, err
+	}
+	var records []func()
+	var ordered []string
+	err := x.forEachSite(func(y *siteChange) error {
+		if err := y.plan.CheckReferences(c.ctx, y.tenant); err != nil {
+			return err
+		}
+		record, err := y.addCredentials(st)
+		records = append(records, record)
+		ordered = append(ordered, y.plan.OrderedSecrets()...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	x.needs = neededSecrets(x.plan)
+	credentials := ch.request.With.Secrets
+	ch.request.With.Secrets = slices.Concat(credentials, ordered)
+	if x.dryRun || ordered != nil {
+		if x.result.FleetCreated, x.result.Change, err = x.preview(); err != nil {
+			return nil, err
+		}
+	}
+	if err := x.orderCertificates(st); err != nil {
+		return nil, err
+	}
+	var r *fsmpb.Result
+	if !x.dryRun {
+		ch.request.With.Secrets = credentials
+		if r, err = s.proposeChange(c, raw, x.bundle.batch(c.fleets()), ch); err != nil {
+			return nil, err
+		}
+	}
+	for _, record := range records {
+		record()
+	}
+	return r, nil
+}
+
+// orderCertificates orders nothing unless a dry run of all orders succeeds.
+func (x *siteSet) orderCertificates(st *fsm.State) error {
+	if x.c.route.Role == viewer && !x.c.asWriter().has("") {
+		return nil // only the tenant's operators may learn about its issuers
+	}
+	order := func(y *siteChange) error {
+		if !y.plan.OrdersCertificate() {
+			return nil
+		}
+		return y.orderCertificate(st, y.plan)
+	}
+	if !x.dryRun {
+		err := x.forEachSite(func(y *siteChange) error {
+			result := y.Result
+			y.DryRun = true
+			defer func() { y.Result, y.DryRun = result, false }()
+			return order(y)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return x.forEachSite(order)
+}
+
+// forEachSite runs a step for each site that may change, until one fails.
+func (x *siteSet) forEachSite(step func(*siteChange) error) error {
+	for _, m := range x.plan.Members {
+		if err := cmp.Or(x.c.ctx.Err(), step(x.changes[m.Host])); err != nil {
+			return locateSiteError(m, err)
+		}
+	}
+	return nil
+}
+
+// prepare plans the set for the fleet's latest revision in st, and fills the change set.
+func (x *siteSet) prepare(st *fsm.State) error {
+	rev, _ := st.Revision(x.bundle.tenant, x.bundle.fleet, 0)
+	if x.plan != nil && rev == x.planned {
+		return nil
+	}
+	x.Template.KnownKeys, x.Template.Level = knownKeys(rev), st.FeatureLevel()
+	x.State = x.s.siteStates(st, x.bundle.tenant, rev)
+	plan, errs := x.Plan(storedDocuments(rev))
+	if errs != nil {
+		return refuseSites(errs)
+	}
+	isProvided := func(secret string) bool {
+		_, found := slices.BinarySearch(x.needs, secret)
+		return found
+	}
+	if x.needs != nil && slices.ContainsFunc(neededSecrets(plan), func(secret string) bool { return !isProvided(secret) }) {
+		return refuse(wire.CodeRevisionConflict, "someone else has just changed the login or certificate of one of the sites, "+
+			"and no revision was created; repeat the request")
+	}
+	x.plan, x.planned = plan, rev
+	ch := x.bundle.change
+	ch.sites = map[string]*wire.SitePatch{}
+	for _, m := range plan.Members {
+		if x.changes[m.Host] == nil {
+			x.changes[m.Host] = &siteChange{Change: m.Change, siteWrite: x.siteWrite}
+		}
+		x.changes[m.Host].plan, x.changes[m.Host].planned = m.Plan, rev
+		for _, host := range m.Hostnames() {
+			ch.sites[host] = m.NamedRemovals()
+		}
+	}
+	x.c.documents = len(plan.Documents)
+	return x.admit(plan.Objects(), plan.Delete)
+}
+
+// neededSecrets returns the sorted names of the secrets that a plan stores or orders. It is never nil.
+func neededSecrets(plan *site.SetPlan) []string {
+	names := []string{}
+	for _, m := range plan.Members {
+		names = append(names, m.Plan.OrderedSecrets()...)
+		for _, c := range m.Plan.Credentials {
+			names = append(names, c.Secret)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (x *siteSet) checkTakeover() error {
+	t := x.bundle.change.plan
+	if t == nil {
+		return nil
+	}
+	if errs := x.plan.CheckTakeover(slices.Concat(t.Warnings, t.Notices)); errs != nil {
+		return refuseSites(errs)
+	}
+	return nil
+}
+
+// refuseSites returns the problem for the refusals of a set, which has the code of the first.
+func refuseSites(errs []wire.FieldError) *wire.Problem {
+	p := siteProblem(errs[0])
+	if len(errs) > 1 {
+		p.Detail = fmt.Sprintf("the sites have %d errors", len(errs))
+	}
+	p.Errors = errs[:min(len(errs), decode.MaxErrors)]
+	return p
+}

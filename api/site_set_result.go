@@ -1,0 +1,125 @@
+package api
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/site"
+)
+
+// describe releases the unused certificates, and completes the result.
+func (x *siteSet) describe() {
+	out := &x.result
+	x.plan.Describe(out.Change)
+	out.Unlisted, out.Notices, out.Gateways = x.plan.Unlisted, x.plan.Notices, x.plan.Gateways
+	for _, entry := range x.Sites.Sites {
+		if !entry.Delete {
+			out.Unchanged++
+		}
+	}
+	for _, m := range x.plan.Members {
+		y := x.changes[m.Host]
+		y.release()
+		o := y.outcome()
+		if o.Op == wire.OpAdded || o.Op == wire.OpUpdated {
+			out.Unchanged--
+		}
+		if o.Op != "" || len(o.Actions)+len(o.Notices) > 0 {
+			out.Sites = append(out.Sites, o)
+		}
+	}
+	slices.SortFunc(out.Sites, func(a, b wire.SiteOutcome) int { return cmp.Compare(a.Host, b.Host) })
+}
+
+// outcome returns the result of a site that is part of a set.
+func (x *siteChange) outcome() wire.SiteOutcome {
+	r := &x.Result
+	switch {
+	case r.Spec == nil:
+	case x.users != nil:
+		r.Spec.BasicAuthUser = x.users
+	case r.Previous != nil && !slices.Contains(x.Patch.Reset, "basic_auth_user"):
+		r.Spec.BasicAuthUser = r.Previous.BasicAuthUser
+	}
+	o := wire.SiteOutcome{
+		Host: x.Host, URL: r.URL, Previous: r.Previous, Spec: r.Spec, CertificateDeleted: r.CertificateDeleted,
+		Passwords: r.Passwords, Actions: r.Actions, Notices: r.Notices,
+	}
+	switch {
+	case r.Previous == nil && r.Spec != nil:
+		o.Op = wire.OpAdded
+	case r.Previous != nil && r.Spec == nil:
+		o.Op = wire.OpRemoved
+	case x.storesSecret || !site.SameSettings(r.Previous, r.Spec):
+		o.Op = wire.OpUpdated
+	}
+	return o
+}
+
+// locateSiteError makes the error of one site's step refer to that site.
+func locateSiteError(m *site.Member, err error) error {
+	if e, ok := errors.AsType[*site.Error](err); ok {
+		return siteProblem(m.Locate(e))
+	}
+	p := *problemOf(err)
+	if p.Code == wire.CodeInternal {
+		return err // its text must reach the log
+	}
+	p.Errors = slices.Clone(p.Errors)
+	for i := range p.Errors {
+		p.Errors[i].Path = m.Path(p.Errors[i].Path)
+	}
+	if p.Errors == nil && p.Status < 500 {
+		p.Errors = []wire.FieldError{{Path: m.Path(""), Detail: p.Detail}}
+	}
+	return &p
+}
+
+// problem is like [siteChange.problem].
+func (x *siteSet) problem(err error) error {
+	p := *problemOf(x.c.explainTimeout(err))
+	if p.Code == wire.CodeInternal {
+		return err // its text must reach the log
+	}
+	p.Errors = x.plan.LocateErrors(p.Errors)
+	for _, host := range slices.Sorted(maps.Keys(x.changes)) {
+		p.Errors = append(p.Errors, x.changes[host].writtenActions()...)
+	}
+	return &p
+}
+
+// siteStates returns what a tenant knows about the sites of a revision, which may be nil.
+func (s *Server) siteStates(st *fsm.State, tenant string, rev *fsm.Revision) func(host string) site.State {
+	return func(host string) site.State {
+		certificate, managed := st.Certificate(tenant, host)
+		users := s.withUsers(&wire.SiteSpec{}, st, rev, host, documentLookup(rev)).BasicAuthUser
+		return site.State{Managed: managed, Issuer: certificate.GetSpec().GetIssuer(), Users: users}
+	}
+}
+
+// exportSites reads the documents themselves, because the list of sites omits overridden options.
+func exportSites(s *Server, c *call, st *fsm.State) (any, error) {
+	f, err := fleetOf(c, st)
+	if err != nil {
+		return nil, err
+	}
+	rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
+	states := s.siteStates(st, f.GetTenant(), rev)
+	_, err = onlyIssuer(st, f.GetTenant())
+	hasOneIssuer := err == nil
+	stored := storedDocuments(rev)
+	out := wire.SiteExport{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: f.GetRevision()}
+	lookup := func(id string) []byte { return stored[id] }
+	out.Set, out.Warnings = site.Export(f.GetName(), maps.Keys(stored), lookup, func(host string) site.State {
+		state := states(host)
+		if hasOneIssuer {
+			state.Issuer = ""
+		}
+		return state
+	})
+	return out, nil
+}

@@ -1,0 +1,111 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/site"
+)
+
+// siteWrite has the steps that the change of one site shares with that of a set of sites.
+type siteWrite struct {
+	s      *Server
+	c      *call
+	tenant siteTenant
+	dryRun bool
+	// keepCertificate leaves the last step to the client, which can wait for the rollout first.
+	keepCertificate bool
+	// bundle holds the change set. Planning rewrites it.
+	bundle *bundle
+	// planned is the revision that the plan was made for.
+	planned *fsm.Revision
+}
+
+// newSiteWrite reads the query of a request. It also returns a change that lacks only its host and patch.
+func (s *Server) newSiteWrite(c *call, dry bool) (w siteWrite, change site.Change, err error) {
+	tenant, fleet := c.param("tenant"), c.param("fleet")
+	w = siteWrite{s: s, c: c, tenant: siteTenant{s, c}, dryRun: dry, bundle: &bundle{tenant: tenant, fleet: fleet}}
+	change = site.Change{Fleet: fleet, DryRun: dry, Result: wire.SiteChanged{Tenant: tenant, Fleet: fleet}}
+	content := false
+	for name, to := range map[string]*bool{
+		"force": &change.Force, "create": &w.bundle.create, "content": &content, "keep_certificate": &w.keepCertificate,
+	} {
+		if *to, err = c.flag(name); err != nil {
+			return w, change, err
+		}
+	}
+	if content && !dry {
+		return w, change, refuseParameter("content", "requires dry_run=true")
+	}
+	return w, change, nil
+}
+
+func (d decoder) issuerName(path, name string) {
+	if detail := checkFreeName(name); name != "" && detail != "" {
+		d.Fail(wire.CodeInvalidName, path, "%s", detail)
+	}
+}
+
+// replay returns the result of the request's first attempt, or nil if this is the first. A repeated
+// request must not be planned again, or order a certificate for a site that has changed since.
+func (w *siteWrite) replay(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
+	key, err := w.c.idempotency(raw)
+	if err != nil || key == nil || w.dryRun {
+		return nil, err
+	}
+	return w.c.replayOr(st, key, nil)
+}
+
+// storedDocuments returns the documents of a revision, which may be nil, by ID.
+func storedDocuments(rev *fsm.Revision) map[string][]byte {
+	stored, lookup := map[string][]byte{}, documentLookup(rev)
+	for res := range rev.Resources(fsm.TypeDocument) {
+		stored[res.GetName()] = lookup(res.GetName())
+	}
+	return stored
+}
+
+// admit validates a plan's documents, and fills the change set.
+func (w *siteWrite) admit(objects []json.RawMessage, deleted []string) error {
+	req, d := w.bundle.change.request, decodeBody(nil, nil)
+	admitted, errs := w.s.translations.Admit(w.c.ctx, objects)
+	for i := range errs {
+		d.addErrors(decode.ItemPath("documents", i), errs[i])
+	}
+	req.Documents, req.DeleteDocuments = admitted, deleted
+	return cmp.Or(w.c.ctx.Err(), d.Err())
+}
+
+// preview returns the error that the change would get. In a dry run, it also returns the outcome.
+func (w *siteWrite) preview() (createsFleet bool, outcome *wire.Changed, err error) {
+	s, c, ch := w.s, w.c, w.bundle.change
+	command := w.bundle.batch(c.fleets())
+	before, after, r, err := s.previewChange(c, ch, raiseLevel(fsm.LevelPreconditions), command)
+	switch {
+	case err != nil:
+		return false, nil, err
+	case w.dryRun:
+		outcome, err = s.wouldChange(c, before, after, w.bundle.fleet, ch, changeResult(r), c.query.Get("content") == "true")
+		return r.GetCreated(), outcome, err
+	case before.FeatureLevel() < fsm.LevelDocuments:
+		return false, nil, notFinalized(fsm.LevelDocuments, before)
+	}
+	// A refused change must not order a certificate.
+	s.planProbesBetween(c, before, after, command, ch)
+	return false, nil, s.probeBeforeWrite(c)
+}
+
+// siteProblem returns the problem for the refusal of a plan.
+func siteProblem(e wire.FieldError) *wire.Problem {
+	code := e.Code
+	if code.Status() == wire.CodeSecretNotFound.Status() { // a 404 would seem to be about the site
+		code = wire.CodeInvalid
+	}
+	p := refuse(code, "%s", e.Detail)
+	p.Errors = []wire.FieldError{e}
+	return p
+}

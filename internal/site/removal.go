@@ -1,0 +1,79 @@
+package site
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// A list of the kind [ReplaceOrRemove] may name the items to remove, in place of the new list. The
+// functions here hide that from the code of each option, which sees only whole lists.
+
+// cutRemovals takes the signs off such lists, so that their items can be normalized. It returns the
+// function that puts them back.
+func cutRemovals(patch *wire.SitePatch, fail failFunc) (restore func()) {
+	var lists []*[]string
+	for _, f := range Fields() {
+		if f.Items != ReplaceOrRemove {
+			continue
+		}
+		items := f.In(patch).(*[]string)
+		if !slices.ContainsFunc(*items, isRemoval) {
+			continue
+		}
+		for i, item := range *items {
+			if !isRemoval(item) {
+				fail(f.Name, "must either list all items, or name only items to remove")
+				break
+			}
+			(*items)[i] = strings.TrimPrefix(item, RemoveItem)
+		}
+		lists = append(lists, items)
+	}
+	return func() {
+		for _, items := range lists {
+			for i, item := range *items {
+				(*items)[i] = RemoveItem + item
+			}
+		}
+	}
+}
+
+func isRemoval(item string) bool { return strings.HasPrefix(item, RemoveItem) }
+
+// resolveRemovals replaces each list of items to remove with the items that remain.
+func (p *Plan) resolveRemovals() error {
+	for _, f := range Fields() {
+		if f.Items != ReplaceOrRemove || !slices.ContainsFunc(*f.In(p.patch).(*[]string), isRemoval) {
+			continue
+		}
+		var stored wire.SitePatch
+		if !p.isNew {
+			stored.SiteSpec = *Read(p.change.Host, p.before.Lookup, p.change.Managed)
+		}
+		p.patch = new(*p.patch) // the caller may plan its patch again for another revision
+		items, old := f.In(p.patch).(*[]string), *f.In(&stored).(*[]string)
+		remaining := slices.Clone(old)
+		for _, item := range *items {
+			item = strings.TrimPrefix(item, RemoveItem)
+			if !slices.Contains(old, item) {
+				p.notice(f.Name, "the option %s does not list %s, so there is nothing to remove", f.Name, item)
+			}
+			remaining = slices.DeleteFunc(remaining, func(other string) bool { return other == item })
+		}
+		switch {
+		case len(remaining) == len(old):
+			*items = nil
+		case len(remaining) > 0:
+			*items = remaining
+		case f.Name == "allow":
+			return invalid(f.Name, "removing the last range would admit every client; "+
+				"to do that, remove the whole option with --without allow (in the API, set allow to null)")
+		default:
+			*items = nil
+			p.patch.Reset = append(slices.Clip(p.patch.Reset), f.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package site
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+// MaxSites is the number of sites in one site file. More get invalid_argument, and belong in several files
+// or fleets.
+const MaxSites = 1000
+
+// PathPrune is the path of the errors about the sites that a set would prune.
+const PathPrune = "prune"
+
+// EntryPath returns the path of a field of one of a set's sites. The field may be empty.
+func EntryPath(index int, field string) string {
+	if field == PathHost {
+		field = "host"
+	}
+	return strings.TrimSuffix(fmt.Sprintf("sites[%d].%s", index, field), ".")
+}
+
+// NormalizeSet is like [Normalize], for a set of sites.
+func NormalizeSet(set *wire.SiteSet) (errs []wire.FieldError) {
+	if len(set.Sites) > MaxSites {
+		detail := fmt.Sprintf("must have at most %d sites, not %d; use several files or fleets", MaxSites, len(set.Sites))
+		return []wire.FieldError{{Code: wire.CodeInvalid, Path: "sites", Detail: detail}}
+	}
+	errs = normalizeShared(set)
+	owners := map[string]string{}
+	for i := range set.Sites {
+		for _, e := range normalizeEntry(&set.Sites[i], owners) {
+			e.Path = EntryPath(i, e.Path)
+			errs = append(errs, e)
+		}
+	}
+	return errs
+}
+
+// sharedPatch returns the settings of a set's Gateways.
+func sharedPatch(set *wire.SiteSet) *wire.SitePatch {
+	patch := &wire.SitePatch{}
+	patch.Bind = set.Bind
+	if patch.AccessLog = set.AccessLog; isNone(set.AccessLog) {
+		patch.AccessLog = nil
+		patch.Reset = append(patch.Reset, "access_log")
+	}
+	if patch.TrustedProxies = set.TrustedProxies; isNone(set.TrustedProxies) {
+		patch.TrustedProxies = nil
+		patch.Reset = append(patch.Reset, "trusted_proxies")
+	}
+	return patch
+}
+
+func isNone(items []string) bool { return len(items) == 1 && strings.EqualFold(items[0], wire.None) }
+
+func normalizeShared(set *wire.SiteSet) []wire.FieldError {
+	patch := sharedPatch(set)
+	if errs := checkWholeLists(patch); errs != nil {
+		return errs
+	}
+	errs := Normalize(patch)
+	set.Bind = patch.Bind
+	if patch.TrustedProxies != nil {
+		set.TrustedProxies = patch.TrustedProxies
+	}
+	return errs
+}
+
+// checkWholeLists refuses the signs of a patch, because a set has whole lists.
+func checkWholeLists(patch *wire.SitePatch) (errs []wire.FieldError) {
+	hasSign := func(item string) bool {
+		sign, _ := cutSign(item)
+		return sign != ""
+	}
+	for _, f := range Fields() {
+		if f.Items != ReplaceAll && slices.ContainsFunc(*f.In(patch).(*[]string), hasSign) {
+			errs = append(errs, invalidField(f.Name, "must list all its items, without + or - before them"))
+		}
+	}
+	return errs
+}
+
+func invalidField(path, format string, args ...any) wire.FieldError {
+	return wire.FieldError{Code: wire.CodeInvalid, Path: path, Detail: fmt.Sprintf(format, args...)}
+}
+
+func entryPatch(entry *wire.SiteEntry) *wire.SitePatch {
+	return &wire.SitePatch{SiteSpec: entry.SiteSpec, BasicAuth: entry.BasicAuth, OIDCClientSecret: entry.OIDCClientSecret}
+}
+
+// normalizeEntry normalizes one site. owners has the site of each hostname so far.
+func normalizeEntry(entry *wire.SiteEntry, owners map[string]string) []wire.FieldError {
+	host, err := ParseHost(entry.Host)
+	if err != nil {
+		return []wire.FieldError{{Code: wire.CodeInvalidName, Path: PathHost, Detail: err.Error()}}
+	}
+	if owners[host] == host {
+		return []wire.FieldError{{Code: wire.CodeDuplicateName, Path: PathHost, Detail: host + " is listed twice"}}
+	}
+	entry.Host = host
+	owners[host] = host
+	if entry.Delete {
+		return nil
+	}
+	patch := entryPatch(entry)
+	if errs := checkWholeLists(patch); errs != nil {
+		return errs
+	}
+	errs := Normalize(patch)
+	entry.SiteSpec, entry.OIDCClientSecret = patch.SiteSpec, patch.OIDCClientSecret
+	for _, f := range Fields() {
+		switch {
+		case !f.IsSet(patch):
+		case f.Scope == Shared:
+			errs = append(errs, invalidField(f.Name, "applies to all sites, so it belongs at the top level"))
+		case f.Scope == CommandOnly:
+			errs = append(errs, invalidField(f.Name, "cannot be part of a set of sites; change it for the single site"))
+		}
+	}
+	for i, name := range entry.Without {
+		if err := checkWithout(patch, name); err != nil {
+			errs = append(errs, invalidField(fmt.Sprintf("without[%d]", i), "%v", err))
+		}
+	}
+	return errs
+}
+
+// checkWithout validates an item of [wire.SiteEntry.Without].
+func checkWithout(patch *wire.SitePatch, text string) error {
+	name, _, hasItem := strings.Cut(text, "=")
+	known := false
+	for _, f := range Fields() {
+		if f.Without != name || name == "" {
+			continue
+		}
+		known = true
+		// Some items of these lists may remain.
+		losesItems := hasItem || f.Items == AddOrRemove || f.Name == "oidc_allow"
+		if f.IsSet(patch) && !losesItems {
+			return fmt.Errorf("names %s, but the site also sets that option; remove one of the two", name)
+		}
+	}
+	if !known {
+		return fmt.Errorf("must name an option, such as allow, basic-auth, oidc or respond=/admin, not %.60q", text)
+	}
+	return nil
+}
