@@ -22,6 +22,9 @@ const (
 // headerToken matches the name of a header. A sign at its start would be read as that of the item.
 var headerToken = regexp.MustCompile("^[A-Za-z0-9_][A-Za-z0-9!#$%&'*+.^_`|~-]*$")
 
+// foreignVariable matches a value that is a variable of nginx or a placeholder of Caddy.
+var foreignVariable = regexp.MustCompile(`^(\$[a-z_]+|\{[a-z][\w.-]*\})$`)
+
 // header is an item of the field header or request_header.
 type header struct {
 	// prefix is "" for the whole site. An empty value removes the header.

@@ -42,17 +42,21 @@ func (s site) deriveRule(prefix string) object {
 	return r
 }
 
-// updateDerivedRules repeats the change to a rule in the derived rules below it, unless they differed from it.
+// updateDerivedRules makes the derived rules follow the enclosing ones. One that the user has edited stays
+// as it is, as long as the enclosing rule does.
 func (p *Plan) updateDerivedRules() error {
 	for i, x := range p.after.rules() {
 		if !isDerivedRule(x.Name) {
 			continue
 		}
-		r, was, now := p.after.ruleObject(i), p.rules.plain.deriveRule(x.prefix()), p.after.deriveRule(x.prefix())
+		r, now := p.after.ruleObject(i), p.after.deriveRule(x.prefix())
+		stored, was := p.rules.plain.derivedRule(x.prefix()), p.rules.plain.deriveRule(x.prefix())
 		for _, key := range []string{"backendRefs", "filters"} {
+			isEdited := stored != nil && !reflect.DeepEqual(stored[key], was[key])
 			switch {
-			case now == nil || reflect.DeepEqual(was[key], now[key]) || reflect.DeepEqual(r[key], now[key]):
-			case !reflect.DeepEqual(r[key], was[key]) && !p.change.Force:
+			case now == nil, reflect.DeepEqual(r[key], now[key]):
+			case isEdited && reflect.DeepEqual(was[key], now[key]):
+			case isEdited && !p.change.Force:
 				field := "header"
 				if isPublicRule(x.Name) {
 					field = "public"
@@ -70,10 +74,23 @@ func (p *Plan) updateDerivedRules() error {
 	return nil
 }
 
+// derivedRule returns the existing derived rule for a prefix, or nil.
+func (s site) derivedRule(prefix string) object {
+	i := slices.IndexFunc(s.rules(), func(r rule) bool { return isDerivedRule(r.Name) && r.prefix() == prefix })
+	if i < 0 {
+		return nil
+	}
+	return s.ruleObject(i)
+}
+
 // writePublicPolicy exempts the rules under the public prefixes, apart from those that the user has added.
 func (p *Plan) writePublicPolicy() error {
-	if p.pathField() == "" {
+	sameName := func(a, b rule) bool { return a.Name == b.Name }
+	switch field := p.pathField(); {
+	case field == "":
 		return nil
+	case field != "path" && field != "public" && slices.EqualFunc(p.before.rules(), p.after.rules(), sameName):
+		return nil // a changed header must not undo an edit to the policy
 	}
 	var targets []object
 	for _, r := range p.after.rules() {

@@ -93,6 +93,11 @@ func (p *Plan) chooseRuleOptions() error {
 	p.rules.old = old
 	for _, f := range headerOptions() {
 		now.setHeaders(f, applyKeyed(p, f.name, *f.in(&p.patch.SiteSpec), old.headers[f.name], f.parse))
+		for _, h := range now.headers[f.name] {
+			if foreignVariable.MatchString(h.value) && !slices.Contains(old.headers[f.name], h) {
+				p.notice(f.name, "%s is sent as the text %s, because header values have no variables", h.name, h.value)
+			}
+		}
 	}
 	now.strip = slices.Sorted(maps.Keys(p.applyItems("strip", p.patch.Strip, old.strip)))
 	return p.chooseResponses()

@@ -206,6 +206,16 @@ func TestRequestHeaderOverLogin(t *testing.T) {
 	}
 }
 
+func TestHeaderWithVariable(t *testing.T) {
+	f := newFleet(t)
+	for value, noticed := range map[string]bool{"$remote_addr": true, "{remote_host}": true, "$5": false, "{}": false} {
+		f.patch(`{"request_header":["+X-A: ` + value + `"]}`)
+		if strings.Contains(fmt.Sprint(f.result.Notices), "no variables") != noticed {
+			t.Errorf("%s gives %v", value, f.result.Notices)
+		}
+	}
+}
+
 func TestRuleOptionErrors(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"header":["X-A"]}`:                             "needs the form",
