@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
@@ -40,6 +41,8 @@ type siteFleet struct {
 	sites    []*explain.Site // those that the request selects
 	live     sitelist.Live
 	order    *sitelist.Order
+	// countsBackends is set if live has the figures of the clusters of the only selected site.
+	countsBackends bool
 	// backend describes a cluster. It is nil until it is needed.
 	backend func(cluster string) wire.SiteBackend
 }
@@ -249,6 +252,13 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		for i := 0; !brief && routes <= maxNamedRoutes && i < len(f.sites); i++ {
 			q.Rows.Clusters = append(q.Rows.Clusters, f.sites[i].Statistics...)
 		}
+		namesRoutes := len(q.Rows.Clusters) > 0 // otherwise the query is for all, and must stay so
+		f.countsBackends = namesRoutes && len(f.sites) == 1 && st.FeatureLevel() >= policyapi.LevelSiteOptions
+		if f.countsBackends {
+			clusters := f.sites[0].Clusters
+			rows := sitelist.ClusterRows(f.revision, clusters[:min(len(clusters), maxSiteRules)], revision.ClusterStatName)
+			q.Rows.Clusters = append(q.Rows.Clusters, rows...)
+		}
 	}
 	q.Rows.Clusters = sortedSet(q.Rows.Clusters)
 	if err := c.reserve(trafficRowCost * routes); err != nil {
@@ -287,6 +297,10 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 	if out.Spec != nil {
 		out.Source = wire.SiteFromExpose
 	}
+	if !detailed && out.Spec != nil && out.Spec.Maintenance != "" {
+		out.Spec = new(*out.Spec) // the original is cached
+		out.Spec.Maintenance = ""
+	}
 	clusters := site.Clusters[:min(len(site.Clusters), maxListedBackends)]
 	if detailed {
 		clusters = site.Clusters[:min(len(site.Clusters), maxSiteRules)]
@@ -302,6 +316,9 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 	out.Backends, out.MoreBackends = make([]wire.SiteBackend, len(clusters)), len(site.Clusters)-len(clusters)
 	for i, name := range clusters {
 		out.Backends[i] = f.backend(name)
+	}
+	if detailed && f.countsBackends {
+		f.live.AddBackendTraffic(out, f.all, site)
 	}
 	return out
 }

@@ -25,8 +25,9 @@ func (b *builder) loadBalancer(p *policy, spec *policyapi.BackendTrafficPolicySp
 	if spec.LoadBalancer.ConsistentHash != nil {
 		hash, key := b.hashPolicy(p, spec.LoadBalancer.ConsistentHash)
 		s.summary, s.hashesAddress = "the same endpoint for each "+key, hash.GetConnectionProperties() != nil
-		s.route = forwarding(func(_ *generator, action *routev3.RouteAction, _ *rule) {
+		s.route = forwarding(func(_ *generator, action *routev3.RouteAction, x *rule) {
 			action.HashPolicy = []*routev3.RouteAction_HashPolicy{hash}
+			keepSideOfSplit(action, x)
 		})
 	}
 	return s

@@ -51,6 +51,8 @@ func (s *sites) explainIntended(e *trafficpb.Request, old effect) effect {
 		e.Reason = "the connection was opened for another hostname, so the client must open a new one"
 	case e.Route == generated.AmbiguousPathRoute:
 		e.Reason = "the path is ambiguous, so it could bypass an access policy"
+	case generated.IsMaintenanceResponse(e.Route, e.Status): // it may have ended since
+		e.Reason = "the site responded with its maintenance page"
 	case old.has(isClientError) && e.Details != "", slices.ContainsFunc(s.fixed()[e.Site], has):
 		e.Reason = "the route is configured to send this fixed response"
 	default:

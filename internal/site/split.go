@@ -310,8 +310,12 @@ func (p *Plan) adviseOnSplit(x *split) {
 	case x.percent == allRequests:
 		p.notice("split", "the site's own targets get no requests, but --without split would return all requests to them")
 	}
-	namesEither := p.patch.Split != "" || p.patch.Sticky || p.patch.StickyTarget
-	if namesEither && (spec.Sticky || spec.StickyTarget) {
-		p.notice("split", "sticky sessions do not keep a client on one side of the split, so its requests reach both versions")
+	changesSessions := p.patch.Sticky || p.patch.StickyTarget || p.resets("sticky")
+	switch {
+	case p.patch.Split == "" && !changesSessions:
+	case spec.Sticky:
+		p.notice("split", "the cookie keeps each client on one side of the split, but a first request without it may reach the other side")
+	case spec.StickyTarget:
+		p.notice("split", "--sticky-target does not keep a client on one side of the split, so its requests reach both versions; add --sticky")
 	}
 }

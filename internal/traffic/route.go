@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -14,6 +15,13 @@ const routeCounters = ExtraAttempts + 1
 
 // RouteName returns the name of a route's row.
 func RouteName(m *wire.RouteMetrics) string { return names.RouteStat(m.VirtualHost, m.Route) }
+
+// clusterPrefix cannot start the name of a route, because virtual hosts have no line breaks.
+const clusterPrefix = "cluster\n"
+
+// ClusterName returns the name with which a query for routes selects a cluster, and that of the row in
+// the answer. Nodes below feature level 23 return no such row.
+func ClusterName(statName string) string { return clusterPrefix + statName }
 
 // answerRoutes is like answer, for routes. People compare these counts with the requests that they
 // sent, so nothing is extrapolated: the window ends with the proxies' latest reports. It is extended
@@ -56,7 +64,11 @@ func (f *fleet) answerRoutes(q *trafficpb.Selection, now time.Time) *trafficpb.F
 		}
 	}
 	for _, name := range q.GetClusters() {
-		add(name, f.rows[Route][name])
+		if cluster, ok := strings.CutPrefix(name, clusterPrefix); ok {
+			add(name, f.rows[Cluster][cluster])
+		} else {
+			add(name, f.rows[Route][name])
+		}
 	}
 	if len(q.GetClusters()) == 0 {
 		for name, r := range f.rows[Route] {

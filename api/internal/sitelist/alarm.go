@@ -51,6 +51,9 @@ func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 		if len(site.Statistics) == 0 && !t.failing { // such as a maintenance page, which has no successes
 			x.raised = false
 		}
+		if site.Maintenance { // the earlier errors must not count when it ends
+			x = alarm{seen: x.seen, succeeded: x.succeeded}
+		}
 		if x != (alarm{}) {
 			next[site.Host] = new(x)
 		}

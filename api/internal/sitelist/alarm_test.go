@@ -22,6 +22,7 @@ type phase struct {
 	hung                  float64
 	notFound, tooLarge    uint32
 	unreachable, elected  bool
+	maintenance           bool
 	health                string
 	alarm                 bool
 }
@@ -37,6 +38,12 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 			{reports: 2, failed: 20, elected: true, health: "failing", alarm: true},
 			{reports: 100, health: "idle", alarm: true},
 			{reports: 1, ok: 1, health: "healthy"},
+		},
+		"maintenance": {
+			working,
+			{reports: 2, failed: 20, health: "failing", alarm: true},
+			{reports: 40, unhealthy: 2, maintenance: true, health: "maintenance"},
+			{reports: 1, health: "idle"},
 		},
 		"repair":                   {working, {reports: 30, failed: 100, health: "failing", alarm: true}, {reports: 1, ok: 9, health: "degraded"}},
 		"rare requests":            {working, {reports: 9, failed: 1, health: "failing"}, {reports: 1, failed: 1, health: "failing", alarm: true}},
@@ -62,6 +69,7 @@ func TestHealthAndAlarmsOverTime(t *testing.T) {
 		stream, ok, failed, hung := store.Open("", "f", "p"), 0., 0., 0.
 		site := &explain.Site{Host: "h", Rules: []*wire.SiteRule{{}}, Statistics: []string{"r"}, Clusters: []string{"c"}}
 		for i, p := range phases {
+			site.Maintenance = p.maintenance
 			if p.elected {
 				alarms = Alarms{}
 			}

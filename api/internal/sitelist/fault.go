@@ -43,6 +43,9 @@ func (l *Live) fault(site *explain.Site) fault {
 			return fault{health: wire.TrafficFailing, reason: fmt.Sprintf("the fleet has no secret %s, so its users cannot log in", name)}
 		}
 	}
+	if site.Maintenance { // the backends are expected to be down
+		return fault{}
+	}
 	backends := l.backendFault(site.Clusters)
 	if site.RedirectLoop == "" || backends.health == wire.TrafficFailing {
 		return backends

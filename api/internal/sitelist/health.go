@@ -111,8 +111,18 @@ func (l *Live) Site(site *explain.Site) wire.SiteTraffic {
 	if out.Health != wire.TrafficNoData {
 		out.Partial = l.partial(site, site.Uncounted > 0, "routes without a stat_prefix are not counted")
 	}
+	if site.Maintenance {
+		showMaintenance(&out)
+	}
 	l.fault(site).addTo(&out)
 	return out
+}
+
+// showMaintenance replaces the health that the requests before the maintenance suggest.
+func showMaintenance(x *wire.SiteTraffic) {
+	x.Health = wire.SiteMaintenance
+	x.Reason = "every request gets the maintenance page"
+	x.LoggedFailures = 0
 }
 
 // Rules returns a site's rules with their figures, worst first.
@@ -121,6 +131,9 @@ func (l *Live) Rules(site *explain.Site) []wire.SiteRule {
 	for i, r := range site.Rules {
 		rules[i] = *r
 		rules[i].Traffic = l.Rule(site, r.Name, r.Metrics)
+		if site.Maintenance {
+			showMaintenance(&rules[i].Traffic)
+		}
 		l.backendFault(r.Clusters).addTo(&rules[i].Traffic)
 	}
 	slices.SortStableFunc(rules, func(a, b wire.SiteRule) int { return rank(a.Traffic.Health) - rank(b.Traffic.Health) })

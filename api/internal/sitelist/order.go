@@ -13,12 +13,13 @@ import (
 const orderLifetime = 2 * time.Second
 
 // Order groups sites by health, worst first. Each group is sorted by host.
-type Order [6][]*explain.Site
+type Order [7][]*explain.Site
 
 // rank returns the index of a health value in an Order.
 func rank(health string) int {
 	return slices.Index([]string{
-		wire.TrafficFailing, wire.TrafficDegraded, wire.SiteSlow, wire.TrafficNoData, wire.TrafficHealthy, wire.TrafficIdle,
+		wire.TrafficFailing, wire.TrafficDegraded, wire.SiteSlow, wire.TrafficNoData, wire.SiteMaintenance,
+		wire.TrafficHealthy, wire.TrafficIdle,
 	}, health)
 }
 
@@ -27,7 +28,11 @@ func (l *Live) Order(sites []*explain.Site) *Order {
 	var out Order
 	for _, site := range sites {
 		t := l.trend(site, site.Statistics)
-		i := rank(l.fault(site).worsen(l.count(site.Statistics, l.Log.Sites[site.Host], &t).health))
+		health := l.count(site.Statistics, l.Log.Sites[site.Host], &t).health
+		if site.Maintenance {
+			health = wire.SiteMaintenance
+		}
+		i := rank(l.fault(site).worsen(health))
 		out[i] = append(out[i], site)
 	}
 	return &out

@@ -62,6 +62,8 @@ type host struct {
 	byID  map[probe.Rule]*rule
 	// headers has the changes to requests that the host and its table make for all rules.
 	headers *routev3.Route
+	// inMaintenance is set if a maintenance page hides the host's rules.
+	inMaintenance bool
 }
 
 func newConfig(f Fleet) *config {

@@ -53,6 +53,7 @@ func (c *config) rules(h *host) []*rule {
 		id := probe.Rule{Site: h.site, Rule: impact.RuleName(source.Match)}
 		r := &rule{Rule: source, id: id, host: h, config: c}
 		h.rules = append(h.rules, r)
+		h.inMaintenance = h.inMaintenance || h.Generated && source.StartsMaintenance()
 		h.byID[id] = cmp.Or(h.byID[id], r)
 	}
 	return h.rules
@@ -77,6 +78,9 @@ func (r *rule) forwards() bool { return r.Kind == revision.Forward && len(r.Back
 func (c *config) predecessor(r *rule) *rule {
 	for _, h := range c.versionsOf(r.host) {
 		rules := c.rules(h)
+		if h.inMaintenance && !r.host.inMaintenance {
+			return nil // the backends have had no requests, and may have been changed or stopped
+		}
 		old := h.byID[r.id]
 		if old == nil && c.charge(len(rules)) == nil {
 			old = firstServing(rules, r.examplePath())

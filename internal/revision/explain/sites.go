@@ -52,6 +52,8 @@ type Site struct {
 	// is the one for the prefix "/".
 	RedirectLoop string
 	AllPathsLoop bool
+	// Maintenance is set if the site responds to every path with its maintenance page.
+	Maintenance bool
 
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs []string
@@ -104,6 +106,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 	policies, credentials := map[string]bool{}, map[string]bool{}
 	var previous *routev3.Route
 	var outlines []*routev3.Route
+	maintenance := false
 	cost := siteBytes + 64*len(in.listener.GetAdditionalAddresses())
 	for i, route := range m.routes(v) {
 		x.route = route
@@ -124,6 +127,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 			rule := siteRule(m.describeRoute(previous, route, i, described), routeMetrics(v, route))
 			rules, cost = append(rules, rule), cost+ruleBytes+clusterBytes*len(rule.Clusters)
 		}
+		maintenance = maintenance || isGenerated && generated.StartsMaintenance(route)
 		previous = route
 		outlines = append(outlines, outline(route))
 	}
@@ -140,6 +144,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 			m.sites[host] = site
 		}
 		site.Generated = site.Generated || isGenerated
+		site.Maintenance = site.Maintenance || maintenance
 		site.Rules, site.Policies = append(site.Rules, rules...), slices.AppendSeq(site.Policies, maps.Keys(policies))
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
 		if g := in.gateOf(host); g != nil {

@@ -234,8 +234,10 @@ func routeOf(rules []*rule) *Route {
 	if rules == nil {
 		return nil
 	}
-	out := &Route{Fixed: true}
+	out := &Route{Fixed: true, Hidden: true}
 	for _, r := range rules {
+		out.Hidden = out.Hidden && r.Hidden
+		out.SmallestShare = max(out.SmallestShare, r.SmallestShare)
 		out.Stats, out.Logs, out.Fixed = append(out.Stats, r.Stats...), append(out.Logs, r.Logs...), out.Fixed && r.Fixed
 	}
 	slices.Sort(out.Stats)

@@ -51,6 +51,10 @@ type Route struct {
 	// Fixed marks a redirect or a fixed response that the author asked for. The error response that
 	// replaces an invalid backend or policy is not one.
 	Fixed bool
+	// Hidden marks a rule that gets no requests, because the site responds with its maintenance page.
+	Hidden bool
+	// SmallestShare is the part of the requests that the least used of several weighted backends gets, or 0.
+	SmallestShare float64
 }
 
 // Aspect is a set of the ways in which a rule differs.

@@ -215,6 +215,9 @@ func (p *protectionIndex) guardedRoutes(h *host, ch *revision.Chain) (out []*gua
 		p.decode(encoded.Without(h.Body, encoded.HostDomains, encoded.HostRoutes), &virtualHost)
 	}
 	for source := range p.reader.Rules(h.Host) {
+		if h.Generated && source.IsMaintenance() {
+			continue // the rules behind the page decide what is protected once it is gone
+		}
 		name := (&rule{match: source.Match}).name()
 		for _, route := range source.Routes {
 			if !p.charge(itemCost * (1 + len(g.filters))) {

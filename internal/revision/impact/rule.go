@@ -50,11 +50,15 @@ func (x *index) decodeHost(h *host) (out decodedHost) {
 	if h == nil || x.Truncated {
 		return out
 	}
+	hidden := false
 	for source := range x.reader.Rules(h.Host) {
 		if !x.charge(itemCost) {
 			break
 		}
+		startsMaintenance := h.Generated && source.StartsMaintenance()
 		r := x.newRule(h, source)
+		r.Hidden = hidden
+		hidden = hidden || startsMaintenance
 		r.position = len(out.rules.items)
 		out.rules.add(encode(r.match), r)
 	}
@@ -157,6 +161,11 @@ func (x *index) addAction(r *rule, a *routev3.RouteAction) {
 		addCluster(a.GetCluster(), "")
 		a.ClusterSpecifier = nil
 	case weighted != nil:
+		if weighted.GetUseHashPolicy().GetValue() {
+			weighted.RandomValueSpecifier = nil
+			t[trait{Balancing, "choice among weighted backends"}] = "by hash"
+		}
+		r.SmallestShare = smallestShare(weighted)
 		onlyWeights := len(encoded.Without(encoded.Marshal(weighted), encoded.WeightedItems)) == 0
 		for _, w := range weighted.Clusters {
 			addCluster(w.Name, fmt.Sprintf(" (weight %d)", w.Weight.GetValue()))
@@ -179,8 +188,29 @@ func (x *index) addAction(r *rule, a *routev3.RouteAction) {
 	r.actions = append(r.actions, t.addFields(a))
 }
 
+// smallestShare returns 0 if one cluster gets all requests.
+func smallestShare(weighted *routev3.WeightedCluster) float64 {
+	var smallest, total float64
+	for _, c := range weighted.GetClusters() {
+		if weight := float64(c.GetWeight().GetValue()); weight > 0 {
+			smallest = min(cmp.Or(smallest, weight), weight)
+			total += weight
+		}
+	}
+	if smallest == total {
+		return 0
+	}
+	return smallest / total
+}
+
 // compareRules adds the differences between two versions of a rule.
 func (d differences) compareRules(old, now *rule) {
+	switch maintenance := (trait{Other, "maintenance"}); {
+	case now.Hidden && !old.Hidden:
+		d[maintenance] = "maintenance starts"
+	case old.Hidden && !now.Hidden:
+		d[maintenance] = "maintenance ends"
+	}
 	d.compareLists(old.routes, now.routes)
 	d.compareLists(old.actions, now.actions)
 	d.compareLists(old.clusters, now.clusters)

@@ -41,6 +41,8 @@ type observation struct {
 	aspects impact.Aspect
 	// measured is false for a rule that no longer has statistics.
 	measured bool
+	// smallestShare is that of the rule's weighted backends if the change is about those, or else 0.
+	smallestShare float64
 	// current is set if nearly all proxies with the change have reported since. The missing reports may
 	// be those of the only proxies with visitors.
 	current bool
@@ -54,6 +56,9 @@ func observe(r *rule, e *trafficpb.Evidence, wholeFleet bool) *observation {
 	o := &observation{
 		tally: total(e), before: r.baseline, aspects: r.aspects, measured: r.measured, wholeFleet: wholeFleet, reason: e.Reason,
 	}
+	if r.aspects&impact.Backend != 0 {
+		o.smallestShare = r.smallestShare
+	}
 	o.current = o.proxySeconds > 0 && float64(e.Waiting) <= leftoverShare*float64(e.Proxies)
 	return o
 }
@@ -65,7 +70,9 @@ func (o *observation) judge(final bool) fsmpb.SiteCheck_Result {
 		switch {
 		case o.backendIsUnreachable(), o.failuresReplacedSuccesses():
 			return fsmpb.SiteCheck_BROKEN
-		case o.worksAsBefore():
+		case o.oneBackendFails():
+			return fsmpb.SiteCheck_SUSPECT
+		case o.worksAsBefore() && o.everyBackendWasTried():
 			return fsmpb.SiteCheck_PASSED
 		case o.newProtectionDeniesAll():
 			return fsmpb.SiteCheck_SUSPECT
@@ -142,6 +149,21 @@ func (o *observation) failuresReplacedSuccesses() bool {
 	often := failures >= minRequests+o.noise(earlierRate)
 	atUsualRate := failures >= usual/2 && failures <= 2*usual
 	return often && atUsualRate
+}
+
+// oneBackendFails reports whether the new errors are as many as half of the requests to one of the rule's
+// weighted backends, such as a canary. Strangers could cause that, so it is no reason for a rollback.
+func (o *observation) oneBackendFails() bool {
+	if o.smallestShare == 0 || o.hasNoSuccesses() {
+		return false
+	}
+	failures := o.errors()*o.ownShare() - o.noise(o.before.errorRate)
+	return failures >= max(minUnreachable, o.smallestShare*o.requests()/2)
+}
+
+// everyBackendWasTried is false while the successes may hide the failure of a backend with a small weight.
+func (o *observation) everyBackendWasTried() bool {
+	return o.smallestShare == 0 || o.smallestShare*o.requests() >= minRequests
 }
 
 func (o *observation) worksAsBefore() bool {

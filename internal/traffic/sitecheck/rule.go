@@ -28,6 +28,8 @@ type rule struct {
 	// oldNames and newNames are its names in the journal. A removed rule has no new ones.
 	oldNames, newNames []string
 	measured           bool
+	// smallestShare is as in [impact.Route], after the change.
+	smallestShare float64
 
 	baseline *baseline
 	// lastGood is the last revision in which it worked. aspects is what has changed since, and
@@ -54,7 +56,8 @@ type rule struct {
 func rulesOf(d *diff) (rules []*rule) {
 	byStats := map[string]*rule{}
 	for i, c := range slices.Concat(d.Changes, d.Renamed) {
-		if c.Old == nil || len(c.Old.Stats) == 0 || c.SiteDeleted || c.New != nil && c.New.Fixed {
+		endsOnPurpose := c.SiteDeleted || c.New != nil && (c.New.Fixed || c.New.Hidden)
+		if c.Old == nil || len(c.Old.Stats) == 0 || endsOnPurpose {
 			continue
 		}
 		stats := strings.Join(c.Old.Stats, "\n")
@@ -73,6 +76,7 @@ func rulesOf(d *diff) (rules []*rule) {
 		r.aspects |= c.Aspects
 		if c.New != nil {
 			r.newNames = append(r.newNames, namesOf(c.Site, c.New)...)
+			r.smallestShare = max(r.smallestShare, c.New.SmallestShare)
 			r.measured = r.measured || len(c.New.Stats) > 0
 			if r.change.New == nil {
 				r.key, r.change = ruleKey{c.Site, c.Rule}, &c

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -267,7 +268,7 @@ func (w *world) routesOf(rev *fsm.Revision) (routes []route) {
 	w.check(proto.Unmarshal(res.GetBody(), config))
 	for _, host := range config.VirtualHosts {
 		for _, r := range host.Routes {
-			routes = append(routes, route{host.Name, r.Match.GetPath(), cmp.Or(r.GetRoute().GetCluster(), "maintenance")})
+			routes = append(routes, route{host.Name, r.Match.GetPath(), cmp.Or(backendOf(r.GetRoute()), "maintenance")})
 		}
 	}
 	return routes
@@ -284,6 +285,9 @@ func (w *world) changeTo(routes []route) *fsmpb.ChangeFleet {
 		x := &routev3.Route{
 			Name: name, StatPrefix: name, Match: &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Path{Path: r.path}},
 			Action: &routev3.Route_Route{Route: &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_Cluster{Cluster: r.backend}}},
+		}
+		if strings.HasPrefix(r.backend, canary) {
+			x.Action = &routev3.Route_Route{Route: splitAction(r.backend)}
 		}
 		if r.backend == "maintenance" {
 			x.Action = &routev3.Route_DirectResponse{DirectResponse: &routev3.DirectResponseAction{Status: 503}}
@@ -372,7 +376,7 @@ func (w *world) serve(p *proxy, v visitors) {
 		return
 	}
 	name := strconv.Itoa(i - slices.IndexFunc(routes, func(r route) bool { return r.site == v.site }))
-	outcome := cmp.Or(w.outcomeOf(p, routes[i].backend), v.outcome)
+	outcome := cmp.Or(w.outcomeOf(p, w.choose(routes[i].backend)), v.outcome)
 	if outcome == journal.Success && w.rand.Float64() < w.errorShare {
 		outcome = journal.Failed
 	}

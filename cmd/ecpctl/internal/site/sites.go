@@ -28,7 +28,8 @@ requests get errors: 5xx, cut-off responses or gRPC server errors. It is degrade
 with an unhealthy endpoint, or if ten or more requests all get a 4xx that no policy asked for. It is
 slow if half wait a second or more for the response headers. DETAIL gives the most frequent cause;
 "ecpctl logs" lists the requests. A failing HOST is shown with the last change before the failure, and
-the command that reverts it. The exit code does not depend on health.`
+the command that reverts it. A site that responds with the page of "expose --maintenance" has the
+HEALTH maintenance. The exit code does not depend on health.`
 
 // SitesCommand returns the command "ecpctl sites".
 func SitesCommand(env *cli.Env) *cobra.Command {
@@ -276,6 +277,7 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	if s.MoreRules > 0 {
 		t.Line("... and %s", cli.Plural(s.MoreRules, "more rule"))
 	}
+	printBackendTraffic(t, s)
 }
 
 // printSettings prints the settings of a site of expose, as that command would take them.

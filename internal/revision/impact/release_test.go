@@ -1,0 +1,39 @@
+package impact
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestMaintenanceHidesRules(t *testing.T) {
+	// The policy takes the allow list from the rules of the site, but not from the maintenance page.
+	site := []string{
+		`a.test targets: ["10.0.0.5:80"], allow: [10.0.0.0/8], path: ["/open=web"]` + plain,
+		object("SecurityPolicy", "open", `targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a.test}]`),
+	}
+	closed := append(slices.Clone(site), "a.test maintenance: Soon")
+	checkLosses(t, closed, site, "")
+	checkLosses(t, site, closed, "")
+
+	hidden := 0
+	for _, c := range Compare(revisionOf(t, site...), revisionOf(t, closed...)).Changes {
+		if c.Old != nil && !c.Old.Hidden && c.New.Hidden && c.Detail == "maintenance starts" {
+			hidden++
+		} else if c.Old != nil {
+			t.Errorf("unexpected change: %+v", c)
+		}
+	}
+	if hidden != 2 {
+		t.Errorf("maintenance hides %d rules, want 2", hidden)
+	}
+}
+
+func TestSplitCanBeRolledBack(t *testing.T) {
+	for _, options := range []string{"", ", sticky: true"} {
+		site := `a.test targets: ["10.0.0.5:80"]` + plain + options
+		diff := Compare(revisionOf(t, site), revisionOf(t, site, `a.test split: "25%=10.0.0.9:80"`))
+		if len(diff.Changes) != 1 || diff.Changes[0].New.SmallestShare != 0.25 || diff.Unsafe != "" {
+			t.Errorf("with %q, the difference is %+v", options, diff)
+		}
+	}
+}
