@@ -102,7 +102,7 @@ metadata: {labels: {ecp.internal/pass-through: "true"}}`))
 	ann := headers{"X-Token: ann", "X-Real-IP: forged"}
 	f.eventually(t, gets("x.test", "302", "/", "/api", "/webhooks/git")...)
 	f.eventually(t,
-		call{url: "http://x.test/api/a%2Fb", header: ann, want: "b", saw: seen{URI: "/api/a%2Fb"}, sawHeader: headers{"X-Real-IP"}},
+		call{url: "http://x.test/api/a%2Fb", header: ann, want: "b", saw: seen{URI: "/api/a%2Fb"}, sawHeader: headers{"X-Real-IP: 127.0.0.1"}},
 		call{url: "http://x.test/apis", header: ann, want: "a"},
 		// The server would take "admin" for a host, and apply its rule for /health.
 		call{url: "http://x.test//admin/health", header: ann, want: "400"},
@@ -115,7 +115,7 @@ metadata: {labels: {ecp.internal/pass-through: "true"}}`))
 	)...)
 	f.check(t, call{
 		url: "http://x.test/webhooks", header: headers{"Remote-User: ann", "Remote_User: ann", "X-Real-IP: forged", "Authorization: Bearer own"},
-		want: "a", sawHeader: headers{"Remote-User", "Remote_User", "X-Real-IP", "Authorization: Bearer own"},
+		want: "a", sawHeader: headers{"Remote-User", "Remote_User", "X-Real-IP: 127.0.0.1", "Authorization: Bearer own"},
 	})
 	f.check(t, call{url: "http://x.test/job/a%2Fb//c;d", header: ann, want: "a", saw: seen{URI: "/job/a%2Fb//c;d"}})
 	f.check(t, forging("http://x.test/webhooks", "Remote.User", "X.Real.IP", "X-Forwarded.Host"))

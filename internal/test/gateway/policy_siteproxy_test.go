@@ -69,7 +69,10 @@ rules:
 			{annotated("ecp.internal/trusted-proxies: lb.test"), "must be an IP address"},
 		},
 	}, {
-		name: "trusted proxies of a Gateway that serves Ingresses", documents: annotated(trustsBalancer+", ecp.internal/ingress-classes: nginx") + `
+		name: "trusted proxies of a Gateway that serves Ingresses",
+		documents: webGateway + `
+allowedListeners: {namespaces: {from: All}}
+metadata: {annotations: {ecp.internal/ingress-classes: nginx, ` + trustsBalancer + `}}
 --- HTTPRoute app
 rules: [{to: a}]`,
 		calls: []call{
