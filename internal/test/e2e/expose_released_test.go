@@ -36,8 +36,9 @@ func TestExposeMatchesRelease(t *testing.T) {
 		})
 	}
 	// Newer nodes generate more resources and preview the affected sites, and newer Gateways have
-	// another label. The release's hunk headers are wrong.
+	// another label. Newer sites set the proxy headers. The release's hunk headers are wrong.
 	ignored := regexp.MustCompile(`(?m)^.*(generated resources|ecp.internal/pass-through|lastTransitionTime|@@ -).*\n` +
+		`|^.*annotations:\n.*expose.ecp.internal/proxy-headers: set\n` +
 		`|^\nSITE +RULE .*\n(a\.test .*\n)+`)
 	for _, args := range []string{
 		"a.test 10.0.0.5:80 --print --secret infra/all --https-port 8443 --bind ::",
@@ -68,6 +69,9 @@ func TestExposeMatchesRelease(t *testing.T) {
 		}
 	}
 	runs[1]("expose a.test web --no-tls")
+	if documents, _ := runs[1]("get documents --fleet edge -o yaml"); strings.Contains(documents, "proxy-headers") {
+		t.Errorf("a released node has stored a setting that it ignores:\n%s", documents)
+	}
 	if out, code := runs[1]("expose a.test --http-port 81"); code != 0 || !strings.Contains(out, "http://a.test:81/ -> service web") {
 		t.Errorf("without targets, a released node gives exit code %d and\n%s", code, out)
 	}
