@@ -3877,6 +3877,7 @@ components:
         backends: {type: array, items: {$ref: '#/components/schemas/SiteBackend'}}
         more_backends: {type: integer, description: The number of backends that are not listed}
         certificate: {$ref: '#/components/schemas/SiteCertificate'}
+        alias_of: {type: string, description: 'The main name of the site that has `host` as an alias. `spec` is then that of the site'}
         spec: {$ref: '#/components/schemas/SiteSpec'}
         traffic: {$ref: '#/components/schemas/SiteTraffic'}
         rules: {type: array, items: {$ref: '#/components/schemas/SiteRule'}, description: 'The routes that forward, worst first. Lists have them only with `host`'}

@@ -21,7 +21,8 @@ const SiteMaintenance = "maintenance"
 
 // Site is a domain of a fleet's virtual hosts, merged over listeners.
 type Site struct {
-	// Host is in lower case and has no port. It may be a wildcard.
+	// Host is in lower case and has no port. It may be a wildcard. A site of expose that serves all
+	// other hostnames on a port is named :PORT.
 	Host   string   `json:"host"`
 	Fleet  string   `json:"fleet"`
 	Source string   `json:"source"`
@@ -34,6 +35,8 @@ type Site struct {
 	Backends     []SiteBackend    `json:"backends"`
 	MoreBackends int              `json:"more_backends,omitempty"`
 	Certificate  *SiteCertificate `json:"certificate,omitempty"`
+	// AliasOf is the main name of the site that has Host as an alias. Spec is then that site's.
+	AliasOf string `json:"alias_of,omitempty"`
 	// Spec is set only for SiteFromExpose. Lists omit its maintenance page, unless they select a host.
 	Spec    *SiteSpec   `json:"spec,omitempty"`
 	Traffic SiteTraffic `json:"traffic"`

@@ -183,6 +183,7 @@ func (b *builder) build() error {
 	if err := b.attachPolicies(); err != nil {
 		return err
 	}
+	b.protectAliases()
 	b.configureIngressClients()
 	for _, r := range b.routeOrder {
 		b.widenInvalidMatches(r)

@@ -85,12 +85,23 @@ func (g *generator) addHTTPRoutes(p *port) *routeTable {
 	}
 	slices.Sort(hostnames)
 	challenge := g.marshal(&routev3.VirtualHost{Routes: []*routev3.Route{g.challengeRoute()}})
+	// A site :PORT gets one more virtual host for all names that differ from "*" only in the challenge.
+	// Otherwise each would look like a site, and have a rate limit of its own.
+	var challengeOnly []string
 	for _, hostname := range slices.Compact(hostnames) {
 		var first []byte
 		if challenges[hostname] {
 			first, t.hasChallenges = challenge, true
 		}
-		g.addVirtualHost(t, p.listenerFor(hostname), hostname, first)
+		l := p.listenerFor(hostname)
+		if first != nil && l != nil && l.sitePort() != "" && !l.hasRouteNaming(hostname) {
+			challengeOnly = append(challengeOnly, hostname)
+			continue
+		}
+		g.addVirtualHost(t, l, hostname, first)
+	}
+	if challengeOnly != nil {
+		g.addVirtualHost(t, p.listenerFor(anyHost), anyHost, challenge, challengeOnly...)
 	}
 	return g.addRouteTable(t)
 }
@@ -142,13 +153,22 @@ func (p *port) nestedHostnames() map[string][]string {
 }
 
 // addVirtualHost adds the virtual host for a hostname of a listener, which may be nil. first holds
-// encoded routes that precede the listener's.
-func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, first []byte) {
+// encoded routes that precede the listener's. The domains, if any, replace the hostname as the host's own.
+func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, first []byte, domains ...string) {
 	name := hostname
 	if l != nil && l.parent.gateway.routeMetrics {
 		name = statName(hostname)
 	}
-	host := appendField(appendField(g.scratch[:0], fieldHostName, name), fieldHostDomains, hostname)
+	if l != nil && hostname == anyHost && l.sitePort() != "" {
+		name = generated.PortHost(l.sitePort())
+	}
+	if domains == nil {
+		domains = []string{hostname}
+	}
+	host := appendField(g.scratch[:0], fieldHostName, name)
+	for _, domain := range domains {
+		host = appendField(host, fieldHostDomains, domain)
+	}
 	host = append(host, first...)
 	var defaultRetry, buffers bool
 	checks, matches := g.guardPaths(t, l, hostname)

@@ -20,6 +20,8 @@ type parent struct {
 	created int64
 	// converted means that it has the label [kinds.LabelConverted].
 	converted bool
+	// site is the label of a ListenerSet that "ecpctl expose" manages, or "".
+	site string
 	// gateway is nil for a ListenerSet that no Gateway has admitted.
 	gateway    *gateway
 	listeners  []*listener

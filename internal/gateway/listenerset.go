@@ -7,6 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -14,6 +15,7 @@ import (
 func (b *builder) addListenerSet(id string, object *gatewayv1.ListenerSet) {
 	p := &parent{referrer: referrer{"ListenerSet", object.Namespace}, identity: b.identify(id), order: len(b.parents), created: created(object)}
 	p.converted = object.Labels[kinds.LabelConverted] == "true"
+	p.site = object.Labels[wire.LabelExpose]
 	b.parents[id], b.status[id] = p, p.listenerSetStatus
 	var f *failure
 	if p.gateway, f = b.admitListenerSet(p, object.Spec.ParentRef); f != nil {

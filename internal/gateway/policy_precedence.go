@@ -74,12 +74,17 @@ func (b *builder) inheritPolicies() {
 }
 
 // scopes returns where the policies of a listener can be, with the most specific first. The listener for an
-// Ingress's host replaces the Gateway's HTTPS listener there, and so must not escape its policies.
+// Ingress's host replaces the Gateway's HTTPS listener there, and so must not escape its policies. Nor must an
+// alias escape those of the main name, or a site :PORT those of the listener that it has joined.
 func (l *listener) scopes(kind string) []scope {
 	p, gw := l.parent, l.parent.gateway
-	scopes := append(make([]scope, 0, 4), scope{kind, p.key, string(l.Name)}, scope{kind, p.key, ""})
-	if https := l.standsInFor(); https != nil {
-		scopes = append(scopes, scope{kind, gw.key, string(https.Name)})
+	scopes := append(make([]scope, 0, 4), scope{kind, p.key, string(l.Name)})
+	if main := l.aliasOf(); main != nil {
+		scopes = append(scopes, scope{kind, p.key, string(main.Name)})
+	}
+	scopes = append(scopes, scope{kind, p.key, ""})
+	if shared := cmp.Or(l.standsInFor(), l.joined()); shared != nil {
+		scopes = append(scopes, scope{kind, gw.key, string(shared.Name)})
 	}
 	return append(scopes, scope{kind, gw.key, ""})
 }

@@ -40,6 +40,8 @@ type port struct {
 	// claims has the listeners by hostname. A listener keeps its claim while its certificate is
 	// missing, so that a ListenerSet cannot take over the hostname meanwhile.
 	claims map[string]*listener
+	// guest is the listener of a site :PORT that has joined the Gateway's own, or nil. It has no claim.
+	guest *listener
 	// covered counts, for each wildcard, the claims that it covers other than its own.
 	covered map[string]int
 	serving []*listener
@@ -54,6 +56,9 @@ func (p *port) boundPort() uint32 { return p.number + p.gateway.PortOffset }
 // routes receive that hostname's traffic.
 func (p *port) listenerFor(hostname string) *listener {
 	for pattern := range covering(hostname) {
+		if pattern == anyHost && p.guestServes(hostname) {
+			return p.guest
+		}
 		if l := p.claims[pattern]; l != nil && l.serves() {
 			return l
 		}
@@ -105,7 +110,7 @@ func (b *builder) rejectConflicts(owner *parent) {
 	var remaining []*listener
 	for _, l := range owner.listeners {
 		var f *failure
-		if p := b.ports[portOf(l)]; p != nil && p.gateway == owner.gateway {
+		if p := b.ports[portOf(l)]; p != nil && p.gateway == owner.gateway && !p.admitsGuest(l) {
 			f = cmp.Or(conflict(l, p.first), conflict(l, p.claims[l.hostname]))
 		}
 		switch {
@@ -159,6 +164,10 @@ func (b *builder) claimPort(l *listener) {
 			claims: map[string]*listener{}, covered: map[string]int{}, closed: map[string]*listener{},
 		}
 		b.ports[key], b.bound[bound] = p, p
+	}
+	if p.admitsGuest(l) {
+		l.port, p.guest = p, l
+		return
 	}
 	l.port, p.claims[l.hostname] = p, l
 	for pattern := range covering(l.hostname) {

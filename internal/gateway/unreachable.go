@@ -60,6 +60,7 @@ func (b *builder) warnUnreachable() {
 		return a.hostname != a.listener.hostname && a.listener.port.listenerFor(a.hostname) != a.listener
 	})
 	b.warnTakenHostnames(taken)
+	b.warnOfGuests()
 	b.noticeBypassedFilters()
 	b.warnShadowedMatches(affected)
 	b.noticeRedirectLoops()

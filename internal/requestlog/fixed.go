@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -32,7 +31,7 @@ func readFixed(hosts []revision.Host) map[string][]map[fixedResponse]bool {
 			continue
 		}
 		for domain := range host.Domains() {
-			site := names.Site(string(domain))
+			site := host.Site(string(domain))
 			out[site] = append(out[site], found)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/revision"
@@ -33,7 +32,7 @@ func readPolicies(hosts []revision.Host) map[routeKey]routePolicies {
 		}
 		var site string // a generated virtual host has one
 		for domain := range host.Domains() {
-			site = names.Site(string(domain))
+			site = host.Site(string(domain))
 		}
 		for route := range host.Summaries() {
 			if route.Metadata == nil {

@@ -148,7 +148,7 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 			return
 		}
 		e := r.entry(&x, o)
-		e.Proxy, e.Site = st.proxy, known.match(e.Host)
+		e.Proxy, e.Site = st.proxy, known.of(e)
 		known.blamePolicy(e)
 		o.effect = known.explainIntended(e, o.effect)
 		o.cause, o.reason = e.Cause, e.Reason

@@ -69,9 +69,13 @@ func (h Host) Clusters() (names [][]byte) {
 
 // IsRepetition reports whether the host only repeats hostnames that another entrance serves. An HTTPS
 // listener of a Gateway either rejects the names of the others, or serves them for clients without SNI.
+// A site :PORT repeats its routes for the names that need the ACME challenge.
 func (h Host) IsRepetition() bool {
 	if string(encoded.Last(h.Body, encoded.HostName)) == generated.MisdirectedHost {
 		return true
+	}
+	if h.PortSite() != "" {
+		return string(encoded.Last(h.Body, encoded.HostDomains)) != "*"
 	}
 	if h.entrance == nil || len(h.entrance.otherNames) == 0 {
 		return false

@@ -10,9 +10,10 @@ import (
 )
 
 // Site returns the site name for a virtual host's domain or a request's host: in lower case and
-// without a port. The list of sites and the request log are joined by this name.
+// without a port. The list of sites and the request log are joined by this name. A site that is
+// named :PORT keeps that name.
 func Site(host string) string {
-	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
+	if i := strings.LastIndexByte(host, ':'); i > max(0, strings.LastIndexByte(host, ']')) {
 		host = host[:i]
 	}
 	return strings.ToLower(host)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/revision"
@@ -104,7 +103,7 @@ func (c *config) addHosts(l *revision.Listener, table *revision.Table) {
 			if c.charge(hostCost+(len(source.Body)+len(settings))/revision.ScanRatio) != nil {
 				return
 			}
-			h := &host{Host: source, site: names.Site(string(domain)), listener: l, table: table, tableSettings: settings}
+			h := &host{Host: source, site: source.Site(string(domain)), listener: l, table: table, tableSettings: settings}
 			c.hosts = append(c.hosts, h)
 			c.bySite[h.site] = append(c.bySite[h.site], h)
 		}

@@ -215,7 +215,12 @@ func (r *rule) forwardingRoutes(path string) []*routev3.Route {
 }
 
 // hostHeader returns a name of the rule's site.
-func (r *rule) hostHeader() string { return strings.ReplaceAll(r.id.Site, "*", "probe") }
+func (r *rule) hostHeader() string {
+	if r.host.PortSite() != "" {
+		return "localhost" // development servers refuse most other names
+	}
+	return strings.ReplaceAll(r.id.Site, "*", "probe")
+}
 
 // probeRoute returns the parts of a route that a probe uses for one of its clusters. They share
 // their content with the original.

@@ -41,6 +41,8 @@ type MapQuery struct {
 type mappedHost struct {
 	wire.MappedHost
 	listener, address string
+	// portSite is the site :PORT that the host belongs to, or "".
+	portSite string
 	// words are the search words, except for those in server names that differ from the hostnames.
 	words []string
 }
@@ -172,7 +174,8 @@ func (m *mapper) add(h *mappedHost, routes []wire.MappedRoute) {
 	if m.charge(shared) != nil { // the routes may be incomplete
 		return
 	}
-	if m.query.Host != "" && !slices.ContainsFunc(h.Hostnames, func(name string) bool { return names.Site(name) == m.query.Host }) {
+	isQueried := func(name string) bool { return cmp.Or(h.portSite, names.Site(name)) == m.query.Host }
+	if m.query.Host != "" && !slices.ContainsFunc(h.Hostnames, isQueried) {
 		return
 	}
 	misconfigured, sibling, rest := len(m.ranked)-3, len(m.ranked)-2, len(m.ranked)-1

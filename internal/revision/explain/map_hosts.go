@@ -285,13 +285,14 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, source revisio
 		return
 	}
 	h := m.host(in, v.VirtualHost, v.GetDomains())
+	h.portSite = source.PortSite()
 	// Listing repetitions would show every hostname twice.
 	if source.IsRepetition() && h.ID != m.pinnedHost {
 		return
 	}
 	if m.sites != nil {
 		if source.IsSite() {
-			m.addSites(in, config, v, source.Generated)
+			m.addSites(in, config, v, source)
 		}
 		return
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // Approximate memory, without strings, of a site with its settings, of a rule, and of a rule's backend.
@@ -94,7 +95,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 }
 
 // addSites adds a virtual host to the site of each of its domains.
-func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGenerated bool) {
+func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, source revision.Host) {
 	protection := map[*gate][]string{}
 	for _, domain := range v.GetDomains() {
 		if g := in.gateOf(names.Site(domain)); g != nil {
@@ -127,14 +128,14 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 			rule := siteRule(m.describeRoute(previous, route, i, described), routeMetrics(v, route))
 			rules, cost = append(rules, rule), cost+ruleBytes+clusterBytes*len(rule.Clusters)
 		}
-		maintenance = maintenance || isGenerated && generated.StartsMaintenance(route)
+		maintenance = maintenance || source.Generated && generated.StartsMaintenance(route)
 		previous = route
 		outlines = append(outlines, outline(route))
 	}
 	forwards := (rules != nil || v.GetMatcher() != nil) &&
 		(in.protocol == "https" || v.GetRequireTls() != routev3.VirtualHost_ALL)
 	for _, domain := range v.GetDomains() {
-		host := names.Site(domain)
+		host := source.Site(domain)
 		if m.charge(cost) != nil {
 			return
 		}
@@ -147,7 +148,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, isGen
 		site.Maintenance = site.Maintenance || maintenance
 		site.Rules, site.Policies = append(site.Rules, rules...), slices.AppendSeq(site.Policies, maps.Keys(policies))
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
-		if g := in.gateOf(host); g != nil {
+		if g := in.gateOf(names.Site(domain)); g != nil {
 			site.addGate(in, g, protection[g], forwards)
 			m.findRedirectLoop(site, in, outlines)
 		}
@@ -165,8 +166,16 @@ func (s *Site) addGate(in *entrance, g *gate, protection []string, forwards bool
 		if port == ":80" && in.protocol == "http" || port == ":443" && in.protocol == "https" {
 			port = ""
 		}
-		*urls = append(*urls, in.protocol+"://"+s.Host+port+"/")
+		*urls = append(*urls, in.protocol+"://"+s.domain()+port+"/")
 	}
+}
+
+// domain returns the hostname or wildcard that the site serves.
+func (s *Site) domain() string {
+	if strings.HasPrefix(s.Host, ":") {
+		return "*"
+	}
+	return s.Host
 }
 
 // routeMetrics returns the names under which Envoy counts a route's requests, or nil if it does not.

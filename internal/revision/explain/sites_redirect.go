@@ -26,7 +26,7 @@ func (m *mapper) findRedirectLoop(site *Site, in *entrance, routes []*routev3.Ro
 	if !slices.ContainsFunc(routes, isRedirect) || m.charge(matchBytes*len(routes)) != nil {
 		return
 	}
-	origin := lint.Origin{Scheme: in.protocol, Host: site.Host, Port: in.listener.GetAddress().GetSocketAddress().GetPortValue()}
+	origin := lint.Origin{Scheme: in.protocol, Host: site.domain(), Port: in.listener.GetAddress().GetSocketAddress().GetPortValue()}
 	for i, path := range lint.RedirectLoops(origin, routes) {
 		allPaths := routes[i].GetMatch().GetPrefix() == "/"
 		if site.RedirectLoop == "" || allPaths && !site.AllPathsLoop {

@@ -143,11 +143,20 @@ func (c *comparison) surroundings(old, now *host) (d differences, touched bool) 
 	return d, len(d) > 0 || hostChanged || clustersChanged || routeFiltersMayDiffer
 }
 
+// siteOf returns the site of two versions of a host, of which one may be nil. A new site :PORT replaces
+// the Gateway's host for "*".
+func siteOf(old, now *host) string {
+	if now != nil && now.site != now.domain {
+		return now.site
+	}
+	return cmp.Or(old, now).site
+}
+
 // compareSites compares all hosts of the sites that a difference touches.
 func (c *comparison) compareSites() {
 	touched, hosts := map[string]bool{}, map[string][][2]*host{}
 	pair(c.before.hosts, c.after.hosts, func(old, now *host) {
-		site := cmp.Or(old, now).site
+		site := siteOf(old, now)
 		hosts[site] = append(hosts[site], [2]*host{old, now})
 		if _, differs := c.surroundings(old, now); differs {
 			touched[site] = true
@@ -249,7 +258,7 @@ func routeOf(rules []*rule) *Route {
 // compareRules visits all rules of a host, with the differences of those that both versions have.
 func (c *comparison) compareRules(old, now *host, visit func(a, b *rule, d differences)) {
 	shared, _ := c.surroundings(old, now)
-	from, to, site := c.before.decodeHost(old), c.after.decodeHost(now), cmp.Or(old, now).site
+	from, to, site := c.before.decodeHost(old), c.after.decodeHost(now), siteOf(old, now)
 	if c.Truncated {
 		return
 	}

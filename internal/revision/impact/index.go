@@ -63,8 +63,9 @@ type host struct {
 
 	table    *table
 	listener *listener
-	site     string
-	clusters [][]byte
+	// domain is the name or wildcard that the host matches. site differs from it for a site :PORT.
+	site, domain string
+	clusters     [][]byte
 }
 
 func (c *comparison) newIndex(rev *fsm.Revision) *index {
@@ -149,10 +150,12 @@ func (x *index) addHosts(t *table) {
 			if !x.charge(itemCost + (len(source.Body)+surroundings)/revision.ScanRatio) {
 				return
 			}
-			h := &host{Host: source, table: t, listener: t.listener, site: names.Site(string(domain)), clusters: clusters}
+			h := &host{Host: source, table: t, listener: t.listener, clusters: clusters}
+			h.domain = names.Site(string(domain))
+			h.site = source.Site(string(domain))
 			x.hosts.add(keyPrefix+string(domain), h)
 			x.sites[h.site] = x.sites[h.site] || isSite
-			if isSite && strings.Contains(h.site, "*") {
+			if isSite && strings.Contains(h.domain, "*") {
 				x.wildcards = append(x.wildcards, h)
 			}
 		}
@@ -161,7 +164,7 @@ func (x *index) addHosts(t *table) {
 
 // chain returns the filter chain that clients reach with the site's name, or else the first.
 func (h *host) chain() *revision.Chain {
-	return cmp.Or(h.table.Entrance.ChainFor(h.site), h.table.Entrance.Chains[0])
+	return cmp.Or(h.table.Entrance.ChainFor(h.domain), h.table.Entrance.Chains[0])
 }
 
 func (x *index) body(typeURL, name string) []byte {

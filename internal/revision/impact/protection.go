@@ -131,7 +131,7 @@ func newProtectionIndex(x *index) *protectionIndex {
 		if p.domains[place] == nil {
 			p.domains[place] = &names.Domains[string]{}
 		}
-		p.domains[place].Add(h.site, h.site)
+		p.domains[place].Add(h.domain, h.site)
 		key := [2]string{place, h.site}
 		p.siteHosts[key] = append(p.siteHosts[key], h)
 		if len(h.clusters) > 0 && p.forwarding[h.site] == nil {
@@ -155,7 +155,7 @@ func (p *protectionIndex) counterpart(other *host) *host {
 	if p.domains[place] == nil {
 		return nil
 	}
-	site, _ := p.domains[place].Find(strings.Replace(other.site, "*", filler, 1))
+	site, _ := p.domains[place].Find(strings.Replace(other.domain, "*", filler, 1))
 	candidates := p.siteHosts[[2]string{place, site}]
 	if !p.charge(len(candidates)) {
 		return nil
@@ -163,7 +163,7 @@ func (p *protectionIndex) counterpart(other *host) *host {
 	var found *host
 	for _, h := range candidates {
 		sameTable := h.table.id == other.table.id
-		reachable := sameTable && h.site == other.site || h.table.Entrance.ChainFor(other.site) != nil
+		reachable := sameTable && h.site == other.site || h.table.Entrance.ChainFor(other.domain) != nil
 		if reachable && (found == nil || sameTable) {
 			found = h
 		}

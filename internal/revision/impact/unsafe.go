@@ -36,9 +36,9 @@ func (c *comparison) checkHosts(old, now *host) {
 		c.unsafe("adds %s to %s", now.site, now.listener.place)
 	case c.charge(len(c.before.wildcards)):
 		for _, w := range c.before.wildcards {
-			prefix, suffix, _ := strings.Cut(w.site, "*")
-			if w.listener.port == now.listener.port && strings.HasSuffix(now.site, suffix) &&
-				(strings.HasPrefix(now.site, prefix) || strings.HasPrefix(now.site, "*")) {
+			prefix, suffix, _ := strings.Cut(w.domain, "*")
+			if w.listener.port == now.listener.port && strings.HasSuffix(now.domain, suffix) &&
+				(strings.HasPrefix(now.domain, prefix) || strings.HasPrefix(now.domain, "*")) {
 				c.unsafe("adds %s, which takes requests from %s", now.site, w.site)
 			}
 		}

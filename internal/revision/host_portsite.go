@@ -1,0 +1,19 @@
+package revision
+
+import (
+	"cmp"
+
+	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
+)
+
+// Site returns the name of the site that one of the host's domains belongs to.
+func (h Host) Site(domain string) string { return cmp.Or(h.PortSite(), names.Site(domain)) }
+
+// PortSite returns the site :PORT that the host belongs to, or "".
+func (h Host) PortSite() string {
+	if !h.Generated {
+		return ""
+	}
+	return generated.PortSite(h.Name())
+}
