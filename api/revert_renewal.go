@@ -17,7 +17,8 @@ import (
 
 // renewal is the missing managed certificate of a restored site.
 type renewal struct {
-	host string
+	// host is the main name of the site, or one of its aliases.
+	site, host string
 	// spec is nil if it is unknown.
 	spec *fsmpb.CertificateSpec
 	// obstacle says why the renewal is not restored, or is "".
@@ -26,34 +27,43 @@ type renewal struct {
 
 // findRenewals returns the renewals that are missing if some documents get their content in source.
 func (c *call) findRenewals(st *fsm.State, source *fsm.Revision, documents []string) (found []renewal) {
-	tenant, fleet := c.param("tenant"), c.param("fleet")
-	challenges := revert.Inputs(source).GetChallenges()
 	for _, id := range documents {
-		host := site.AutomaticHost(id, documentLookup(source))
-		if _, managed := st.Certificate(tenant, host); host == "" || managed {
-			continue
+		main, hosts := site.AutomaticNames(id, documentLookup(source))
+		for _, host := range hosts {
+			if x, missing := c.findRenewal(st, source, host); missing {
+				x.site = main
+				found = append(found, x)
+			}
 		}
-		secret, _ := st.Secret(tenant, host)
-		stopped := secret.GetStoppedRenewal()
-		hadChallenge := slices.ContainsFunc(challenges, func(x *fsmpb.TranslationInputs_Challenge) bool { return x.GetSecret() == host })
-		wasRenewed := stopped != nil || hadChallenge || secret.GetBy() == fsm.ByCertificates
-		if !wasRenewed {
-			continue // an uploaded certificate that is named after the host
-		}
-		x := renewal{host: host, spec: stopped.GetSpec()}
-		_, hasIssuer := st.Issuer(tenant, x.spec.GetIssuer())
-		switch {
-		case stopped.GetFleet() != fleet || stopped.GetIndex() < source.Info.GetIndex():
-			x.obstacle = "it was stopped separately or by an older ecpctl, or its secret has changed since"
-		case !hasIssuer:
-			x.obstacle = fmt.Sprintf("its issuer %s no longer exists", x.spec.GetIssuer())
-			x.spec = nil
-		case !c.has(""):
-			x.obstacle = "ordering it needs the role operator for the whole tenant"
-		}
-		found = append(found, x)
 	}
 	return found
+}
+
+func (c *call) findRenewal(st *fsm.State, source *fsm.Revision, host string) (_ renewal, missing bool) {
+	tenant, fleet := c.param("tenant"), c.param("fleet")
+	if _, managed := st.Certificate(tenant, host); managed {
+		return renewal{}, false
+	}
+	secret, _ := st.Secret(tenant, host)
+	stopped := secret.GetStoppedRenewal()
+	challenges := revert.Inputs(source).GetChallenges()
+	hadChallenge := slices.ContainsFunc(challenges, func(x *fsmpb.TranslationInputs_Challenge) bool { return x.GetSecret() == host })
+	wasRenewed := stopped != nil || hadChallenge || secret.GetBy() == fsm.ByCertificates
+	if !wasRenewed {
+		return renewal{}, false // an uploaded certificate that is named after the host
+	}
+	x := renewal{host: host, spec: stopped.GetSpec()}
+	_, hasIssuer := st.Issuer(tenant, x.spec.GetIssuer())
+	switch {
+	case stopped.GetFleet() != fleet || stopped.GetIndex() < source.Info.GetIndex():
+		x.obstacle = "it was stopped separately or by an older ecpctl, or its secret has changed since"
+	case !hasIssuer:
+		x.obstacle = fmt.Sprintf("its issuer %s no longer exists", x.spec.GetIssuer())
+		x.spec = nil
+	case !c.has(""):
+		x.obstacle = "ordering it needs the role operator for the whole tenant"
+	}
+	return x, true
 }
 
 func (x renewal) isRestorable() bool { return x.obstacle == "" }
@@ -83,7 +93,7 @@ func (c *call) reportRenewals(st *fsm.State, body *wire.Changed, renewals []rene
 		issuer := cmp.Or(x.spec.GetIssuer(), usual, "ISSUER")
 		body.Notices = append(body.Notices, wire.FieldError{Detail: fmt.Sprintf(
 			"the certificate of %s is no longer renewed (%s); to renew it again, run: ecpctl expose %s --issuer %s --fleet %s --tenant %s",
-			x.host, x.obstacle, wire.ShellWord(x.host), wire.ShellWord(issuer), c.param("fleet"), tenant)})
+			x.host, x.obstacle, wire.ShellWord(x.site), wire.ShellWord(issuer), c.param("fleet"), tenant)})
 	}
 }
 

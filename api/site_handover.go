@@ -17,84 +17,108 @@ import (
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
-// handover moves a site from an uploaded certificate to an automatic one. The automatic one's secret
-// starts as a copy of the upload, so clients never see a placeholder.
+// handover moves a site from an uploaded certificate to automatic ones. Their secrets start as copies
+// of the upload, so clients never see a placeholder.
 type handover struct {
 	siteTenant
 
 	x *siteChange
-	// upload is nil if there is nothing left to copy.
+	// copies has those that remain to be made, by the name of the new secret.
+	copies map[string]secretCopy
+}
+
+// secretCopy is a planned copy of an uploaded certificate.
+type secretCopy struct {
+	// upload is nil if no copy is needed.
 	upload *fsmpb.Secret
 	// fleets may use the copy; none means all. version is that of the secret that it replaces.
 	fleets  []string
 	version string
 }
 
-// orderCertificate orders the site's automatic certificate.
+// orderCertificate orders the automatic certificates of the site and its aliases.
 func (x *siteChange) orderCertificate(st *fsm.State, plan *site.Plan) error {
-	h, tenant := &handover{siteTenant: x.tenant, x: x, fleets: []string{x.Fleet}}, x.Result.Tenant
-	usable := func(secret, fleet string) bool {
-		problem, _ := (&explain.Site{Host: x.Host, Secrets: []string{secret}}).CertificateProblem(st, tenant, fleet, time.Now())
-		return problem == ""
-	}
-	old := site.Read(x.Host, documentLookup(x.planned), x.Managed)
-	if old != nil && old.TLS != nil && x.s.deps.Secrets != nil && usable(old.TLS.Secret, x.Fleet) {
-		if replaced, exists := st.Secret(tenant, x.Host); exists || x.Managed {
-			h.fleets, h.version = st.CertificateFleets(tenant, x.Host), replaced.GetVersion()
-		}
-		// The order extends a usable secret of other fleets to this one.
-		if !usable(x.Host, cmp.Or(cmp.Or(h.fleets...), x.Fleet)) {
-			h.upload, _ = st.Secret(tenant, old.TLS.Secret)
-		}
-	}
-	if h.wouldSpreadKey() {
-		if !x.Force {
+	h := &handover{siteTenant: x.tenant, x: x, copies: map[string]secretCopy{}}
+	for _, host := range plan.OrderedSecrets() {
+		planned := x.planCopy(st, host)
+		switch {
+		case !planned.wouldSpreadKey():
+			h.copies[host] = planned
+		case !x.Force:
 			return &site.Error{Code: wire.CodeSecretTaken, Path: "tls", Detail: fmt.Sprintf(
 				"the secret %s has no usable certificate yet, and cannot get a copy of %s, which fewer fleets may use; "+
-					"keep that secret, or use force, which makes clients fail until the certificate is issued", x.Host, h.upload.Name)}
+					"keep that secret, or use force, which makes clients fail until the certificate is issued", host, planned.upload.Name)}
 		}
-		h.upload = nil
 	}
 	if err := plan.OrderCertificate(x.c.ctx, h); err != nil {
 		return err
 	}
-	return h.copyUpload() // the certificate may have been ordered earlier
+	for _, host := range plan.OrderedSecrets() { // a certificate may have been ordered earlier
+		if err := h.copyUpload(host); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// planCopy returns the copy that one of the site's names needs until its certificate is issued.
+func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
+	tenant := x.Result.Tenant
+	usable := func(secret, fleet string) bool {
+		problem, _ := (&explain.Site{Host: host, Secrets: []string{secret}}).CertificateProblem(st, tenant, fleet, time.Now())
+		return problem == ""
+	}
+	planned := secretCopy{fleets: []string{x.Fleet}}
+	old := site.Read(x.Host, documentLookup(x.planned), x.Managed)
+	if old == nil || old.TLS == nil || x.s.deps.Secrets == nil || !usable(old.TLS.Secret, x.Fleet) {
+		return planned
+	}
+	_, managed := st.Certificate(tenant, host)
+	if replaced, exists := st.Secret(tenant, host); exists || managed {
+		planned.fleets, planned.version = st.CertificateFleets(tenant, host), replaced.GetVersion()
+	}
+	// The order extends a usable secret of other fleets to this one.
+	if !usable(host, cmp.Or(cmp.Or(planned.fleets...), x.Fleet)) {
+		planned.upload, _ = st.Secret(tenant, old.TLS.Secret)
+	}
+	return planned
 }
 
 // wouldSpreadKey reports whether the copy would reach a fleet that may not use the upload.
-func (h *handover) wouldSpreadKey() bool {
-	if len(h.upload.GetFleets()) == 0 {
+func (c secretCopy) wouldSpreadKey() bool {
+	if len(c.upload.GetFleets()) == 0 {
 		return false
 	}
-	return len(h.fleets) == 0 || slices.ContainsFunc(h.fleets, func(f string) bool { return !fsm.Serves(h.upload, f) })
+	return len(c.fleets) == 0 || slices.ContainsFunc(c.fleets, func(f string) bool { return !fsm.Serves(c.upload, f) })
 }
 
 // PutCertificate copies first, because a secret that is written during an order supersedes it.
 func (h *handover) PutCertificate(ctx context.Context, name string, in wire.ManagedCertificatePut) error {
-	if err := h.copyUpload(); err != nil {
+	if err := h.copyUpload(name); err != nil {
 		return err
 	}
 	return h.siteTenant.PutCertificate(ctx, name, in)
 }
 
-func (h *handover) copyUpload() error {
-	x, from := h.x, h.upload
+func (h *handover) copyUpload(host string) error {
+	x, planned := h.x, h.copies[host]
+	from := planned.upload
 	if from == nil {
 		return nil
 	}
-	h.upload = nil
+	delete(h.copies, host)
 	if !x.DryRun {
-		command, err := h.s.renamedSecret(from, x.Host)
+		command, err := h.s.renamedSecret(from, host)
 		if err != nil {
 			return fmt.Errorf("copy secret %s: %w", from.Name, err)
 		}
-		command.Fleets, command.ExpectVersion = h.fleets, h.version
+		command.Fleets, command.ExpectVersion = planned.fleets, planned.version
 		if err := h.send(&fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}}); err != nil {
 			return err
 		}
 	}
 	x.Result.Actions = append(x.Result.Actions, fmt.Sprintf("secret %s %scopied to %s, to be served until the new certificate is issued",
-		from.Name, map[bool]string{true: "would be "}[x.DryRun], x.Host))
+		from.Name, map[bool]string{true: "would be "}[x.DryRun], host))
 	return nil
 }
 

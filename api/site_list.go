@@ -292,7 +292,8 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		Certificate: siteCertificate(st, f.Fleet, site.Secrets), Traffic: f.live.Site(site),
 	}
 	if site.Generated {
-		out.Source, out.Spec = wire.SiteFromDocuments, s.specInForce(st, f, site.Host, site.Policies)
+		out.Source = wire.SiteFromDocuments
+		s.describeSite(st, f, out)
 	}
 	if out.Spec != nil {
 		out.Source = wire.SiteFromExpose

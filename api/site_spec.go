@@ -1,10 +1,13 @@
 package api
 
 import (
+	"strings"
+
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -33,6 +36,27 @@ func documentLookup(rev *fsm.Revision) site.Lookup {
 		res, _ := rev.Resource(fsm.TypeDocument, id)
 		object, _ := translation.Object(res) // nil for a missing document
 		return object
+	}
+}
+
+// hasSiteNames reports whether a resource is the ListenerSet of a site :PORT, or of a site with aliases.
+// Older nodes would reject the first, and serve the aliases without some policies.
+func hasSiteNames(res *fsmpb.Resource) bool {
+	if res.GetTypeUrl() != fsm.TypeDocument || !strings.HasPrefix(res.GetName(), "ListenerSet/") {
+		return false
+	}
+	object, _ := translation.Object(res) // the plan has just encoded it
+	return site.HasAliasOrPort(object)
+}
+
+// describeSite adds the settings of a site of expose, which may be listed under an alias.
+func (s *Server) describeSite(st *fsm.State, f *siteFleet, out *wire.Site) {
+	out.Spec = s.specInForce(st, f, out.Host, out.Policies)
+	if out.Spec != nil || !f.revision.HasDocuments() {
+		return
+	}
+	if out.AliasOf = f.all.MainName(out.Host, f.revision, documentLookup(f.revision)); out.AliasOf != "" {
+		out.Spec = s.specInForce(st, f, out.AliasOf, out.Policies)
 	}
 }
 

@@ -317,9 +317,12 @@ func (p *Plan) newRule(backend objectRef) object {
 
 // createRoute adds an HTTPRoute with one rule for one of the site's listeners.
 func (p *Plan) createRoute(id, section string, r object) error {
-	return p.create(id, object{
+	spec := object{
 		"parentRefs": []object{{"kind": "ListenerSet", "name": p.after.name(""), "sectionName": section}},
-		"hostnames":  []string{p.after.host},
 		"rules":      []object{r},
-	})
+	}
+	if !p.after.isPort() {
+		spec["hostnames"] = []string{p.after.host}
+	}
+	return p.create(id, spec)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,49 +39,131 @@ func (p *Plan) CheckReferences(ctx context.Context, t Tenant) error {
 	if err := p.checkServices(ctx, t); err != nil {
 		return err
 	}
-	if p.tls == nil || p.tls.Mode != wire.TLSSecret {
+	if p.tls != nil && p.tls.Mode == wire.TLSSecret {
+		secret, err := t.Secret(ctx, p.secret)
+		if err != nil {
+			return err
+		}
+		if secret == nil {
+			return refuse(wire.CodeSecretNotFound, "tls.secret", "tenant %q has no secret %q; store the certificate first: "+
+				"ecpctl secrets put %s --cert FILE --key FILE", p.change.Result.Tenant, p.secret, wire.ShellWord(p.secret))
+		}
+	}
+	return p.checkAliasCertificates(ctx, t)
+}
+
+// checkAliasCertificates refuses to give an alias a certificate that is not valid for it.
+func (p *Plan) checkAliasCertificates(ctx context.Context, t Tenant) error {
+	if p.isAutomatic() || p.change.Force {
 		return nil
 	}
-	secret, err := t.Secret(ctx, p.secret)
-	if err == nil && secret == nil {
-		return refuse(wire.CodeSecretNotFound, "tls.secret", "tenant %q has no secret %q; store the certificate first: "+
-			"ecpctl secrets put %s --cert FILE --key FILE", p.change.Result.Tenant, p.secret, wire.ShellWord(p.secret))
+	old, secrets := p.before.aliasSecrets(), p.after.aliasSecrets()
+	for _, alias := range slices.Sorted(maps.Keys(secrets)) {
+		name := secrets[alias]
+		if old[alias] == name {
+			continue
+		}
+		dnsNames, known, err := certificateNames(ctx, t, name)
+		if err != nil {
+			return err
+		}
+		if known && !names.CertificateCovers(dnsNames, alias) {
+			return invalid("alias", "the certificate in secret %s is not valid for the alias %s; store one that includes that name first: "+
+				"ecpctl secrets put %s --cert FILE --key FILE", name, alias, wire.ShellWord(name))
+		}
 	}
-	return err
+	return nil
 }
+
+// certificateNames returns the names of the certificate that a secret has, or that has been ordered for
+// it. They are unknown for a file on the proxies, for example.
+func certificateNames(ctx context.Context, t Tenant, name string) (dnsNames []string, known bool, err error) {
+	ordered, err := t.Certificate(ctx, name)
+	if err != nil {
+		return nil, false, err
+	}
+	if ordered != nil {
+		return ordered.Names, true, nil
+	}
+	secret, err := t.Secret(ctx, name)
+	if err != nil || secret == nil || len(secret.Certificates) == 0 {
+		return nil, false, err
+	}
+	return secret.Certificates[0].DNSNames, true, nil
+}
+
+func (p *Plan) asksForAutomatic() bool { return p.tls != nil && p.tls.Mode == wire.TLSAuto }
 
 // OrdersCertificate reports whether [Plan.OrderCertificate] must come before the change. Call that
 // only after a dry run has succeeded, which must assume [Plan.OrderedSecrets].
-func (p *Plan) OrdersCertificate() bool { return p.tls != nil && p.tls.Mode == wire.TLSAuto }
+func (p *Plan) OrdersCertificate() bool { return len(p.OrderedSecrets()) > 0 }
 
-// OrderedSecrets returns the secrets that [Plan.OrderCertificate] creates if they are missing.
-func (p *Plan) OrderedSecrets() []string {
-	if !p.OrdersCertificate() {
+// OrderedSecrets returns the secrets that [Plan.OrderCertificate] creates if they are missing. Each is
+// named after the site or one of its aliases.
+func (p *Plan) OrderedSecrets() (secrets []string) {
+	if p.patch == nil || !p.isAutomatic() {
 		return nil
 	}
-	return []string{p.change.Host}
+	aliases := p.addedAliases()
+	if p.asksForAutomatic() {
+		secrets = []string{p.change.Host}
+		aliases = p.after.aliases()
+	}
+	used := p.after.aliasSecrets()
+	for _, alias := range aliases {
+		if used[alias] == alias {
+			secrets = append(secrets, alias)
+		}
+	}
+	return secrets
 }
 
-// OrderCertificate ensures that the site has a managed certificate that the fleet may use. It reads
-// the current state first, so another run completes an interrupted one.
+// OrderCertificate ensures that the site and its aliases have managed certificates that the fleet may
+// use. It reads the current state first, so another run completes an interrupted one.
 func (p *Plan) OrderCertificate(ctx context.Context, t Tenant) error {
-	c, name := p.change, p.change.Host
-	old, err := t.Certificate(ctx, name)
+	c := p.change
+	o := &order{Change: c, tenant: t, named: cmp.Or(p.tls, &wire.SiteTLS{}).Issuer}
+	main, err := t.Certificate(ctx, c.Host)
+	if err != nil {
+		return err
+	}
+	if main != nil {
+		o.issuer = main.Issuer
+	}
+	for _, name := range p.OrderedSecrets() {
+		if err := o.ensure(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// order is the ordering of a site's certificates.
+type order struct {
+	*Change
+
+	tenant Tenant
+	// named is the issuer in the patch, and issuer that of the main name. Both may be "".
+	named, issuer string
+}
+
+func (o *order) ensure(ctx context.Context, name string) error {
+	old, err := o.tenant.Certificate(ctx, name)
 	switch {
 	case err != nil:
 		return err
 	case old == nil:
-		return c.createCertificate(ctx, t, p.tls.Issuer)
+		return o.create(ctx, name)
 	case !names.CertificateCovers(old.Names, name):
 		return refuse(wire.CodeSecretTaken, "tls", "the certificate %s exists, but does not include that name; add the name first: "+
 			"ecpctl certificates put %s --names %s", name, wire.ShellWord(name), wire.ShellWord(strings.Join(append(old.Names, name), ",")))
-	case p.tls.Issuer != "" && p.tls.Issuer != old.Issuer:
-		c.notice("tls.issuer", "certificate %s keeps its issuer %s; to change it, run: ecpctl certificates put %s --issuer %s",
-			name, old.Issuer, wire.ShellWord(name), wire.ShellWord(p.tls.Issuer))
+	case o.named != "" && o.named != old.Issuer:
+		o.notice("tls.issuer", "certificate %s keeps its issuer %s; to change it, run: ecpctl certificates put %s --issuer %s",
+			name, old.Issuer, wire.ShellWord(name), wire.ShellWord(o.named))
 	}
-	if fleets := includingFleet(old.Fleets, c.Fleet); len(fleets) > len(old.Fleets) {
+	if fleets := includingFleet(old.Fleets, o.Fleet); len(fleets) > len(old.Fleets) {
 		in := wire.ManagedCertificatePut{Names: old.Names, Issuer: old.Issuer, Profile: old.Profile, Fleets: fleets}
-		return c.putCertificate(ctx, t, in, "extended to fleet "+c.Fleet)
+		return o.put(ctx, name, in, "extended to fleet "+o.Fleet)
 	}
 	return nil
 }
@@ -93,48 +176,50 @@ func includingFleet(fleets []string, fleet string) []string {
 	return append(slices.Clone(fleets), fleet)
 }
 
-// createCertificate orders a new certificate. If its secret exists, the fleets that may use the
+// create orders a new certificate. If its secret exists, the fleets that may use the
 // secret keep their access.
-func (c *Change) createCertificate(ctx context.Context, t Tenant, issuer string) error {
-	in := wire.ManagedCertificatePut{Names: []string{c.Host}, Fleets: []string{c.Fleet}}
+func (o *order) create(ctx context.Context, host string) error {
+	in := wire.ManagedCertificatePut{Names: []string{host}, Fleets: []string{o.Fleet}}
 	unless := ""
-	secret, err := t.Secret(ctx, c.Host)
+	secret, err := o.tenant.Secret(ctx, host)
 	switch {
 	case err != nil:
 		return err
 	case secret == nil:
 	case secret.Kind != "tls_certificate":
 		return refuse(wire.CodeSecretTaken, "tls", "the secret %s is not a TLS certificate, and the new certificate would replace it; "+
-			`order one under another name with "ecpctl certificates put", and use that secret`, c.Host)
+			`order one under another name with "ecpctl certificates put", and use that secret`, host)
 	default:
-		in.Fleets = includingFleet(secret.Fleets, c.Fleet)
+		in.Fleets = includingFleet(secret.Fleets, o.Fleet)
 		unless = ", unless the one in its secret can be reused"
 	}
-	if in.Issuer, err = c.chooseIssuer(ctx, t, issuer); err != nil {
+	if in.Issuer, err = o.chooseIssuer(ctx, host); err != nil {
 		return err
 	}
-	if isPrivateName(c.Host) {
-		c.notice("tls", "%s is not a public name, so Let's Encrypt and other public CAs will not issue its certificate; "+
-			"unless issuer %s is a private CA, use a secret or no TLS", c.Host, in.Issuer)
+	o.issuer = in.Issuer
+	if isPrivateName(host) {
+		o.notice("tls", "%s is not a public name, so Let's Encrypt and other public CAs will not issue its certificate; "+
+			"unless issuer %s is a private CA, use a secret or no TLS", host, in.Issuer)
 	}
-	return c.putCertificate(ctx, t, in, "ordered from issuer "+in.Issuer+unless)
+	return o.put(ctx, host, in, "ordered from issuer "+in.Issuer+unless)
 }
 
-func (c *Change) putCertificate(ctx context.Context, t Tenant, in wire.ManagedCertificatePut, outcome string) error {
-	if c.DryRun {
-		c.record("certificate %s would be %s", c.Host, outcome)
+func (o *order) put(ctx context.Context, host string, in wire.ManagedCertificatePut, outcome string) error {
+	if o.DryRun {
+		o.record("certificate %s would be %s", host, outcome)
 		return nil
 	}
-	if err := t.PutCertificate(ctx, c.Host, in); err != nil {
+	if err := o.tenant.PutCertificate(ctx, host, in); err != nil {
 		return err
 	}
-	c.record("certificate %s %s", c.Host, outcome)
+	o.record("certificate %s %s", host, outcome)
 	return nil
 }
 
 // chooseIssuer returns the issuer for a new certificate, and creates the tenant's first one.
-func (c *Change) chooseIssuer(ctx context.Context, t Tenant, name string) (string, error) {
-	all, err := t.Issuers(ctx)
+func (o *order) chooseIssuer(ctx context.Context, host string) (string, error) {
+	name := cmp.Or(o.named, o.issuer)
+	all, err := o.tenant.Issuers(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -146,42 +231,70 @@ func (c *Change) chooseIssuer(ctx context.Context, t Tenant, name string) (strin
 	if name == "" && len(names) == 1 {
 		name = names[0]
 	}
-	email := c.Patch.Email
+	email := o.Patch.Email
 	switch {
 	case len(names) > 0 && name == "":
 		return "", invalid("tls.issuer", "an issuer is required, because the tenant has several issuers: %s", strings.Join(names, ", "))
 	case len(names) > 0 && !slices.Contains(names, name):
 		return "", invalid("tls.issuer", "there is no issuer %q; use one of: %s", name, strings.Join(names, ", "))
-	case strings.HasPrefix(c.Host, "*.") && !usesDNS[name]:
-		return "", refuse(wire.CodeIssuerNotFound, "tls.issuer", "a certificate for the wildcard %s needs an issuer with DNS-01 settings", c.Host)
+	case strings.HasPrefix(host, "*.") && !usesDNS[name]:
+		return "", refuse(wire.CodeIssuerNotFound, "tls.issuer", "a certificate for the wildcard %s needs an issuer with DNS-01 settings", host)
 	case len(names) > 0:
 		if email != "" && !slices.ContainsFunc(all, func(x wire.Issuer) bool { return x.Email == email }) {
-			c.notice("email", "the email address has no effect on the existing issuer; run: ecpctl issuers put %s --accept-terms --email %s",
+			o.notice("email", "the email address has no effect on the existing issuer; run: ecpctl issuers put %s --accept-terms --email %s",
 				wire.ShellWord(name), wire.ShellWord(email))
 		}
 		return name, nil
-	case !c.Patch.AcceptTerms:
+	case o.issuer != "": // a dry run has not created it
+		return name, nil
+	case !o.Patch.AcceptTerms:
 		return "", invalid("accept_terms", "the tenant has no certificate issuer yet, and creating one requires that you accept "+
 			"the terms of service of its CA (usually Let's Encrypt)")
 	}
 	name = cmp.Or(name, firstIssuer)
-	if c.DryRun {
-		if c.plansIssuer() {
-			c.record("issuer %s would be created", name)
+	if o.DryRun {
+		if o.plansIssuer() {
+			o.record("issuer %s would be created", name)
 		}
 		return name, nil
 	}
-	if err := t.PutIssuer(ctx, name, wire.IssuerPut{Email: email, AcceptTerms: true}); err != nil {
+	if err := o.tenant.PutIssuer(ctx, name, wire.IssuerPut{Email: email, AcceptTerms: true}); err != nil {
 		return "", err
 	}
-	c.Result.IssuerCreated = name
-	c.record("issuer %s created", name)
+	o.Result.IssuerCreated = name
+	o.record("issuer %s created", name)
 	return name, nil
 }
 
-// ReleaseCertificate stops renewing the certificate that the site no longer uses, unless something
+// ReleaseCertificate stops renewing the certificates that the site no longer uses, unless something
 // else does. This step comes last, so that a failed change cannot leave a site without renewals.
 func (c *Change) ReleaseCertificate(ctx context.Context, t Tenant) error {
+	if err := c.releaseMain(ctx, t); err != nil {
+		return err
+	}
+	return c.releaseAliases(ctx, t)
+}
+
+func (c *Change) releaseAliases(ctx context.Context, t Tenant) error {
+	if !IsAutomatic(c.Result.Previous) {
+		return nil
+	}
+	for _, alias := range c.Result.Previous.Alias {
+		if IsAutomatic(c.Result.Spec) && slices.Contains(c.Result.Spec.Alias, alias) {
+			continue
+		}
+		x, err := t.Certificate(ctx, alias)
+		if x != nil {
+			err = c.stopRenewal(ctx, t, alias)
+		}
+		if err != nil {
+			return fmt.Errorf("release the certificate of the alias %s: %w", alias, err)
+		}
+	}
+	return nil
+}
+
+func (c *Change) releaseMain(ctx context.Context, t Tenant) error {
 	if c.Patch != nil && (c.Patch.TLS == nil || c.Patch.TLS.Mode == wire.TLSAuto) {
 		return nil
 	}
@@ -195,7 +308,7 @@ func (c *Change) ReleaseCertificate(ctx context.Context, t Tenant) error {
 			name, wire.ShellWord(name))
 	// After an interrupted run, only its settings show that the certificate was ordered for the site.
 	case IsAutomatic(c.Result.Previous), slices.Equal(x.Names, []string{name}) && slices.Contains(x.Fleets, c.Fleet):
-		return c.stopRenewal(ctx, t)
+		return c.stopRenewal(ctx, t, name)
 	}
 	return nil
 }
@@ -205,40 +318,47 @@ func IsAutomatic(spec *wire.SiteSpec) bool {
 	return spec != nil && spec.TLS != nil && spec.TLS.Mode == wire.TLSAuto
 }
 
-// AutomaticHost returns the host of the site whose ListenerSet has an ID, if the site uses the secret
-// that a managed certificate of its own would have. Otherwise it returns "".
-func AutomaticHost(id string, documents Lookup) string {
-	if !strings.HasPrefix(id, "ListenerSet/") || !documents.find(id).isManaged() {
-		return ""
+// AutomaticNames returns the host of the site whose ListenerSet has an ID, and those of its names that
+// use the secret that a managed certificate of their own would have.
+func AutomaticNames(id string, documents Lookup) (host string, automatic []string) {
+	if !strings.HasPrefix(id, "ListenerSet/") {
+		return "", nil
 	}
-	for _, l := range documents.find(id).Spec.Listeners {
-		s := site{l.Hostname, documents}
-		if secret, _ := s.secret(); secret == s.host && s.id("ListenerSet") == id {
-			return s.host
+	s := site{documents.hostOf(documents.find(id)), documents}
+	if secret, _ := s.secret(); s.host == "" || secret != s.host {
+		return "", nil
+	}
+	automatic = []string{s.host}
+	secrets := s.aliasSecrets()
+	for _, alias := range s.aliases() {
+		if secrets[alias] == alias {
+			automatic = append(automatic, alias)
 		}
 	}
-	return ""
+	return s.host, automatic
 }
 
-// stopRenewal deletes the site's managed certificate, unless a fleet uses its secret.
-func (c *Change) stopRenewal(ctx context.Context, t Tenant) error {
+// stopRenewal deletes one of the site's managed certificates, unless a fleet uses its secret.
+func (c *Change) stopRenewal(ctx context.Context, t Tenant, name string) error {
 	if c.DryRun {
-		c.record("certificate %s would no longer be renewed, unless something else uses it", c.Host)
+		c.record("certificate %s would no longer be renewed, unless something else uses it", name)
 		return nil
 	}
-	fleet, err := t.FleetUsingSecret(ctx, c.Host)
+	fleet, err := t.FleetUsingSecret(ctx, name)
 	if err != nil {
 		return err
 	}
 	if fleet != "" {
-		c.record("certificate %s is still renewed, because fleet %s uses it", c.Host, fleet)
+		c.record("certificate %s is still renewed, because fleet %s uses it", name, fleet)
 		return nil
 	}
-	if err := t.ReleaseCertificate(ctx, c.Host, c.Fleet); err != nil {
+	if err := t.ReleaseCertificate(ctx, name, c.Fleet); err != nil {
 		return err
 	}
-	c.Result.CertificateDeleted = c.Host
-	c.record("certificate %s is no longer renewed; its secret is kept", c.Host)
+	if name == c.Host {
+		c.Result.CertificateDeleted = name
+	}
+	c.record("certificate %s is no longer renewed; its secret is kept", name)
 	return nil
 }
 

@@ -109,12 +109,13 @@ func (p *Plan) writeGateway() error {
 	// A Gateway that was created for sites follows the HTTP port, unless others need the old one.
 	// Otherwise, a port that proxies cannot bind could never be corrected.
 	old := g.httpPort()
-	named := p.patch.HTTPPort != 0 || p.resets("http_port") || p.namesBackend()
+	named := p.patch.HTTPPort != 0 || p.resets("http_port") || p.namesBackend() || p.gatewayOnlyServesPortSites()
 	if !named || !g.isManaged() || len(g.Spec.Listeners) != 1 || old == 0 || p.httpPort == 0 || old == p.httpPort {
 		return nil
 	}
 	for d := range p.users(p.gateway) {
-		if d.Kind != "ListenerSet" || d.listensOn(old) {
+		yields := d.isPortSite() && !p.before.isPort() // its port must not be the default for other sites
+		if d.Kind != "ListenerSet" || d.listensOn(old) && !yields {
 			return nil
 		}
 	}

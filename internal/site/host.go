@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // PortOf returns the port of a site that is named :PORT. Such a site serves, over plain HTTP, every
@@ -46,6 +49,15 @@ func Hosts(ids iter.Seq[string], documents Lookup) (hosts []string) {
 	}
 	slices.Sort(hosts)
 	return hosts
+}
+
+// HasAliasOrPort reports whether a ListenerSet is that of a site :PORT, or of a site with aliases.
+func HasAliasOrPort(listenerSet []byte) bool {
+	set := Lookup(func(string) []byte { return listenerSet }).find("")
+	if !set.isManaged() {
+		return false
+	}
+	return strings.HasPrefix(set.Metadata.Labels[wire.LabelExpose], policyapi.PortSitePrefix) || set.aliases() != nil
 }
 
 // hostOf returns the host of the site that a ListenerSet, which may be nil, belongs to, or "".

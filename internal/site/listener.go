@@ -46,7 +46,13 @@ func (s site) readPorts(spec *wire.SiteSpec) {
 func (p *Plan) choosePorts() error {
 	g, old := p.before.find(p.gateway), p.before.port(httpListener)
 	usual := cmp.Or(g.httpPort(), defaultHTTPPort)
+	if p.gatewayOnlyServesPortSites() {
+		usual = defaultHTTPPort
+	}
+	port, isPort := PortOf(p.change.Host)
 	switch reset := p.resets("http_port"); {
+	case isPort && (reset || p.isNew):
+		p.httpPort = port
 	case reset && g.isManaged() && !p.isShared(p.gateway): // the Gateway has only followed the site
 		p.httpPort = defaultHTTPPort
 	case reset:
@@ -99,7 +105,10 @@ func (p *Plan) ensureListener(set object, name string) object {
 	if i := slices.IndexFunc(all, func(l object) bool { return l["name"] == name }); i >= 0 {
 		return all[i]
 	}
-	l := object{"name": name, "protocol": strings.ToUpper(name), "hostname": p.after.host}
+	l := object{"name": name, "protocol": strings.ToUpper(name)}
+	if !p.after.isPort() {
+		l["hostname"] = p.after.host
+	}
 	spec["listeners"] = append(all, l)
 	return l
 }

@@ -28,7 +28,7 @@ func healthCheckOption() option {
 			}
 			active := at(at(to, "healthCheck"), "active")
 			if active["http"] == nil { // applications often refuse other hosts
-				active["http"] = object{"hostname": strings.Replace(p.after.host, "*", "www", 1)}
+				active["http"] = object{"hostname": strings.Replace(p.after.hostname(), "*", "www", 1)}
 			}
 			active["type"], at(active, "http")["path"] = "HTTP", p.patch.HealthCheck
 			if check := at(active, "http"); check["expectedStatuses"] == nil { // the default is only 200

@@ -73,7 +73,11 @@ func (p *Plan) writeOIDC(to object) error {
 	}
 	if issuer != old {
 		oidc["provider"] = object{"issuer": issuer} // any endpoints were those of the old issuer
-		p.notice("oidc_issuer", "the provider must allow the redirect URL %soauth2/callback", URL(p.after.host, p.after.Lookup))
+		origin := URL(p.after.host, p.after.Lookup)
+		if p.after.isPort() {
+			origin = "of each hostname that visitors use, such as " + origin
+		}
+		p.notice("oidc_issuer", "the provider must allow the redirect URL %soauth2/callback", origin)
 	}
 	if in.OIDCClientID != "" {
 		oidc["clientID"] = in.OIDCClientID

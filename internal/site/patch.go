@@ -68,6 +68,7 @@ func Normalize(patch *wire.SitePatch) (errs []wire.FieldError) {
 	if patch.TLS != nil {
 		normalizeTLS(patch.TLS, fail)
 	}
+	normalizeAliases(patch, fail)
 	normalizePaths(patch, fail)
 	normalizeRedirect(patch, fail)
 	normalizeRuleOptions(patch, fail)

@@ -104,11 +104,11 @@ func (c *Change) newPlan(stored *collection) *Plan {
 
 func (p *Plan) run() error {
 	if p.patch == nil {
-		return runSteps(p.removeSite, p.finish)
+		return runSteps(p.checkIsNoAlias, p.removeSite, p.releaseGatewayPort, p.finish)
 	}
 	// Each step may read what the earlier ones have chosen or written.
 	return runSteps(
-		p.checkLevel, p.resolveRemovals, p.checkIngressHosts,
+		p.checkLevel, p.resolveRemovals, p.checkPortSite, p.checkIsNoAlias, p.checkAliasNames, p.checkIngressHosts,
 		// The listeners:
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
 		p.writeGatewaySettings,
@@ -116,7 +116,7 @@ func (p *Plan) run() error {
 		p.chooseRuleOptions, p.takeHeaders,
 		// The main rule, whose split is set aside while its backend changes:
 		p.suspendSplit,
-		p.writeRootResponse, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeForgedHeaders, p.writeProxyHeaders,
+		p.writeRootResponse, p.writeRedirect, p.writeBackend, p.writeTLS, p.writeAliases, p.writeForgedHeaders, p.writeProxyHeaders,
 		p.writeSplit,
 		// The rules for prefixes:
 		p.writePaths, p.writeStrip, p.updateDerivedRules, p.writeRedirectRules, p.writeHeaders, p.writeOptionRecord,
@@ -127,7 +127,7 @@ func (p *Plan) run() error {
 		// Whatever copies the result:
 		p.finishSplit, p.writeMaintenance,
 		// The checks of the result:
-		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop, p.checkResponses, p.warnOfIdentityHeaders,
+		p.checkPublic, p.checkPathTLS, p.checkRedirectLoop, p.checkResponses, p.checkAliasProtection, p.warnOfIdentityHeaders,
 		p.finish,
 	)
 }
@@ -200,7 +200,14 @@ func (p *Plan) checkIngressHosts() error {
 	if !p.isNew || p.change.Force {
 		return nil
 	}
-	host := p.change.Host
+	if id := p.ingressWith(p.change.Host); id != "" {
+		return refuse(wire.CodeHostInUse, PathHost, "the site would take %s from %s", p.change.Host, id)
+	}
+	return nil
+}
+
+// ingressWith returns the ID of an Ingress that serves a host, or "".
+func (p *Plan) ingressWith(host string) string {
 	_, parent, _ := strings.Cut(host, ".")
 	for _, id := range p.stored.ingresses {
 		if !bytes.Contains(bytes.ToLower(p.stored.raw[id]), []byte(parent)) {
@@ -212,10 +219,10 @@ func (p *Plan) checkIngressHosts() error {
 			names = append(names, r.Host)
 		}
 		if slices.Contains(names, host) || slices.Contains(names, "*."+parent) {
-			return refuse(wire.CodeHostInUse, PathHost, "the site would take %s from %s", host, id)
+			return id
 		}
 	}
-	return nil
+	return ""
 }
 
 // CheckTakeover refuses a site that would take its hostname from another route, and so bypass any

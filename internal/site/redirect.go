@@ -206,16 +206,18 @@ func (p *Plan) checkRedirectLoop() error {
 			chain = append(chain, to.host)
 		}
 		// DNS may send a name under a wildcard elsewhere, and another route may serve the path.
-		certain = certain && s.host == to.host && s.listener(to.scheme) != nil
+		isNamed := s.host == to.host || slices.Contains(s.aliases(), to.host)
+		certain = certain && isNamed && s.listener(to.scheme) != nil
 		for d := range p.users(s.id("ListenerSet")) {
 			certain = certain && (d.Kind != "HTTPRoute" || s.owns(d))
 		}
 		to = s.redirect(to.path)
 	}
 	changesPaths := slices.Contains([]string{"path", "public", "respond"}, p.pathField())
+	changesAddresses := p.patch.HTTPPort|p.patch.HTTPSPort != 0 || len(p.addedAliases()) > 0
 	const loop = "the redirects would form a loop: %s"
 	switch {
-	case p.patch.Redirect == "" && (!certain || !changesPaths && p.patch.HTTPPort|p.patch.HTTPSPort == 0):
+	case p.patch.Redirect == "" && (!certain || !changesPaths && !changesAddresses):
 		return nil // an existing loop must not block other changes
 	case certain:
 		return invalid("redirect", loop, strings.Join(chain, " -> "))
@@ -235,7 +237,13 @@ func (s site) servesPort(to destination) bool {
 // siteFor returns the most specific site for a hostname. If there is none, the result has no documents.
 func (p *Plan) siteFor(host string) site {
 	s := site{host, p.after.Lookup}
-	for s.listenerSet() == nil && strings.Contains(host, ".") {
+	for s.listenerSet() == nil {
+		if owner, found := p.siteWithAlias(s.host); found {
+			return owner
+		}
+		if !strings.Contains(host, ".") {
+			break
+		}
 		_, host, _ = strings.Cut(host, ".")
 		s.host = "*." + host
 	}

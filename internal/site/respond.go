@@ -286,6 +286,9 @@ func (p *Plan) redirectLoop(path string) (chain []string) {
 		}
 		if to.host != "" {
 			s = site{to.host, p.after.Lookup}
+			if owner, isAlias := p.siteWithAlias(to.host); isAlias {
+				s = owner
+			}
 			if s.listenerSet() == nil || s.listener(to.scheme) == nil || !s.servesPort(*to) {
 				return nil
 			}

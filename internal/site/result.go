@@ -102,6 +102,8 @@ func (p *Plan) field(id, path string) string {
 	}
 	https := slices.IndexFunc(p.after.find(id).Spec.Listeners, func(l listener) bool { return l.Name == httpsListener })
 	switch {
+	case p.after.find(id).isAliasListener(path):
+		return "alias"
 	case id == p.after.publicID():
 		return "public"
 	case id == p.after.maintenanceID(kind):

@@ -33,6 +33,7 @@ func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
 	s.readPaths(spec)
 	s.readRuleOptions(spec)
 	s.readPorts(spec)
+	spec.Alias = s.aliases()
 	s.readTLS(spec, managed)
 	s.readGateway(spec)
 	s.readProxyHeaders(spec)
@@ -48,6 +49,9 @@ func URL(host string, documents Lookup) string {
 		return ""
 	}
 	port := int(l.Port) + int(s.gatewaySettings().PortOffset)
+	if s.isPort() {
+		return s.portURL(l.Name, port)
+	}
 	if usual := map[string]int{httpListener: defaultHTTPPort, httpsListener: defaultHTTPSPort}; port != usual[l.Name] {
 		host = net.JoinHostPort(host, strconv.Itoa(port))
 	}

@@ -48,6 +48,9 @@ func (p *Plan) chooseSecret() error {
 	p.tls, p.secret = p.patch.TLS, old
 	if p.tls == nil && (p.isNew || p.resets("tls")) {
 		p.tls = &wire.SiteTLS{Mode: wire.TLSAuto}
+		if p.before.isPort() {
+			p.tls.Mode = wire.TLSNone
+		}
 	}
 	switch {
 	case p.tls == nil && ambiguous && old == "" && p.patch.HTTPSPort != 0:

@@ -84,6 +84,9 @@ type List struct {
 	order    atomic.Pointer[recentOrder]
 	backends sync.Map // cluster name to wire.SiteBackend
 
+	findAliases sync.Once
+	aliases     map[string]string
+
 	comparing  sync.Mutex
 	touched    map[uint64]map[string]touch // by revision and host
 	revertible map[uint64]bool

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -23,19 +24,48 @@ func (e *exposure) followCertificate(ctx context.Context) (err error) {
 		if err == nil && e.Result.Certificate.Status.Detail != "" {
 			e.Note("certificate %s: %s", e.Host, cli.Clean(e.Result.Certificate.Status.Detail))
 		}
+		return cmp.Or(err, e.followAliases(ctx))
+	}
+	if e.Result.Certificate, err = e.awaitCertificate(ctx, e.Host); err != nil {
 		return err
 	}
+	if err := e.followAliases(ctx); err != nil {
+		return err
+	}
+	_, err = e.c.FleetStatus(ctx, e.f.Fleet, client.StatusQuery{Revision: e.Result.Change.Revision, Wait: change.MaxLongPoll})
+	return err
+}
+
+// followAliases reports the certificates of the site's aliases, or with --wait waits for them.
+func (e *exposure) followAliases(ctx context.Context) error {
+	for _, alias := range e.Result.Spec.Alias {
+		x, err := e.c.GetCertificate(ctx, alias)
+		switch {
+		case client.CodeOf(err) == wire.CodeCertificateNotFound: // an edit has given it another secret
+		case err != nil:
+			return err
+		case e.f.Wait.On:
+			if _, err := e.awaitCertificate(ctx, alias); err != nil {
+				return cli.WithHint(err, e.Host+" works without it. Check that the DNS record for the alias points at the proxies, "+
+					"then retry: ecpctl certificates renew "+wire.ShellWord(alias))
+			}
+		case x.Status.Detail != "":
+			e.Note("certificate %s: %s", alias, cli.Clean(x.Status.Detail))
+		}
+	}
+	return nil
+}
+
+func (e *exposure) awaitCertificate(ctx context.Context, name string) (*wire.ManagedCertificate, error) {
 	wait, _ := time.ParseDuration(secret.DefaultCertificateWait)
 	if limit := e.f.Wait.Limit; limit > 0 {
 		wait = max(limit-time.Since(e.started), 0).Round(change.PollInterval)
 	}
-	if e.Result.Certificate, err = secret.AwaitCertificate(ctx, e.Env, e.c, e.Host, wait); err != nil {
-		return err
+	x, err := secret.AwaitCertificate(ctx, e.Env, e.c, name, wait)
+	if err == nil {
+		e.Say("certificate %s is valid until %s, and is renewed automatically", name, cli.FormatTime(cli.TimeOrZero(x.Status.Expires)))
 	}
-	e.Say("certificate %s is valid until %s, and is renewed automatically",
-		e.Host, cli.FormatTime(cli.TimeOrZero(e.Result.Certificate.Status.Expires)))
-	_, err = e.c.FleetStatus(ctx, e.f.Fleet, client.StatusQuery{Revision: e.Result.Change.Revision, Wait: change.MaxLongPoll})
-	return err
+	return x, err
 }
 
 // releaseCertificate stops renewing a certificate that the site no longer uses. The node could do

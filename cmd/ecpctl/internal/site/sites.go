@@ -192,8 +192,12 @@ func printSiteRows(t *cli.Table, all *wire.Sites) {
 	var partial []string
 	hosts := map[string][]string{}
 	for _, s := range all.Items {
+		detail := trafficDetail(&s.Traffic)
+		if s.AliasOf != "" {
+			detail = cli.Advice("alias of " + s.AliasOf + cli.Prefixed("; ", string(detail)))
+		}
 		t.Row(slices.Concat([]any{s.Host, s.Fleet}, trafficCells(&s.Traffic), []any{
-			siteBackends(&s, 2), certificateLife(s.Certificate), strings.Join(s.Protection, ","), trafficDetail(&s.Traffic),
+			siteBackends(&s, 2), certificateLife(s.Certificate), strings.Join(s.Protection, ","), detail,
 		})...)
 		if text := s.Traffic.Partial; text != "" {
 			if hosts[text] = append(hosts[text], s.Host); len(hosts[text]) == 1 {
@@ -220,6 +224,9 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 		certificate = fmt.Sprintf("%s (%s)", s.Certificate.Secret, certificateLife(s.Certificate))
 	}
 	t.Row("Site:", s.Host)
+	if s.AliasOf != "" {
+		t.Row("Alias of:", s.AliasOf)
+	}
 	t.Row("Fleet:", s.Fleet)
 	t.Row("Source:", s.Source)
 	t.Row("URLs:", strings.Join(s.URLs, " "))
