@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -104,9 +103,9 @@ func TestHostsListsMainNames(t *testing.T) {
 func TestPortSiteAcceptsOnlyItsPort(t *testing.T) {
 	f := newNamedSites(t)
 	f.patch(":8080", `{"service": "web"}`)
-	want := &wire.SiteSpec{Service: "web", TLS: &wire.SiteTLS{Mode: wire.TLSNone}, HTTPPort: 8080}
-	if got := f.read(":8080"); !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
+	const want = `{"service":"web","tls":{"mode":"none"},"http_port":8080}`
+	if got, _ := json.Marshal(f.read(":8080")); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 	original := maps.Clone(f.stored)
 	f.patch(":8080", `{"service": "web", "tls": {"mode": "none"}, "http_port": 8080}`)
