@@ -144,7 +144,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 			site = &Site{Host: host, Logged: true}
 			m.sites[host] = site
 		}
-		site.Generated = site.Generated || isGenerated
+		site.Generated = site.Generated || source.Generated
 		site.Maintenance = site.Maintenance || maintenance
 		site.Rules, site.Policies = append(site.Rules, rules...), slices.AppendSeq(site.Policies, maps.Keys(policies))
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
