@@ -22,7 +22,7 @@ func testSiteRules(t *testing.T, f *fleet) {
 	expose := func(args ...string) {
 		t.Helper()
 		fixed := []string{"--server", cluster.URLs()[0], "expose", "x.test", "--fleet", f.name, "--strategy", "now"}
-		t.Log(output(t, filepath.Join(bin, "ecpctl"), append(fixed, args...)...))
+		output(t, filepath.Join(bin, "ecpctl"), append(fixed, args...)...)
 		f.awaitRevision(t, must(api.GetFleet(t.Context(), f.name)).Revision)
 	}
 	defer expose("--delete")
