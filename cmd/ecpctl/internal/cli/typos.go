@@ -47,7 +47,7 @@ func similarCommands(parent *cobra.Command, args []string) []*cobra.Command {
 	words := append(strings.Fields(parent.CommandPath())[1:], args...)
 	word := strings.ToLower(args[0])
 	found := slices.DeleteFunc(slices.Clone(parent.Commands()), func(c *cobra.Command) bool {
-		return c.Hidden || !isCalled(c, word) && !resembles(word, c.Name())
+		return c.Hidden || !isCalled(c, word) && !Resembles(word, c.Name())
 	})
 	// "drain agent x", "show proxies": the noun comes first.
 	if len(words) > 1 {
@@ -115,9 +115,9 @@ func isCalled(cmd *cobra.Command, word string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return singular(name) == singular(word) })
 }
 
-// resembles reports whether typed abbreviates name, or has one letter added, missing, replaced or
+// Resembles reports whether typed abbreviates name, or has one letter added, missing, replaced or
 // transposed. Cobra's own rule, two edits, makes most short commands resemble each other.
-func resembles(typed, name string) bool {
+func Resembles(typed, name string) bool {
 	if len(typed) >= 3 && strings.HasPrefix(name, typed) {
 		return true
 	}
@@ -145,7 +145,7 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	var similar []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		name := unknown.GetSpecifiedName()
-		if !f.Hidden && (slices.Contains(similarFlags[name], f.Name) || len(name) > 1 && resembles(name, f.Name)) {
+		if !f.Hidden && (slices.Contains(similarFlags[name], f.Name) || len(name) > 1 && Resembles(name, f.Name)) {
 			similar = append(similar, "--"+f.Name)
 		}
 	})

@@ -1,0 +1,264 @@
+package sitefile
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/site"
+)
+
+// The keys that are not flags of expose with the same meaning.
+const (
+	keySites   = "sites"
+	keyWithout = "without"
+	keyDelete  = "delete"
+	// anchorPrefix starts the top-level keys that only hold anchors.
+	anchorPrefix = "x-"
+)
+
+// maxProblems is the number of errors that are reported for one file.
+const maxProblems = 50
+
+// fieldsByKey returns the description of every key of a file, except sites.
+func fieldsByKey() map[string]site.Field {
+	fields := map[string]site.Field{
+		keyTargets: {Type: site.List}, keyWithout: {Type: site.List}, keyDelete: {Type: site.Switch},
+		keySecret: {}, keyIssuer: {}, keyNoTLS: {Type: site.Switch},
+	}
+	for _, field := range site.Fields() {
+		fields[field.Flag()] = field
+	}
+	return fields
+}
+
+// values holds the keys of one mapping.
+type values struct {
+	Flags
+
+	targets, without []string
+	remove           bool
+}
+
+// problem is an error in a file.
+type problem struct {
+	line int
+	text string
+}
+
+// parser holds the state of parse.
+type parser struct {
+	file   *File
+	fields map[string]site.Field
+	// flags decodes into values, which is cleared for each mapping.
+	flags  *pflag.FlagSet
+	values values
+
+	readFile func(name string) ([]byte, error)
+	// contents has the files that have been read, since many sites may name the same one.
+	contents map[string]string
+
+	problems []problem
+	// reported is a set, because every site that merges a mapping finds its errors again.
+	reported map[problem]bool
+}
+
+// parse parses the text of a file. readFile returns the content of the files that it names.
+func parse(name string, text []byte, readFile func(name string) ([]byte, error)) (*File, error) {
+	p := &parser{
+		file: &File{name: name, Set: wire.SiteSet{Sites: []wire.SiteEntry{}}}, fields: fieldsByKey(),
+		flags:    pflag.NewFlagSet("", pflag.ContinueOnError),
+		readFile: readFile, contents: map[string]string{}, reported: map[problem]bool{},
+	}
+	p.values.AddTo(p.flags)
+	p.flags.StringSliceVar(&p.values.targets, keyTargets, nil, "")
+	p.flags.StringSliceVar(&p.values.without, keyWithout, nil, "")
+	p.flags.BoolVar(&p.values.remove, keyDelete, false, "")
+	if root := p.root(toUTF8(text)); root != nil {
+		p.readTop(root)
+	}
+	if err := p.err(); err != nil {
+		return nil, err
+	}
+	return p.file, nil
+}
+
+func (p *parser) fail(line int, format string, args ...any) {
+	x := problem{line, fmt.Sprintf(format, args...)}
+	if !p.reported[x] {
+		p.reported[x] = true
+		p.problems = append(p.problems, x)
+	}
+}
+
+// err returns the problems in the order of their lines, or nil.
+func (p *parser) err() error {
+	slices.SortStableFunc(p.problems, func(a, b problem) int { return a.line - b.line })
+	var errs []error
+	for _, x := range p.problems[:min(len(p.problems), maxProblems)] {
+		errs = append(errs, fmt.Errorf("%s:%d: %s", p.file.name, x.line, x.text))
+	}
+	if more := len(p.problems) - maxProblems; more > 0 {
+		errs = append(errs, fmt.Errorf("and %d more", more))
+	}
+	return errors.Join(errs...)
+}
+
+// root returns the mapping of the file's only document, or nil if there is none to read.
+func (p *parser) root(text []byte) *yaml.Node {
+	roots, err := documents(text)
+	if other := otherFormat(text, roots); other.text != "" {
+		p.fail(other.line, "%s", other.text)
+		return nil
+	}
+	switch {
+	case err != nil:
+		x := syntaxProblem(text, err)
+		p.fail(x.line, "%s", x.text)
+	case len(roots) == 0:
+		p.fail(1, `the file is empty; it needs the key "sites", as in the output of "ecpctl sites export"`)
+	case roots[0].Kind != yaml.MappingNode:
+		p.fail(roots[0].Line, `a site file must be a mapping with the key "sites", as in the output of "ecpctl sites export"`)
+	case expandedSize(roots[0], map[*yaml.Node]int{}) > maxFileBytes:
+		p.fail(roots[0].Line, "with its aliases expanded, the file is larger than the limit of %d MiB; "+
+			"look for aliases that contain each other", maxFileBytes>>20)
+	default:
+		if len(roots) > 1 {
+			p.fail(roots[1].Line, `a site file has only one YAML document; remove the "---", and list all sites under one key "sites"`)
+		}
+		return roots[0]
+	}
+	return nil
+}
+
+func (p *parser) readTop(root *yaml.Node) {
+	var sites *pair
+	p.file.top = positions{}
+	for _, x := range p.pairs(root) {
+		field, isKnown := p.fields[x.key]
+		switch {
+		case strings.HasPrefix(x.key, anchorPrefix):
+		case x.key == keySites:
+			sites = &x
+			p.file.top[keySites] = position{line: x.line}
+		case isKnown && field.Scope == site.Shared:
+			p.file.top[x.key] = p.set(x, field)
+		default:
+			p.fail(x.line, "%s", p.misplacedAtTop(x))
+		}
+	}
+	set, shared := &p.file.Set, &p.values.Patch
+	set.Bind = shared.Bind
+	set.AccessLog = shared.AccessLog
+	set.TrustedProxies = shared.TrustedProxies
+	set.AcceptTerms = shared.AcceptTerms
+	set.Email = shared.Email
+	if sites != nil {
+		p.readSites(*sites)
+	} else if len(p.problems) == 0 {
+		p.fail(root.Line, `the key "sites" is missing; for a file without sites, write sites: {}`)
+	}
+}
+
+func (p *parser) readSites(sites pair) {
+	if isNull(sites.value) {
+		p.fail(sites.line, `"sites" is empty; indent the sites below it, or write sites: {} if there are none`)
+		return
+	}
+	if sites.value.Kind != yaml.MappingNode {
+		p.fail(sites.line, `"sites" must map hostnames to their settings, without dashes, as in shop.example.com: {targets: 10.0.0.5:8080}`)
+		return
+	}
+	lines := map[string]int{}
+	for _, x := range p.pairs(sites.value) {
+		host, err := site.ParseHost(x.key)
+		_, isKey := p.fields[x.key]
+		if isKey && x.value.Kind != yaml.MappingNode {
+			p.fail(x.line, "%q is a key, not a hostname; check its indentation", x.key)
+			continue
+		}
+		if first, isRepeated := lines[host]; err != nil {
+			p.fail(x.line, "%s", explainHost(x.key, err))
+		} else if isRepeated {
+			p.fail(x.line, "%q is the same site as the one on line %d; combine the two, or remove one", x.key, first)
+		} else {
+			lines[host] = x.line
+		}
+		p.readSite(host, x)
+	}
+}
+
+func (p *parser) readSite(host string, body pair) {
+	if body.value.Kind != yaml.MappingNode || len(body.value.Content) == 0 {
+		p.fail(body.line, "the site %.80q needs indented keys, such as targets: 10.0.0.5:8080; to remove it, write delete: true", body.key)
+		return
+	}
+	p.values = values{}
+	at := positions{"": {line: body.line}}
+	for _, x := range p.pairs(body.value) {
+		if field, isKnown := p.fields[x.key]; isKnown && field.Scope == site.PerSite {
+			at[x.key] = p.set(x, field)
+		} else {
+			p.fail(x.line, "%s", p.misplacedInSite(x))
+		}
+	}
+	entry := wire.SiteEntry{Host: host, Delete: true}
+	if !p.values.remove { // the files of a deleted site may be gone
+		entry = p.entry(host, at)
+	}
+	p.file.Set.Sites = append(p.file.Set.Sites, entry)
+	p.file.sites = append(p.file.sites, at)
+}
+
+// entry returns the site whose keys have just been decoded.
+func (p *parser) entry(host string, at positions) wire.SiteEntry {
+	v := &p.values
+	switch {
+	case v.NoTLS && v.Secret+v.Issuer != "":
+		p.fail(at[keyNoTLS].line, `"no-tls" contradicts the site's "secret" or "issuer"; remove one of them`)
+	case v.Secret != "" && v.Issuer != "":
+		p.fail(at[keyIssuer].line, `"issuer" orders a certificate, but "secret" names an existing one; remove one of them`)
+	}
+	for key, position := range at {
+		if field := p.fields[key]; field.Type == site.File && field.IsSet(&v.Patch) {
+			value, _ := field.In(&v.Patch).(*string)
+			*value = p.content(key, *value, position.line)
+		}
+	}
+	entry := wire.SiteEntry{
+		Host: host, SiteSpec: v.Patch.SiteSpec, Without: v.without,
+		BasicAuth: v.Patch.BasicAuth, OIDCClientSecret: v.Patch.OIDCClientSecret,
+	}
+	entry.TLS = v.TLS()
+	SetTargets(&entry.SiteSpec, v.targets)
+	return entry
+}
+
+// content returns the content of the file that a key names.
+func (p *parser) content(key, name string, line int) string {
+	if key == "backend-ca" && strings.Contains(name, "-----BEGIN") {
+		return name
+	}
+	if strings.Contains(strings.TrimSpace(name), "\n") { // the error must not print a secret
+		p.fail(line, "%q takes the name of a file, not its content", key)
+		return ""
+	}
+	if content, ok := p.contents[name]; ok {
+		return content
+	}
+	content, err := p.readFile(name)
+	if err == nil {
+		err = CheckContent(name, content)
+	}
+	if err != nil {
+		p.fail(line, "%s: %v; the value is the name of a file, relative to the site file", key, err)
+		return ""
+	}
+	p.contents[name] = string(content)
+	return p.contents[name]
+}
