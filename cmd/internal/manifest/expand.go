@@ -80,7 +80,7 @@ func Expand(d Document) ([]Document, error) {
 		}
 		return []Document{{raw, d.Origin.mapPaths(inWrapper)}}, nil
 	}
-	return nil, d.Origin.Errorf("%s", cmp.Or(envoyfile.Foreign(d.Raw), otherTool(d.Raw), envoyfile.Typeless(d.Raw)))
+	return nil, d.Origin.Errorf("%s", cmp.Or(siteFile(d.Raw), envoyfile.Foreign(d.Raw), otherTool(d.Raw), envoyfile.Typeless(d.Raw)))
 }
 
 // envoyField matches the top-level fields that identify an Envoy resource, in snake or camel case.
@@ -88,6 +88,16 @@ var envoyField = regexp.MustCompile(`(?i)^(type|address|domains|routes|endpoints
 	`(filter|virtual|load|lb|connect|eds|cluster|typed|tls|validation|generic|session|api|default|route|host|dynamic)_?` +
 	`(chains|hosts|assignment|policy|timeout|name|type|config|certificate|context|secret|listener|statuses|` +
 	`cluster_?config|ticket_?keys|filter_?chain|configuration_?name|active_?secrets))$`)
+
+// siteFile names the commands for a site file, or returns "" for another object.
+func siteFile(raw []byte) string {
+	var object map[string]json.RawMessage
+	_ = json.Unmarshal(raw, &object) // it is an object
+	if object["sites"] == nil {
+		return ""
+	}
+	return `this is a site file: use "ecpctl sites apply" or "ecpctl sites diff"`
+}
 
 // otherTool says what to do about an object that does not resemble an Envoy resource, or returns "".
 func otherTool(raw []byte) string {

@@ -52,6 +52,9 @@ must be rendered first.
 An Ingress is stored too, with the Secrets that it needs, if a Gateway in the files or in the fleet
 lists its class in the annotation ecp.internal/ingress-classes. Other Ingresses are skipped.
 
+--prune spares the sites of "ecpctl expose", and names them. To keep those in a file, use
+"ecpctl sites apply".
+
 Likely errors, such as a reference to an unknown name or a resource that no proxy requests, produce
 warnings. With --strict, any warning makes the command exit with code 1 and write nothing. Other
 advice, such as a change to endpoints that another fleet uses, produces notices. With
@@ -152,6 +155,7 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 		}
 		return nil
 	}
+	noteSparedSites(ctx, env, c, f, p)
 	env.Warn(p.splits(done.Endpoints, done.Change))
 	if !f.Wait.On {
 		return nil

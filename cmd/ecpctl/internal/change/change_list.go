@@ -44,8 +44,8 @@ func (l List) Empty() bool { return len(l.Direct) == 0 }
 // String returns the number of changes, such as "2 changes".
 func (l List) String() string { return cli.Plural(len(l.Direct), "change") }
 
-// sayChanges prints one line for each change.
-func sayChanges(env *cli.Env, l List) {
+// SayChanges prints one line for each change.
+func SayChanges(env *cli.Env, l List) {
 	if !env.WantsTable() {
 		return
 	}
@@ -93,14 +93,14 @@ func sayChanged(env *cli.Env, fleet string, c *wire.Changed) {
 		env.Say("fleet %s: no difference, revision %d stays", fleet, c.Revision)
 	} else {
 		env.Say("fleet %s: revision %d, %s", fleet, c.Revision, changes)
-		sayChanges(env, changes)
+		SayChanges(env, changes)
 	}
 	env.Warn(c.Warnings)
 	env.Advise(c.Notices)
 }
 
-// sayRadius prints what a change does to the proxies.
-func sayRadius(env *cli.Env, r *wire.Affected) {
+// SayRadius prints what a change does to the proxies.
+func SayRadius(env *cli.Env, r *wire.Affected) {
 	if r == nil || r.Connected == 0 || len(r.Steps) == 0 {
 		return
 	}
@@ -139,14 +139,14 @@ func sayRevisionDiff(env *cli.Env, fleet string, c *wire.Changed) {
 			reach = ", for " + cli.Plural(c.Affected.Connected, "connected proxy")
 		}
 		env.Say("fleet %s: %s to revision %d%s", fleet, changes, c.Revision, reach)
-		sayRadius(env, c.Affected)
+		SayRadius(env, c.Affected)
 		sayDiffs(env, changes)
-		sayImpact(env, c)
+		SayImpact(env, c)
 	}
 }
 
-// sayImpact prints the affected rules. They come last, so that a long diff does not hide them.
-func sayImpact(env *cli.Env, c *wire.Changed) {
+// SayImpact prints the affected rules. They come last, so that a long diff does not hide them.
+func SayImpact(env *cli.Env, c *wire.Changed) {
 	if len(c.Impact) > 0 {
 		var text strings.Builder
 		table := cli.NewTable(&text)

@@ -19,7 +19,7 @@ func TestStepsAreSingularOnlyForOneProxy(t *testing.T) {
 		var out strings.Builder
 		env := cli.NewEnv(nil, &out, io.Discard)
 		env.Output = "table"
-		sayRadius(env, &wire.Affected{Connected: 1, Steps: steps})
+		SayRadius(env, &wire.Affected{Connected: 1, Steps: steps})
 		if got := strings.TrimSpace(out.String()); got != "steps: "+want {
 			t.Errorf("got %q, want the steps %q", got, want)
 		}

@@ -42,7 +42,7 @@ there is a difference.`,
 	cli.AddDefaultedFleetFlag(cmd, &f.Fleet, "fleet to compare with")
 	addInputFlags(cmd, f)
 	flags.BoolVar(&f.prune, "prune", false, "show what apply --prune would delete as removed")
-	flags.BoolVar(&f.exitCode, "exit-code", false, "exit with code 5 if there is a difference")
+	AddExitCodeFlag(cmd, f)
 	flags.BoolVar(&f.Strict, "strict", false, "with -f, treat warnings as errors")
 	flags.BoolVar(&f.failOnNotice, "fail-on-notice", false, "with -f, treat notices as errors")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -61,8 +61,13 @@ there is a difference.`,
 	return cmd
 }
 
-// exitIf returns the error for --exit-code, which has no message.
-func (f *Flags) exitIf(differs bool) error {
+// AddExitCodeFlag adds --exit-code to a command that calls [Flags.ExitIf].
+func AddExitCodeFlag(cmd *cobra.Command, f *Flags) {
+	cmd.Flags().BoolVar(&f.exitCode, "exit-code", false, "exit with code 5 if there is a difference")
+}
+
+// ExitIf returns the error for --exit-code, which has no message.
+func (f *Flags) ExitIf(differs bool) error {
 	if f.exitCode && differs {
 		return &cli.ExitError{Code: cli.ExitDiffers}
 	}
@@ -105,11 +110,11 @@ func diffRevisions(ctx context.Context, env *cli.Env, c *client.Client, f *Flags
 	}
 	changes := NewList(d.Documents, d.Changed)
 	if !env.WantsTable() {
-		return cmp.Or(env.Show(d, nil), f.exitIf(!changes.Empty()))
+		return cmp.Or(env.Show(d, nil), f.ExitIf(!changes.Empty()))
 	}
 	env.Say("fleet %s: %s from revision %d to %d", fleet, changes, d.From, d.To)
 	sayDiffs(env, changes)
-	return f.exitIf(!changes.Empty())
+	return f.ExitIf(!changes.Empty())
 }
 
 // SayDiff prints the changed resources with their differences as YAML.
@@ -131,6 +136,14 @@ func SayDiff(env *cli.Env, changes []wire.Change) {
 		for _, line := range lines {
 			sayLine(env, "  "+line, colourOf(line))
 		}
+	}
+}
+
+// SayLines prints a heading, and below it the lines of a diff, none of which may be empty.
+func SayLines(env *cli.Env, heading string, lines []string) {
+	sayLine(env, cli.Clean(heading), "\x1b[1m")
+	for _, line := range lines {
+		sayLine(env, "  "+cli.Clean(line), colourOf(line))
 	}
 }
 

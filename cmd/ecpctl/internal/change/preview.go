@@ -142,6 +142,7 @@ func DryRun(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Pl
 	if err != nil {
 		return err
 	}
+	noteSparedSites(ctx, env, c, f, p)
 	return ShowPreview(env, c, f, p, tried)
 }
 
@@ -173,10 +174,10 @@ func ShowPreview(env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.
 			return err
 		}
 	}
-	if err := enforce(env, f, warnings); err != nil {
+	if err := f.Enforce(env, warnings); err != nil {
 		return err
 	}
-	return f.exitIf(out.Differs && !translatorOnly)
+	return f.ExitIf(out.Differs && !translatorOnly)
 }
 
 // sayLiveDryRun prints how the endpoints and secrets in a dry run differ, and reports whether any do.

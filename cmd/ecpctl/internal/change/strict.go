@@ -5,15 +5,26 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spf13/cobra"
+
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
+// AddStrictFlags adds --strict and --fail-on-notice to a command that calls [Flags.Enforce].
+func AddStrictFlags(cmd *cobra.Command, f *Flags) {
+	cmd.Flags().BoolVar(&f.Strict, "strict", false, "treat warnings as errors")
+	cmd.Flags().BoolVar(&f.failOnNotice, "fail-on-notice", false, "treat notices as errors")
+}
+
+// IsStrict reports whether warnings or notices can forbid a write.
+func (f *Flags) IsStrict() bool { return f.Strict || f.failOnNotice }
+
 // preflight previews a plan and prints its notices, so that they appear before anything is written.
 // It fails if --strict or --fail-on-notice forbids the write.
 func preflight(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan) (*wire.Applied, error) {
-	if !f.Strict && !f.failOnNotice && !p.hasLive() {
+	if !f.IsStrict() && !p.hasLive() {
 		return &wire.Applied{}, nil
 	}
 	tried, err := Preview(ctx, env, c, f, p)
@@ -23,15 +34,15 @@ func preflight(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 	warnings, notices := p.advice(tried)
 	// The write returns the findings again, and may ask about them.
 	env.Advise(slices.DeleteFunc(notices, wire.FieldError.IsFinding))
-	if err := enforce(env, f, warnings); err != nil {
+	if err := f.Enforce(env, warnings); err != nil {
 		env.Warn(warnings)
 		return nil, err
 	}
 	return tried, nil
 }
 
-// enforce applies --strict to the given warnings, and --fail-on-notice to the notices printed so far.
-func enforce(env *cli.Env, f *Flags, warnings []wire.FieldError) error {
+// Enforce applies --strict to the given warnings, and --fail-on-notice to the notices printed so far.
+func (f *Flags) Enforce(env *cli.Env, warnings []wire.FieldError) error {
 	switch n := len(warnings) + f.Warned; {
 	case f.Strict && n > 0:
 		return fmt.Errorf("nothing was written: %s, and --strict treats warnings as errors", thereAre(n, "warning"))

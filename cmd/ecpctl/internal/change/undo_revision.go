@@ -81,7 +81,7 @@ func revertRevision(ctx context.Context, env *cli.Env, c *client.Client, f *Flag
 		if _, err := send(client.ChangeOptions{DryRun: true, Force: f.Force}); err != nil {
 			return err
 		}
-		if err := enforce(env, f, warnings); err != nil {
+		if err := f.Enforce(env, warnings); err != nil {
 			env.Warn(warnings)
 			return err
 		}
@@ -89,7 +89,7 @@ func revertRevision(ctx context.Context, env *cli.Env, c *client.Client, f *Flag
 	if err := Revise(ctx, env, c, f, send); err != nil || !f.DryRun {
 		return err
 	}
-	return enforce(env, f, warnings)
+	return f.Enforce(env, warnings)
 }
 
 // explainFailedRevert offers a rollback where a revert is impossible.

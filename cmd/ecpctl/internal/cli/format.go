@@ -107,3 +107,15 @@ func TimeOrZero(t *time.Time) time.Time {
 	}
 	return *t
 }
+
+// maxNames is the number of names that NameSome lists.
+const maxNames = 10
+
+// NameSome returns the first names of a list, and counts the rest.
+func NameSome(names []string) string {
+	text := Clean(strings.Join(names[:min(len(names), maxNames)], ", "))
+	if more := len(names) - maxNames; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

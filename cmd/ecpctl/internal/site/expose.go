@@ -66,6 +66,7 @@ command asks before it writes anything.
 The site consists of Gateway API documents, which --print shows and which apply --prune spares. They
 attach to the Gateway that has their ports, or else to default/expose, which is created if it is
 missing. Without --fleet, the tenant's only fleet is used; if there is none, edge is created.
+To keep all sites in one file, see "ecpctl sites apply".
 
 The certificate authority (CA) must be able to reach HOST on port 80. A wildcard such as
 *.example.com needs an issuer with DNS-01 settings, or --secret. With --wait, the command also waits
@@ -128,11 +129,8 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 
 // expose creates, updates or removes a site.
 func expose(ctx context.Context, env *cli.Env, c *client.Client, s *site.Change, f *exposeFlags) (err error) {
-	if f.Fleet == "" {
-		if f.Fleet, err = env.OnlyFleet(ctx, c); err != nil {
-			return err
-		}
-		f.Fleet = cmp.Or(f.Fleet, firstFleet)
+	if f.Fleet, err = fleetToChange(ctx, env, c, f.Fleet); err != nil {
+		return err
 	}
 	s.Fleet, s.Result = f.Fleet, wire.SiteChanged{Tenant: c.Tenant(), Fleet: f.Fleet}
 	e := &exposure{Env: env, Change: s, c: c, f: f, started: time.Now()}
@@ -141,6 +139,15 @@ func expose(ctx context.Context, env *cli.Env, c *client.Client, s *site.Change,
 		return cmp.Or(env.Show(exposed{s.Result, e.status}, nil), err)
 	}
 	return err
+}
+
+// fleetToChange returns the value of --fleet, or else the tenant's only fleet, or else firstFleet.
+func fleetToChange(ctx context.Context, env *cli.Env, c *client.Client, flag string) (string, error) {
+	if flag != "" {
+		return flag, nil
+	}
+	only, err := env.OnlyFleet(ctx, c)
+	return cmp.Or(only, firstFleet), err
 }
 
 // exposure is one run of expose. Each of its steps reads the current state first, so another run

@@ -80,12 +80,7 @@ func (e *exposure) explainFailure(ctx context.Context, err error) error {
 	}
 	hint := ""
 	if problem, ok := errors.AsType[*client.Error](err); ok {
-		problem.Errors = slices.DeleteFunc(problem.Errors, func(f wire.FieldError) bool {
-			if f.Path == site.PathActions {
-				e.Result.Actions = append(e.Result.Actions, f.Detail)
-			}
-			return f.Path == site.PathActions
-		})
+		e.Result.Actions = append(e.Result.Actions, takeActions(problem)...)
 		switch {
 		case problem.Code == wire.CodeAddressConflict:
 			hint = "Choose other ports with --http-port and --https-port, or attach to the Gateway that has them with --gateway."
@@ -100,6 +95,17 @@ func (e *exposure) explainFailure(ctx context.Context, err error) error {
 		return cli.WithHint(err, cmp.Or(hint, cli.HintFor(err), "Run the command again to complete the site."))
 	}
 	return cmp.Or(explainRefusal(err), cli.WithHint(cli.Unwritten(err), hint))
+}
+
+// takeActions removes the steps that a failed change has completed from its errors, and returns them.
+func takeActions(problem *client.Error) (actions []string) {
+	problem.Errors = slices.DeleteFunc(problem.Errors, func(f wire.FieldError) bool {
+		if f.Path == site.PathActions {
+			actions = append(actions, f.Detail)
+		}
+		return f.Path == site.PathActions
+	})
+	return actions
 }
 
 // rolloutHint says what to do if proxies could not open the site's ports.

@@ -167,12 +167,14 @@ func (e *exposure) issuer(ctx context.Context) string {
 	})
 }
 
+const savePasswords = "Save new passwords now; they cannot be shown again."
+
 // sayPasswords prints the generated passwords.
 func (e *exposure) sayPasswords() {
 	for _, user := range slices.Sorted(maps.Keys(e.Result.Passwords)) {
 		e.Say("password for %s: %s", cli.Clean(user), cli.Clean(e.Result.Passwords[user]))
 	}
 	if len(e.Result.Passwords) > 0 {
-		e.Say("Save new passwords now; they cannot be shown again.")
+		e.Say(savePasswords)
 	}
 }

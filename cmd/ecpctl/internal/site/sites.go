@@ -93,7 +93,8 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		}
 		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
-	return env.AddVerbs(cmd, sitesCreate(env), sitesDelete(env), sitesProbe(env))
+	cmd.AddCommand(sitesExport(env)) // it needs no flag or argument, so it must take precedence over a hostname
+	return env.AddVerbs(cmd, sitesCreate(env), sitesDelete(env), sitesProbe(env), sitesApply(env), sitesDiff(env))
 }
 
 // sitesCreate returns expose under another name, except that it never deletes a site.

@@ -1,0 +1,95 @@
+package site
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
+	"github.com/org/envoy-control-plane/internal/site"
+)
+
+// certificatesOnlyIn returns the automatic certificates that one version of a site has and another
+// lacks. Either may be nil.
+func certificatesOnlyIn(host string, spec, other *wire.SiteSpec) []string {
+	if !site.IsAutomatic(spec) {
+		return nil
+	}
+	if !site.IsAutomatic(other) {
+		return append([]string{host}, spec.Alias...)
+	}
+	return slices.DeleteFunc(slices.Clone(spec.Alias), func(alias string) bool { return slices.Contains(other.Alias, alias) })
+}
+
+// unusedCertificates returns the certificates that the change has taken from their sites.
+func (r *setRun) unusedCertificates() (names []string) {
+	for _, o := range r.result.Sites {
+		names = append(names, certificatesOnlyIn(o.Host, o.Previous, o.Spec)...)
+	}
+	return names
+}
+
+// noteKeptCertificates names the certificates that were not released. Another run would not find them,
+// because their sites no longer differ.
+func (r *setRun) noteKeptCertificates() {
+	if names := r.unusedCertificates(); names != nil {
+		r.Note("these certificates may still be renewed: %s; once no site needs one: ecpctl certificates delete NAME", cli.NameSome(names))
+	}
+}
+
+// releaseCertificates stops renewing the certificates that the sites no longer use.
+func (r *setRun) releaseCertificates(ctx context.Context) error {
+	var actions []string
+	defer func() { r.sayLines(actions) }()
+	for i := range r.result.Sites {
+		o := &r.result.Sites[i]
+		if len(certificatesOnlyIn(o.Host, o.Previous, o.Spec)) == 0 {
+			continue
+		}
+		c := site.Change{Host: o.Host, Fleet: r.f.Fleet, Result: wire.SiteChanged{Previous: o.Previous, Spec: o.Spec}}
+		if o.Spec != nil {
+			c.Patch = &wire.SitePatch{SiteSpec: *o.Spec}
+		}
+		err := c.ReleaseCertificate(ctx, tenant{r.c})
+		actions = append(actions, c.Result.Actions...)
+		o.Actions = append(o.Actions, c.Result.Actions...)
+		o.CertificateDeleted = c.Result.CertificateDeleted
+		if err != nil {
+			r.noteKeptCertificates()
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitCertificates waits until the new certificates are issued, and the proxies have them.
+func (r *setRun) awaitCertificates(ctx context.Context) error {
+	var names []string
+	for _, o := range r.result.Sites {
+		names = append(names, certificatesOnlyIn(o.Host, o.Spec, o.Previous)...)
+	}
+	if names == nil {
+		return nil
+	}
+	for _, name := range names {
+		if _, err := secret.AwaitCertificate(ctx, r.Env, r.c, name, certificateWait(r.f.Wait, r.started)); err != nil {
+			return cli.WithHint(err, "The sites have been applied. For the state of all certificates, run: ecpctl certificates list")
+		}
+	}
+	r.Say("certificates that are valid, and renewed automatically: %s", cli.NameSome(names))
+	_, err := r.c.FleetStatus(ctx, r.f.Fleet, client.StatusQuery{Revision: r.result.Change.Revision, Wait: change.MaxLongPoll})
+	return err
+}
+
+// certificateWait returns how long a command may still wait for one certificate.
+func certificateWait(w cli.Wait, started time.Time) time.Duration {
+	if w.Limit > 0 {
+		return max(w.Limit-time.Since(started), 0).Round(change.PollInterval)
+	}
+	wait, _ := time.ParseDuration(secret.DefaultCertificateWait)
+	return wait
+}
