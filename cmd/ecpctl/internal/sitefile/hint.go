@@ -46,6 +46,8 @@ var (
 	syntaxError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+)(?:, column \d+)?: )?(.*)`)
 	// wildcard matches a hostname or header value that YAML takes for an alias.
 	wildcard = regexp.MustCompile(`(?:^|[\s\[{,])(\*(?:\.[-\w.]+|\s*$))`)
+	// address matches [::1]:80, and :8080 or ::1 in brackets or braces, where YAML needs quotes.
+	address = regexp.MustCompile(`(?:^|[\s\[,])(\[[0-9a-fA-F:]+\]:\d+)|[\[{,] *(:[0-9a-fA-F:/]*[0-9a-fA-F])`)
 	// nestedColon matches "header: NAME: VALUE".
 	nestedColon = regexp.MustCompile(`^\s*([-\w]+): +([^\s"'\[{&].*:(?: .*)?)$`)
 )
@@ -67,7 +69,9 @@ func syntaxProblem(text []byte, err error) problem {
 	lines := strings.SplitN(string(text), "\n", x.line+1)
 	line := strings.TrimSpace(lines[min(x.line, len(lines))-1])
 	if m := wildcard.FindStringSubmatch(line); m != nil {
-		x.text += fmt.Sprintf("; YAML reads * as an alias, so quote it, as in %q", m[1])
+		x.text += fmt.Sprintf("; YAML reads * as an alias, so quote the text that has it, as in %q", m[1])
+	} else if m := address.FindStringSubmatch(line); m != nil {
+		x.text += fmt.Sprintf("; quote the address, as in %q", m[1]+m[2])
 	} else if m := nestedColon.FindStringSubmatch(line); m != nil {
 		x.text += fmt.Sprintf("; quote a value that has a colon and a space, as in %s: %.80q", m[1], m[2])
 	}

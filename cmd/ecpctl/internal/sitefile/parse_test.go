@@ -128,6 +128,8 @@ func invalidFiles() map[string][2]string {
 		"sites:\n  http://a: {targets: b}\n":   {"f:2:", "only a hostname"},
 		"sites:\n  a: {targets: b:1, c:1}\n":   {"f:2:", "brackets"},
 		"sites:\n  *.a.test:\n    sticky: 1\n": {"f:2:", `"*.a.test"`},
+		"sites: {:8080: {targets: web}}\n":     {"f:1:", `":8080"`},
+		"sites:\n  a: {targets: [::1]:80}\n":   {"f:2:", `"[::1]:80"`},
 		"sites:\n\ta.test: {}\n":               {"f:2:", "tab"},
 		"a.test: {targets: web}\n":             {"f:1:", `below "sites"`},
 		"a.test {\n\treverse_proxy :80\n}\n":   {"f:1:", "Caddyfile"},
