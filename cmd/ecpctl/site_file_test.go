@@ -65,7 +65,7 @@ func TestSitesApply(t *testing.T) {
 	}
 
 	edited := strings.NewReplacer("5/s", "9/s", "stdout", "json", "  www.example.com", "#").Replace(siteFile)
-	x.with(edited, "sites diff --fail-on-notice").exits(cli.ExitDone).complains("does not list: www.example.com", "--prune").
+	x.with(edited, "sites diff").exits(cli.ExitDone).complains("does not list: www.example.com", "--prune").
 		prints("  - rate-limit: 5/s\n  + rate-limit: 9/s\n", "+ access-log: json", "EFFECT").omits("compress")
 	x.with(edited, "sites apply --prune --wait").exits(cli.ExitDone).prints("1 site removed, 1 site updated", "no longer renewed")
 	x.hasCertificates("shop.example.com@edge")

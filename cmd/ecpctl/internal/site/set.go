@@ -202,8 +202,9 @@ func (r *setRun) explainFailure(err error) error {
 	}
 	actions := takeActions(problem)
 	hint := hintForSet(problem)
-	if len(problem.Errors) == 1 && problem.Errors[0].Detail == problem.Detail {
-		problem.Detail = "the file was refused" // the next line has the same text, with its position
+	isRepeated := len(problem.Errors) == 1 && problem.Errors[0].Detail == problem.Detail
+	if isRepeated || problem.Code == wire.CodeInvalid && len(problem.Errors) > 0 {
+		problem.Detail = "the file was refused" // the next lines have the reasons, with their positions
 	}
 	// The error may have an exit code, which RelocateError does not keep.
 	if moved, ok := errors.AsType[*client.Error](change.RelocateError(problem, r.file.Locate)); ok {

@@ -132,7 +132,7 @@ func (r *setRun) sayPreview() {
 	r.Say("fleet %s: compared with revision %d, %s%s", r.f.Fleet, done.Change.Revision, summary, reach)
 	change.SayRadius(r.Env, done.Change.Affected)
 	for _, g := range done.Gateways {
-		change.SayLines(r.Env, "updated Gateway "+g.Gateway, diffSettings(sitefile.Settings(&g.Previous), sitefile.Settings(&g.Spec)))
+		change.SayLines(r.Env, "all sites of Gateway "+g.Gateway, diffSettings(sitefile.Settings(&g.Previous), sitefile.Settings(&g.Spec)))
 	}
 	for _, o := range changed[:min(len(changed), maxShownSites)] {
 		lines := diffSettings(keysOf(o.Previous), keysOf(o.Spec))
