@@ -12,6 +12,10 @@ import (
 // webhook retries after a 503, but may give up after a 401.
 const publicMaintenanceRule = policyapi.MaintenanceRule + "-public"
 
+// maxPatternBytes keeps a pattern below the translator's limit for regular expressions. Under a longer
+// prefix, the page needs the login.
+const maxPatternBytes = 900
+
 // publicPatterns returns a match for each public prefix. Longer regular expressions take precedence, so
 // they outrank the one for every path.
 func (s site) publicPatterns() (matches []object) {
@@ -19,7 +23,7 @@ func (s site) publicPatterns() (matches []object) {
 	s.readPaths(&spec)
 	for _, prefix := range spec.Public {
 		pattern := regexp.QuoteMeta(prefix) + "(/.*)?"
-		if len(pattern) <= maxPrefixBytes { // a longer prefix gets the login
+		if len(pattern) <= maxPatternBytes {
 			matches = append(matches, pathPattern(pattern))
 		}
 	}

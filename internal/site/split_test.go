@@ -148,3 +148,24 @@ func FuzzParseSplit(f *testing.F) {
 		}
 	})
 }
+
+func TestSplitAndMaintenanceWithOtherRules(t *testing.T) {
+	f := newFleet(t)
+	f.patch(`{"header":["/assets Cache-Control: max-age=9"],"request_header":["X-A: b"]}`)
+	original := maps.Clone(f.stored)
+	f.patch(`{"split":"10%=b:1","maintenance":"Soon"}`)
+	if n := strings.Count(string(f.stored[routeID]), `"weight"`); n != 4 {
+		t.Fatalf("the rule for a prefix's headers must be split too: %s", f.stored[routeID])
+	}
+	f.patch(`{"header":["+X-Frame-Options: DENY"],"alias":["b.test"]}`)
+	f.hasSplit("10.0.0.5:80", "10%=b:1")
+	f.has(maintenanceRouteID, "X-Frame-Options", "b.test", "!max-age")
+	f.fails(`{"respond":["/=404"]}`, "--without split")
+	f.patch(`{"respond":["/=404"]}`, "split")
+	f.fails(`{"split":"10%=b:1"}`, "no requests to split")
+	f.patch(`{"split":"10%=b:1","header":["-X-Frame-Options"]}`, "respond", "alias")
+	f.hasSplit("10.0.0.5:80", "10%=b:1")
+	f.has(maintenanceRouteID, "!X-Frame-Options", "!b.test")
+	f.patch(`{}`, "split", "maintenance")
+	f.hasDocuments(original)
+}

@@ -128,7 +128,10 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 			rule := siteRule(m.describeRoute(previous, route, i, described), routeMetrics(v, route))
 			rules, cost = append(rules, rule), cost+ruleBytes+clusterBytes*len(rule.Clusters)
 		}
-		maintenance = maintenance || source.Generated && generated.StartsMaintenance(route)
+		// The routes for a single name precede the page of a wildcard site.
+		if source.Generated && rules == nil && generated.StartsMaintenance(route) {
+			maintenance = true
+		}
 		previous = route
 		outlines = append(outlines, outline(route))
 	}

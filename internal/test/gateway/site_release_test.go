@@ -33,6 +33,7 @@ func TestSiteReleases(t *testing.T) {
 	testkit.Eventually(t, "Envoy has its listeners", func() error { return f.warm(t) })
 	t.Run("split", func(t *testing.T) { testSplit(t, f) })
 	t.Run("maintenance", func(t *testing.T) { testMaintenance(t, f) })
+	t.Run("names", func(t *testing.T) { testMaintenanceOfAllNames(t, f) })
 }
 
 func refuseFindings() client.SiteOptions {
@@ -170,4 +171,20 @@ func testMaintenance(t *testing.T, f *fleet) {
 	if messages := f.exposeAndReport(t, host, wire.SiteSpec{}, "maintenance"); !strings.Contains(messages, "127.0.0.1:1 refused") {
 		t.Errorf("ending maintenance without a backend says %s", messages)
 	}
+}
+
+func testMaintenanceOfAllNames(t *testing.T, f *fleet) {
+	a := []string{backends["a"].address}
+	plain := &wire.SiteTLS{Mode: wire.TLSNone}
+	long := "/" + strings.Repeat("x", 890)
+	f.exposeAndReport(t, "shop.test", wire.SiteSpec{Targets: a, TLS: plain, Maintenance: "Soon", Public: []string{long}})
+	f.exposeAndReport(t, "shop.test", wire.SiteSpec{Alias: []string{"store.test"}})
+	f.eventually(t, call{url: "http://store.test/", want: "503", gotBody: "Soon"})
+	f.awaitSite(t, "store.test", wire.SiteMaintenance)
+
+	f.exposeAndReport(t, "shop.test", wire.SiteSpec{TLS: &wire.SiteTLS{Secret: "site"}}, "alias")
+	f.eventually(t, call{url: "https://shop.test/", want: "503", gotBody: "Soon"}, call{url: "http://shop.test/", want: "308"})
+
+	f.exposeAndReport(t, ":80", wire.SiteSpec{Targets: a, Maintenance: "Later"})
+	f.eventually(t, call{url: "http://other.test/", want: "503", gotBody: "Later"}, call{url: "http://split.test/", want: "b"})
 }
