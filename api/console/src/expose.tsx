@@ -29,17 +29,17 @@ export function NewSite({ tenant }: { tenant: string }) {
 export function EditSite({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
   useTitle("Edit " + host);
   const { data: site, error } = useData<Site>(sitePath(tenant, fleet, host), { once: true }), [deleting, setDeleting] = useState(false);
-  const editable = !!site?.spec && mayChange(tenant, fleet);
+  const editable = !!site?.spec && mayChange(tenant, fleet), main = site?.alias_of ?? host;
   return (
     <main>
       <div class="row">
-        <h1>Edit <a href={link(tenant, "sites", fleet, host)}>{host}</a></h1>
+        <h1>Edit <a href={link(tenant, "sites", fleet, main)}>{main}</a></h1>
         {editable && <div class="actions"><button type="button" class="danger" onClick={() => setDeleting(true)}>Delete site</button></div>}
       </div>
       <Trouble error={error} />
-      {editable ? <SiteForm tenant={tenant} initial={draftOf(host, fleet, site.spec)} />
+      {editable ? <SiteForm tenant={tenant} initial={draftOf(main, fleet, site.spec)} />
         : site && <p>{site.spec ? "Editing this site needs the operator role." : "This site is defined by documents or Envoy resources. Edit those on its fleet's page."}</p>}
-      {deleting && <Panel title={`Delete ${host}?`} dismiss="Cancel" close={() => setDeleting(false)}><Deletion tenant={tenant} fleet={fleet} host={host} /></Panel>}
+      {deleting && <Panel title={`Delete ${main}?`} dismiss="Cancel" close={() => setDeleting(false)}><Deletion tenant={tenant} fleet={fleet} host={main} /></Panel>}
     </main>
   );
 }

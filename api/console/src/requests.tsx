@@ -73,7 +73,7 @@ export function RecentRequests({ tenant, fleet, host, since }: { tenant: string;
     <section aria-label="Failed and slow requests">
       <div class="row"><h2>Failed and slow requests</h2><div class="actions"><a href={query(link(tenant, "requests"), { fleet, host })}>Search all</a></div></div>
       <Trouble error={error} />
-      {data && <Log tenant={tenant} logs={data} limit={limit} hosts={host.includes("*")} />}
+      {data && <Log tenant={tenant} logs={data} limit={limit} hosts={host.includes("*") || host.startsWith(":")} />}
     </section>
   );
 }

@@ -26,6 +26,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const { data: fleet } = useData<Fleet>(path("tenants", tenant, "fleets", name), { fleet: name });
   const live = useLive<FleetTraffic>(trafficPath(tenant, name)), window = chosenWindow() || "5m";
   const editable = site?.source === "expose" && mayChange(tenant, name), inMaintenance = !!site?.spec?.maintenance;
+  const main = site?.alias_of ?? host; // an alias has no settings of its own
   const [dialog, setDialog] = useState<"start" | "end">();
   return (
     <main>
@@ -35,10 +36,11 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
         <div class="actions">
           <WindowChoice />
           {editable && !inMaintenance && <button type="button" onClick={() => setDialog("start")}>Start maintenance</button>}
-          {editable && <a class="button main" href={link(tenant, "sites", name, host, "edit")}>Edit site</a>}
+          {editable && <a class="button main" href={link(tenant, "sites", name, main, "edit")}>Edit site</a>}
         </div>
       </div>
       <Trouble error={error} />
+      {main !== host && <p>This is an alias of <a href={link(tenant, "sites", name, main)}>{main}</a>, and has that site's settings.</p>}
       {inMaintenance && (
         <section class="card note" aria-label="Maintenance">
           <div class="row">
@@ -47,7 +49,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
           </div>
         </section>
       )}
-      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={host} action={dialog} close={() => { setDialog(undefined); reload(); }} />}
+      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} action={dialog} close={() => { setDialog(undefined); reload(); }} />}
       {site && <><Incident site={site} /><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
       {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}
       {error?.status !== 404 && (
@@ -124,7 +126,7 @@ function Facts({ tenant, site: s }: { tenant: string; site: Site }) {
       <div>
         <dt>Configuration</dt>
         <dd>
-          {s.source === "raw" ? <a href={fleet("config")}>Envoy resources</a> : <a href={query(fleet("documents"), { search: s.host })}>Documents</a>} of
+          {s.source === "raw" ? <a href={fleet("config")}>Envoy resources</a> : <a href={query(fleet("documents"), { search: s.host.replace(/^:/, "") })}>Documents</a>} of
           fleet <a href={fleet()}>{s.fleet}</a>
         </dd>
       </div>

@@ -58,7 +58,7 @@ function Row({ tenant, site: s, partial }: { tenant: string; site: Site; partial
   const t = s.traffic, measured = t.health !== "no_data";
   return (
     <tr class={["", "degraded", "failing"][severity(t.health)]}>
-      <td><a href={query(link(tenant, "sites", s.fleet, s.host), { window: chosenWindow() })}><b>{siteName(s.host)}</b></a><small class="reason">fleet {s.fleet}</small></td>
+      <td><a href={query(link(tenant, "sites", s.fleet, s.host), { window: chosenWindow() })}><b>{siteName(s.host)}</b></a><small class="reason">fleet {s.fleet}{s.alias_of && `, alias of ${s.alias_of}`}</small></td>
       <td>
         <SiteHealth traffic={t} partial={partial} />
         <small class="reason">{measured ? t.reason : !!t.logged_failures && count(t.logged_failures, "logged failure")}</small>
