@@ -57,3 +57,18 @@ func TestSitesGetShowsSettings(t *testing.T) {
 	x.run("sites get a.test").exits(cli.ExitDone).prints("Protection:", "Targets:      web", "--no-tls\n", "--allow 10.0.0.0/8,::1",
 		"--rate-limit 5/s", "--path '/a(b)=api'", "--sticky\n", "--basic-auth-user ann").omits("{SHA}")
 }
+
+func TestExposeNewOptionsSurviveAnExport(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	x.converges("expose :8080 10.0.0.5:80 --allow 10.0.0.0/8,192.0.2.0/24 --trusted-proxies 10.1.0.0/16").prints("port 8080").omits("DNS")
+	x.run("expose :8080 --without allow=10.0.0.0/8").exits(cli.ExitDone)
+	x.leavesAlone("expose :8080 --without allow=192.0.2.0/24").complains("--without")
+	x.run("sites get :8080").exits(cli.ExitDone).prints("--allow 192.0.2.0/24\n", "--trusted-proxies 10.1.0.0/16")
+	x.converges("expose a.example.com --respond /=404 --alias b.example.com --accept-terms").prints("/ responds with 404").omits("->")
+	exported := x.run("sites export").exits(cli.ExitDone).out
+	x.writesNothing(exported, "sites diff --prune --exit-code").exits(cli.ExitDone)
+	x.with(strings.Replace(exported, "alias:", "#", 1), "sites apply --wait").exits(cli.ExitDone)
+	x.hasCertificates("a.example.com@edge")
+	x.converges("expose :8080 --delete")
+}

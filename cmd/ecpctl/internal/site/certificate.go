@@ -57,11 +57,7 @@ func (e *exposure) followAliases(ctx context.Context) error {
 }
 
 func (e *exposure) awaitCertificate(ctx context.Context, name string) (*wire.ManagedCertificate, error) {
-	wait, _ := time.ParseDuration(secret.DefaultCertificateWait)
-	if limit := e.f.Wait.Limit; limit > 0 {
-		wait = max(limit-time.Since(e.started), 0).Round(change.PollInterval)
-	}
-	x, err := secret.AwaitCertificate(ctx, e.Env, e.c, name, wait)
+	x, err := secret.AwaitCertificate(ctx, e.Env, e.c, name, certificateWait(e.f.Wait, e.started))
 	if err == nil {
 		e.Say("certificate %s is valid until %s, and is renewed automatically", name, cli.FormatTime(cli.TimeOrZero(x.Status.Expires)))
 	}
@@ -81,4 +77,13 @@ func (e *exposure) releaseCertificate(ctx context.Context) error {
 	}
 	return cli.WithHint(err, "The site's certificate may still be renewed. "+
 		"Run the command again, or: ecpctl certificates delete "+wire.ShellWord(e.Host))
+}
+
+// certificateWait returns how long a command may still wait for one certificate.
+func certificateWait(w cli.Wait, started time.Time) time.Duration {
+	if w.Limit > 0 {
+		return max(w.Limit-time.Since(started), 0).Round(change.PollInterval)
+	}
+	wait, _ := time.ParseDuration(secret.DefaultCertificateWait)
+	return wait
 }

@@ -3,7 +3,6 @@ package site
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -83,13 +82,4 @@ func (r *setRun) awaitCertificates(ctx context.Context) error {
 	r.Say("certificates that are valid, and renewed automatically: %s", cli.NameSome(names))
 	_, err := r.c.FleetStatus(ctx, r.f.Fleet, client.StatusQuery{Revision: r.result.Change.Revision, Wait: change.MaxLongPoll})
 	return err
-}
-
-// certificateWait returns how long a command may still wait for one certificate.
-func certificateWait(w cli.Wait, started time.Time) time.Duration {
-	if w.Limit > 0 {
-		return max(w.Limit-time.Since(started), 0).Round(change.PollInterval)
-	}
-	wait, _ := time.ParseDuration(secret.DefaultCertificateWait)
-	return wait
 }

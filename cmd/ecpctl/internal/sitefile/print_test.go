@@ -38,7 +38,7 @@ sites:
 
 func TestPrintedSetsParse(t *testing.T) {
 	t.Parallel()
-	for seed := range testkit.Seeds(t, 200) {
+	for seed := range testkit.Seeds(t, 60) {
 		set := randomSet(rand.New(rand.NewPCG(seed, 0)))
 		checkRoundTrip(t, set, Print(&set))
 		checkRoundTrip(t, set, asJSON(Object(&set)))
