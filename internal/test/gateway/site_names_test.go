@@ -1,0 +1,87 @@
+//go:build full
+
+package gateway
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+// TestSiteNames checks the aliases of "ecpctl expose", and its sites that are named :PORT.
+func TestSiteNames(t *testing.T) {
+	proxy := startEdgeProxy(t, "site-names-"+strings.ToLower(rand.Text()), "")
+	runOn(t, proxy.name, proxy.envoy, []scenario{{
+		name: "aliases and ports",
+		documents: httpGateway + `
+allowedListeners: {namespaces: {from: Same}}
+--- HTTPRoute own
+hostnames: [own.test]
+rules: [{matches: [{path: {value: /own}}], to: c}]`,
+		then: func(t *testing.T, f *fleet) {
+			testAliases(t, f)
+			testPortSites(t, f)
+		},
+	}})
+}
+
+func testAliases(t *testing.T, f *fleet) {
+	login := basicLogin("ann", "one")
+	expose := f.siteEditor(t, "shop.test")
+	// The test's certificate does not cover the alias.
+	expose("a --secret site --alias www.test --force --rate-limit 2/h --basic-auth " + passwordFile(t, "-s"))
+	f.eventually(t, call{url: "https://www.test/", from: "127.0.0.9", want: "401"})
+	f.check(t,
+		call{url: "http://www.test/x", want: "308"},
+		call{url: "https://www.test/", header: login, want: "a"},
+		call{url: "https://www.test/", header: login, want: "a"},
+		call{url: "https://www.test/", header: login, want: "429"},
+	)
+
+	// A later route protects only the main name.
+	f.change(t, f.update(`
+--- HTTPRoute admin
+parentRefs: [{kind: ListenerSet, name: shop.test, sectionName: https}]
+hostnames: [shop.test]
+rules: [{matches: [{path: {value: /admin}}], to: a}]
+--- SecurityPolicy admin
+target: admin
+authorization: {defaultAction: Deny}`))
+	f.eventually(t, call{url: "https://www.test/admin", from: "127.0.0.8", header: login, want: "403"})
+}
+
+func testPortSites(t *testing.T, f *fleet) {
+	f.siteEditor(t, ":80")("b --allow 127.0.0.7")
+	f.siteEditor(t, ":81")("a --gateway default/edge --allow 127.0.0.1")
+	f.eventually(t, call{url: "http://shop.test:81/", want: "a"}, call{url: "http://192.0.2.1/", from: "127.0.0.7", want: "b"})
+	f.check(t,
+		call{url: "http://other.test/", want: "403"},
+		call{url: "http://own.test/own", want: "c"},
+		call{url: "http://own.test/", from: "127.0.0.7", want: "404"},
+		call{url: "http://shop.test/", want: "308"},
+		call{url: "http://www.test/", want: "308"},
+	)
+	var got []string
+	for _, s := range must(api.Sites(t.Context(), client.SitesQuery{Fleet: f.name})).Items {
+		got = append(got, fmt.Sprint(s.Host, " ", s.Source, " ", s.AliasOf))
+	}
+	slices.Sort(got)
+	want := []string{":80 expose ", ":81 expose ", "own.test documents ", "shop.test expose ", "www.test expose shop.test"}
+	if !slices.Equal(got, want) {
+		t.Errorf("the sites are %q, want %q", got, want)
+	}
+	testkit.Eventually(t, "the request is logged", func() error {
+		f.send(t.Context(), call{url: "http://shop.test:81/", from: "127.0.0.7"}) // only failures are logged
+		log := must(api.RequestLog(t.Context(), f.name, client.RequestLogOptions{Host: ":81"}))
+		if !slices.ContainsFunc(log.Items, func(e wire.LoggedRequest) bool { return e.Site == ":81" }) {
+			return fmt.Errorf("the log of :81 is %+v", log.Items)
+		}
+		return nil
+	})
+}
