@@ -121,7 +121,7 @@ func TestSitesDiffFindsAChangedPassword(t *testing.T) {
 	first, second := fileWith("W6ph5Mm5Pz8GgiULbPgzG37mj9g="), fileWith("X6ph5Mm5Pz8GgiULbPgzG37mj9g=")
 	x.run("sites apply -f " + first).exits(cli.ExitDone)
 	x.run("sites diff --exit-code -f " + first).exits(cli.ExitDone)
-	x.run("sites diff --exit-code -f " + second).exits(cli.ExitDiffers).prints("updated site a.test", "passwords").omits("6ph5")
+	x.run("sites diff --exit-code -f "+second).exits(cli.ExitDiffers).prints("updated site a.test", "passwords").omits("6ph5")
 	x.run("sites apply -f " + second).exits(cli.ExitDone).prints("1 site updated, revision 1 stays")
 }
 
