@@ -195,7 +195,7 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	@$(MAKE) --no-print-directory simulate SCHEDULES=$(SCHEDULES)
 	RAPID_CHECKS=$$((5 * $(SCHEDULES))) $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
 	$(call scaled,280) $(TEST) -timeout 1h -run '^TestModel$$' ./xds
-	$(call scaled,70) $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
+	$(call scaled,70) $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSiteSets|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
 	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./archive
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 1h ./api/resource ./internal/test/statefulset
 	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./internal/test/faults
