@@ -11,6 +11,10 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
+// portNamePrefix precedes the port in the names of the documents of a site :PORT. No hostname has only digits
+// and dots, and a plain number cannot be the name of a Backend.
+const portNamePrefix = "0."
+
 // PortOf returns the port of a site that is named :PORT. Such a site serves, over plain HTTP, every
 // hostname that no other site on that port has.
 func PortOf(host string) (port uint16, ok bool) {
@@ -33,6 +37,9 @@ func parsePortHost(text string) (string, error) {
 	}
 	return ":" + strconv.Itoa(int(port)), nil
 }
+
+// portHostFor returns the :PORT whose documents would have a name.
+func portHostFor(name string) string { return ":" + strings.TrimPrefix(name, portNamePrefix) }
 
 // isPort reports whether the site is named :PORT.
 func (s site) isPort() bool { return strings.HasPrefix(s.host, ":") }
@@ -67,7 +74,7 @@ func (l Lookup) hostOf(set *document) string {
 	}
 	// The name survives edits of the listeners, but a long one is shortened.
 	name := set.Metadata.Name
-	candidates := []string{name, ":" + name, strings.Replace(name, "wildcard", "*", 1)}
+	candidates := []string{name, portHostFor(name), strings.Replace(name, "wildcard", "*", 1)}
 	for _, listener := range set.Spec.Listeners {
 		candidates = append(candidates, listener.Hostname)
 	}

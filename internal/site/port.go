@@ -57,7 +57,7 @@ func (s site) portURL(scheme string, port int) string {
 
 // isPortSite reports whether a document is the ListenerSet of a site :PORT.
 func (d *document) isPortSite() bool {
-	s := site{host: ":" + d.Metadata.Name}
+	s := site{host: portHostFor(d.Metadata.Name)}
 	return d.Kind == "ListenerSet" && s.owns(d)
 }
 

@@ -117,6 +117,11 @@ func (d difference) addOptions(patch *wire.SitePatch) {
 				f.value(patch).Set(wanted)
 			}
 		case f.Name == "basic_auth_user" && d.wanted.BasicAuth != "": // the file has the users
+		case f.Name == "respond": // a reset would also remove a response that an edit has hidden from the guard
+			for _, item := range d.stored.Respond {
+				path, _, _ := strings.Cut(item, "=")
+				patch.Respond = append(patch.Respond, RemoveItem+path)
+			}
 		case f.IsSet(d.stored):
 			patch.Reset = append(patch.Reset, f.Name)
 		}

@@ -66,10 +66,9 @@ type site struct {
 }
 
 // name returns the name of the site's documents, with a suffix. Names cannot contain "*".
-// The name for :PORT is the number, because no hostname has only digits.
 func (s site) name(suffix string) string {
 	if s.isPort() {
-		return s.host[1:] + suffix
+		return portNamePrefix + s.host[1:] + suffix
 	}
 	return shorten(strings.Replace(s.host, "*", "wildcard", 1), maxObjectName-len(suffix)) + suffix
 }
