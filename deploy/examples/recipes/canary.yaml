@@ -1,4 +1,5 @@
 # Sends a tenth of the requests to a new version, and all requests with the header "canary: always".
+# It replaces the route in ../gateway/store.yaml. For a site, use "ecpctl expose --split" instead.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

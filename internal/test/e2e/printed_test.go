@@ -85,6 +85,7 @@ func (r *reader) placeholders() *strings.Replacer {
 		"-f FILE", "-f listener.yaml", "NAME --cert CERT --key KEY", "edge-tls --cert edge.pem --key edge-key.pem",
 		"certificates renew NAME", "certificates renew shop",
 		"ecpctl expose ", "ecpctl expose --fleet edge ", // the tenant has several fleets
+		"sites export ", "sites export --fleet edge ", "-f sites.yaml", "-f sites.yaml --fleet edge",
 		"sources NAME", "sources consul-eu", "sources release NAME", "sources release consul-eu",
 		"serve ...", "serve --bind 127.0.0.1",
 		"/run/secrets/jwt", "jwt", "/etc/ecp/jwt", "jwt", "JWT_SECRET=...", "JWT_SECRET=$JWT_SECRET",
@@ -172,6 +173,12 @@ var exceptions = []struct {
 	{
 		is:     regexp.MustCompile(`sites (get|probe|delete) app.localhost`),
 		before: "ecpctl expose app.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
+	},
+	{ // TestPrintedCommandsOfRecipes checks the printed site files
+		is: regexp.MustCompile(`sites (export|diff|apply) `),
+		before: "ecpctl expose file.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090 && " +
+			"ecpctl sites export --fleet edge > sites.yaml",
+		after: "ecpctl expose file.localhost --fleet edge --delete",
 	},
 	{is: regexp.MustCompile(`issuers delete trial`), before: "ecpctl issuers put trial --accept-terms"},
 	{is: regexp.MustCompile(`delete tenant acme|tenants delete acme`), before: "ecpctl --tenant acme delete fleet edge"},

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
@@ -30,6 +31,11 @@ const (
 // each prints the lines that its page shows. Only the provider's address is replaced.
 func TestPrintedCommandsOfRecipes(t *testing.T) {
 	t.Parallel()
+	for program, pkg := range map[string]string{"jq": "jq", "pg_isready": "postgresql"} {
+		if _, err := local.FindDebian(t.Context(), program, pkg); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if !onDefaultPorts(t) {
 		return
 	}
@@ -38,6 +44,7 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 	if err := os.Symlink(bin, filepath.Join(s.dir, "bin")); err != nil {
 		t.Fatal(err)
 	}
+	s.checkPrintedSiteFiles()
 	pages := readText(t, loginGuide) + "\n#" + readText(t, recipesGuide) // the second title starts a recipe too
 	text := strings.ReplaceAll(provider.Replace(pages), "\\\n", "")
 	text = strings.ReplaceAll(text, "...\n", "\n") // the rest of such a line varies
@@ -57,8 +64,9 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 				if m := regexp.MustCompile(`password for ann: (\w+)`).FindStringSubmatch(out); m != nil {
 					exports += "PASSWORD=" + m[1] + "\n"
 				}
-				// The page mentions all warnings but the last, which is about the test's keys.
-				return step.check(regexp.MustCompile(`warning: .*(unreachable|remoteJWKS).*`).ReplaceAllString(out, ""), err)
+				// That warning is about the test's keys. Any other fails the step, such as the one
+				// about a policy that replaces a site's options.
+				return step.check(regexp.MustCompile(`warning: .*remoteJWKS.*`).ReplaceAllString(out, ""), err)
 			}
 			switch {
 			case strings.HasPrefix(step.command, "export "):
