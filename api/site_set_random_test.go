@@ -170,7 +170,11 @@ func TestRandomSiteSets(t *testing.T) {
 	put := func(set wire.SiteSet) *reply {
 		set.AcceptTerms, set.OIDCProviders = true, providers
 		body, _ := json.Marshal(set)
-		return r.putSites("?prune=true", string(body))
+		reply := r.putSites("?prune=true", string(body))
+		if strings.Contains(string(reply.raw), string(wire.CodeWouldShrink)) { // most of the ports have closed
+			return r.putSites("?prune=true&force=true", string(body))
+		}
+		return reply
 	}
 	g := siteGenerator{rand.New(rand.NewPCG(testkit.Seed(t), 0)), chain}
 	var previous []wire.SiteEntry
