@@ -389,6 +389,28 @@ if [ "$level" -ge 22 ]; then # The deletion leaves a stopped renewal in the secr
   ecpctl expose gone.example.com --fleet reverted --delete
   ecpctl revert 2 --fleet reverted
 fi
+if [ "$level" -ge 23 ]; then
+  cat >"$work/sites.yaml" <<'END'
+trusted-proxies: 10.9.0.0/16
+sites:
+  shop.example.com:
+    targets: 10.3.0.7:80
+    issuer: test
+    alias: www.shop.example.com
+    split: 10%=10.3.0.8:80
+    path: /api=10.3.0.9:80
+    strip: /api
+    header: ["X-Frame-Options: DENY", "/assets Cache-Control: max-age=60"]
+    request-header: "/api X-Team: shop"
+    respond: [/metrics=404, /docs=301 /docs/]
+    idle-timeout: 1h
+    upgrade: spdy/3.1
+  ":8000": {respond: /=200 ok}
+END
+  ecpctl sites apply -f "$work/sites.yaml" --fleet site-file
+  echo 'Back soon' >"$work/maintenance.html"
+  ecpctl expose shop.example.com --fleet site-file --maintenance "$work/maintenance.html"
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice

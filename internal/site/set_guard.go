@@ -28,16 +28,16 @@ func (d difference) checkAccessControl() error {
 		{was.Allow != nil && len(is.Allow) == 0, "allow", "its allow list"},
 	} {
 		if guard.lost && !d.names(guard.name, "") {
-			return d.wouldOpen(guard.what, guard.name)
+			return wouldOpen(guard.what, guard.name)
 		}
 	}
 	if item := lostClaim(was.OIDCAllow, is.OIDCAllow); item != "" && is.OIDCIssuer != "" && !d.names("oidc-allow", item) {
-		return d.wouldOpen("its condition "+item+" for accounts", "oidc-allow")
+		return wouldOpen("its condition "+item+" for accounts", "oidc-allow")
 	}
 	stillBlocked := blockedPrefixes(is.Respond)
 	for _, prefix := range blockedPrefixes(was.Respond) {
 		if !slices.Contains(stillBlocked, prefix) && !d.names("respond", prefix) {
-			return d.wouldOpen("the response that blocks "+prefix, "respond="+prefix)
+			return wouldOpen("the response that blocks "+prefix, "respond="+prefix)
 		}
 	}
 	return nil
@@ -52,9 +52,8 @@ func (d difference) names(option, item string) bool {
 	})
 }
 
-func (d difference) wouldOpen(what, name string) error {
-	return refuse(wire.CodeWouldOpen, "", "%s would lose %s; restore that option, or if you mean it, add to the site: without: [%s]",
-		d.site.host, what, name)
+func wouldOpen(what, name string) error {
+	return refuse(wire.CodeWouldOpen, "", "the site would lose %s; restore that option, or if you mean it, add: without: [%s]", what, name)
 }
 
 // lostClaim returns an old item of oidc_allow without which more accounts are admitted, or "". Those are
