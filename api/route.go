@@ -336,7 +336,8 @@ func siteChangeRoutes() []Route {
 		},
 		{
 			http.MethodPost, fleetPath + "/sites-diff", "diffSites", viewer, ScopeFleet, KindPlain,
-			[]string{"force", "content", "create", "prune"}, (*Server).diffSites,
+			[]string{"force", "content", "create", "prune"},
+			(*Server).diffSites,
 		},
 	}
 }

@@ -170,6 +170,8 @@ func (x *siteChange) run(raw []byte) error {
 		x.Result.Previous = s.withUsers(x.Result.Previous, before, x.planned, x.Host, documentLookup(x.planned))
 	}
 	x.describeUsers(st)
+	x.Result.Previous = site.ForLevel(x.Result.Previous, st.FeatureLevel())
+	x.Result.Spec = site.ForLevel(x.Result.Spec, st.FeatureLevel())
 	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && c.mayUseCertificate(st, row) {
 		x.Result.Certificate = new(certificateJSON(st, row))
 	}

@@ -70,7 +70,8 @@ func (s *Server) changeSites(c *call, dry bool) (*answer, error) {
 			return nil, err
 		}
 	}
-	ch.create, ch.prepare, ch.review = x.bundle.create, x.prepare, x.checkTakeover
+	ch.create = x.bundle.create
+	ch.prepare, ch.review = x.prepare, x.checkTakeover
 	x.bundle.change = ch
 	x.result = wire.SitesChanged{Tenant: x.bundle.tenant, Fleet: x.bundle.fleet, Sites: []wire.SiteOutcome{}}
 	c.limitTime(s.cfg.RequestLimit + time.Duration(len(in.Sites))*wire.TimePerSite)
@@ -204,7 +205,10 @@ func (x *siteSet) orderCertificates(st *fsm.State) error {
 // forEachSite runs a step for each site that may change, until one fails.
 func (x *siteSet) forEachSite(step func(*siteChange) error) error {
 	for _, m := range x.plan.Members {
-		if err := cmp.Or(x.c.ctx.Err(), step(x.changes[m.Host])); err != nil {
+		if err := x.c.ctx.Err(); err != nil {
+			return err
+		}
+		if err := step(x.changes[m.Host]); err != nil {
 			return locateSiteError(m, err)
 		}
 	}

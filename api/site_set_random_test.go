@@ -134,8 +134,10 @@ func (g siteGenerator) addAccessControl(e *wire.SiteEntry) {
 	e.Public = g.some("/api/status", "/health", "/hooks")
 	unset := map[string]bool{
 		"allow": e.Allow == nil, "basic-auth": e.BasicAuthUser == nil, "oidc": e.OIDCIssuer == "",
-		"auth-url": e.AuthURL == "", "forward-auth": e.ForwardAuth == "", "oidc-allow": true, "respond": true,
+		"auth-url": e.AuthURL == "", "forward-auth": e.ForwardAuth == "",
+		"oidc-allow": e.OIDCAllow == nil, "forward-auth-header": e.ForwardAuthHeader == nil,
 	}
+	e.Without = []string{"respond=/", "respond=/docs", "respond=/health", "respond=/api/metrics", "path=/api", "path=/api/v2"}
 	for name, isUnset := range unset {
 		if isUnset {
 			e.Without = append(e.Without, name)

@@ -15,7 +15,9 @@ import (
 func (x *siteSet) describe() {
 	out := &x.result
 	x.plan.Describe(out.Change)
-	out.Unlisted, out.Notices, out.Gateways = x.plan.Unlisted, x.plan.Notices, x.plan.Gateways
+	out.Unlisted = x.plan.Unlisted
+	out.Gateways = x.plan.Gateways
+	out.Notices = x.plan.Notices
 	for _, entry := range x.Sites.Sites {
 		if !entry.Delete {
 			out.Unchanged++

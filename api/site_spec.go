@@ -8,6 +8,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -39,9 +41,16 @@ func documentLookup(rev *fsm.Revision) site.Lookup {
 	}
 }
 
-// hasSiteNames reports whether a resource is the ListenerSet of a site :PORT, or of a site with aliases.
-// Older nodes would reject the first, and serve the aliases without some policies.
-func hasSiteNames(res *fsmpb.Resource) bool {
+// hasSiteOptions reports whether a resource is a document that the nodes before [fsm.LevelSiteOptions] would
+// reject or serve differently. For example, an alias would lack some of its site's policies.
+func hasSiteOptions(res *fsmpb.Resource) bool {
+	for _, marker := range []string{
+		kinds.AnnotationTrustedProxies, policyapi.AnnotationProxyHeaders, policyapi.AnnotationSplit, policyapi.MaintenanceRule,
+	} {
+		if hasAnnotation(res, marker) {
+			return true
+		}
+	}
 	if res.GetTypeUrl() != fsm.TypeDocument || !strings.HasPrefix(res.GetName(), "ListenerSet/") {
 		return false
 	}
@@ -63,5 +72,6 @@ func (s *Server) describeSite(st *fsm.State, f *siteFleet, out *wire.Site) {
 // specInForce returns the settings of a site, without the options that other policies override.
 func (s *Server) specInForce(st *fsm.State, f *siteFleet, host string, policies []string) *wire.SiteSpec {
 	documents := site.InForce(host, documentLookup(f.revision), policies)
-	return s.withUsers(siteSpec(st, f.revision, f.all, host, documents), st, f.revision, host, documents)
+	spec := site.ForLevel(siteSpec(st, f.revision, f.all, host, documents), st.FeatureLevel())
+	return s.withUsers(spec, st, f.revision, host, documents)
 }

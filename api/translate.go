@@ -114,7 +114,7 @@ func checkDocumentLevel(st *fsm.State, upsert []*fsmpb.Resource) error {
 		if hasAnnotation(res, kinds.AnnotationSiteCheck) {
 			need = max(need, fsm.LevelSites)
 		}
-		if hasAnnotation(res, kinds.AnnotationTrustedProxies) || hasSiteNames(res) {
+		if hasSiteOptions(res) {
 			need = max(need, fsm.LevelSiteOptions)
 		}
 		if concernsIngresses(res) {

@@ -230,6 +230,7 @@ func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Rout
 		setRewrite(action, e.Match, f.rewrite)
 		f.extension.setRewrite(action)
 		setMirrors(action, br)
+		markSplit(action, x)
 		e.Action = &routev3.Route_Route{Route: action}
 		if x.route.setsProxyHeaders(l) {
 			addProxyHeaders(e)

@@ -7,6 +7,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
@@ -20,14 +21,13 @@ func (r *route) setsProxyHeaders(l *listener) bool {
 // addProxyHeaders precedes the headers that a rule's filters set, so that those win. Envoy adds headers
 // after it has removed any, and before it rewrites the host.
 func addProxyHeaders(e *routev3.Route) {
-	headers := []*corev3.HeaderValueOption{
-		overwrite("x-real-ip", clientAddressFormat),
-		overwrite("x-forwarded-host", "%REQ(:authority)%"),
+	var headers []*corev3.HeaderValueOption
+	for _, h := range generated.ProxyHeaders() {
+		// Every site removes both headers, for the nodes that do not set them. A removal that the user has
+		// asked for differs from that one by its name in lower case.
+		if !slices.Contains(e.RequestHeadersToRemove, h.Key) {
+			headers = append(headers, overwrite(h.Key, h.Value))
+		}
 	}
-	// Every site removes both headers, for the nodes that do not set them. A removal that the user has asked
-	// for differs from that one by its name in lower case.
-	headers = slices.DeleteFunc(headers, func(h *corev3.HeaderValueOption) bool {
-		return slices.Contains(e.RequestHeadersToRemove, h.Header.Key)
-	})
 	e.RequestHeadersToAdd = append(headers, e.RequestHeadersToAdd...)
 }

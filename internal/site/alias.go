@@ -134,8 +134,7 @@ func (p *Plan) addedAliases() []string {
 
 // checkIsNoAlias refuses to create or remove a site under the alias of another.
 func (p *Plan) checkIsNoAlias() error {
-	// A set may still list the deletion of a site that has become an alias.
-	if !p.isNew || p.patch == nil && p.change.set != nil {
+	if !p.isNew {
 		return nil
 	}
 	host := p.change.Host
@@ -158,7 +157,7 @@ func (p *Plan) checkAliasNames() error {
 			return refuse(wire.CodeHostInUse, "alias", "%s is a site of its own; remove it first: ecpctl sites delete %s --fleet %s",
 				alias, wire.ShellWord(alias), p.change.Fleet)
 		case owner != "":
-			return refuse(wire.CodeHostInUse, "alias", "%s is already an alias of the site %s", alias, owner)
+			return refuse(wire.CodeHostInUse, "alias", "%s is already an alias of the site %s; remove it there first", alias, owner)
 		}
 		if id := p.ingressWith(alias); id != "" && !p.change.Force {
 			return refuse(wire.CodeHostInUse, "alias", "the site would take %s from %s", alias, id)

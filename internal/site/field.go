@@ -81,6 +81,12 @@ func FlagFor(field string) string {
 // In returns a pointer to the field in a patch: a *string, *bool, *uint16 or *[]string.
 func (f Field) In(patch *wire.SitePatch) any { return f.value(patch).Addr().Interface() }
 
+// itemsIn is like [Field.In], for a list.
+func (f Field) itemsIn(patch *wire.SitePatch) *[]string {
+	items, _ := f.In(patch).(*[]string)
+	return items
+}
+
 // IsSet reports whether a patch gives the field a value.
 func (f Field) IsSet(patch *wire.SitePatch) bool {
 	v := f.value(patch)
@@ -104,7 +110,7 @@ func (f Field) value(patch *wire.SitePatch) reflect.Value {
 // Fields returns the fields that have a flag of their own, in the order in which people read them. The
 // backend and the certificate are not among them, because they have several forms.
 func Fields() []Field {
-	return slices.Concat(listenerFields(), routingFields(), headerFields(), accessFields(), trafficFields())
+	return slices.Concat(listenerFields(), routingFields(), requestAndResponseFields(), accessFields(), trafficFields())
 }
 
 // checkLevel refuses a field that older nodes would overwrite, or serve differently.
@@ -115,6 +121,22 @@ func (p *Plan) checkLevel() error {
 		}
 	}
 	return nil
+}
+
+// ForLevel returns settings, which may be nil, without the fields that a cluster's feature level lacks. A
+// client that sends them back may reach an older node.
+func ForLevel(spec *wire.SiteSpec, level uint32) *wire.SiteSpec {
+	if spec == nil || level >= levelOptions {
+		return spec
+	}
+	patch := &wire.SitePatch{SiteSpec: *spec}
+	patch.ProxyHeaders = ""
+	for _, f := range Fields() {
+		if f.Level > level {
+			f.value(patch).SetZero()
+		}
+	}
+	return &patch.SiteSpec
 }
 
 func notFinalized(field string, level uint32) error {

@@ -64,7 +64,7 @@ func routingFields() []Field {
 	}
 }
 
-func headerFields() []Field {
+func requestAndResponseFields() []Field {
 	return []Field{
 		{
 			Name: "header", Type: Array, Without: "header", Items: AddOrRemove, Level: levelOptions,

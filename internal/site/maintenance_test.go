@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	maintenanceRouteID  = routeID + "-maintenance"
-	maintenanceFilterID = "HTTPRouteFilter/default/a.test-maintenance"
-	maintenancePolicyID = "SecurityPolicy/default/a.test-maintenance"
+	maintenanceRouteID  = routeID + "-ecp-maintenance"
+	maintenanceFilterID = "HTTPRouteFilter/default/a.test-ecp-maintenance"
+	maintenancePolicyID = "SecurityPolicy/default/a.test-ecp-maintenance"
 )
 
 func TestMaintenanceFollowsTheSite(t *testing.T) {

@@ -18,7 +18,7 @@ func cutRemovals(patch *wire.SitePatch, fail failFunc) (restore func()) {
 		if f.Items != ReplaceOrRemove {
 			continue
 		}
-		items := f.In(patch).(*[]string)
+		items := f.itemsIn(patch)
 		if !slices.ContainsFunc(*items, isRemoval) {
 			continue
 		}
@@ -45,7 +45,7 @@ func isRemoval(item string) bool { return strings.HasPrefix(item, RemoveItem) }
 // resolveRemovals replaces each list of items to remove with the items that remain.
 func (p *Plan) resolveRemovals() error {
 	for _, f := range Fields() {
-		if f.Items != ReplaceOrRemove || !slices.ContainsFunc(*f.In(p.patch).(*[]string), isRemoval) {
+		if f.Items != ReplaceOrRemove || !slices.ContainsFunc(*f.itemsIn(p.patch), isRemoval) {
 			continue
 		}
 		var stored wire.SitePatch
@@ -53,7 +53,8 @@ func (p *Plan) resolveRemovals() error {
 			stored.SiteSpec = *Read(p.change.Host, p.before.Lookup, p.change.Managed)
 		}
 		p.patch = new(*p.patch) // the caller may plan its patch again for another revision
-		items, old := f.In(p.patch).(*[]string), *f.In(&stored).(*[]string)
+		items := f.itemsIn(p.patch)
+		old := *f.itemsIn(&stored)
 		remaining := slices.Clone(old)
 		for _, item := range *items {
 			item = strings.TrimPrefix(item, RemoveItem)

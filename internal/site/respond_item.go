@@ -53,14 +53,6 @@ func (r response) redirects() bool {
 // replacesTargets reports whether the response is that of the site's main rule.
 func (r response) replacesTargets() bool { return r.path == "/" && !r.redirects() }
 
-// IsBlocked returns the prefix of an item of the field respond, which is "/" for the root, and reports
-// whether the item refuses the requests for it. The item may have a sign.
-func IsBlocked(item string) (prefix string, blocked bool) {
-	sign, text := cutSign(item)
-	r, err := parseResponse(text, sign == RemoveItem)
-	return r.path, err == nil && r.status >= http.StatusBadRequest
-}
-
 func parseResponse(text string, removal bool) (r response, _ error) {
 	from, rest, _ := strings.Cut(text, "=")
 	from = strings.TrimSpace(from)

@@ -249,14 +249,6 @@ func TestRuleOptionErrors(t *testing.T) {
 	}
 }
 
-func TestIsBlocked(t *testing.T) {
-	for item, want := range map[string]string{"/=404": "/", "+/a/=403 no": "/a", "/a=503": "/a", "/a=200": "", "/a=301 /b": "", "-/a": "", "": ""} {
-		if prefix, blocked := IsBlocked(item); blocked != (want != "") || blocked && prefix != want {
-			t.Errorf("%q gives %q, %t", item, prefix, blocked)
-		}
-	}
-}
-
 // FuzzRuleOptions checks that each valid item is normalized once, and reads back from the documents.
 func FuzzRuleOptions(f *testing.F) {
 	for _, text := range []string{

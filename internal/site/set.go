@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -97,12 +98,18 @@ func (s *Set) Plan(stored map[string][]byte) (*SetPlan, []wire.FieldError) {
 	for range maxRounds {
 		refused := slices.DeleteFunc(slices.Clone(members), p.add)
 		stuck := len(refused) == len(members)
-		if members = refused; stuck {
+		members = refused
+		if stuck {
 			break
 		}
 	}
 	for _, m := range members {
 		errs = append(errs, m.Locate(m.err))
+	}
+	for _, m := range p.Members {
+		if err := p.checkRepeatable(m); err != nil {
+			errs = append(errs, m.Locate(err))
+		}
 	}
 	if errs != nil {
 		return nil, errs
@@ -118,13 +125,16 @@ func (s *Set) Plan(stored map[string][]byte) (*SetPlan, []wire.FieldError) {
 func (p *SetPlan) compare() (members []*Member, errs []wire.FieldError) {
 	var deletions []*Member
 	var added []string
-	listed, kept := map[string]bool{}, 0
+	listed := map[string]bool{}
+	kept := 0
 	for i := range p.set.Sites.Sites {
 		entry := &p.set.Sites.Sites[i]
 		m := p.newMember(entry.Host, entry, i)
 		listed[entry.Host] = true
 		if entry.Delete {
-			deletions = append(deletions, m)
+			if m.previous != nil {
+				deletions = append(deletions, m)
+			}
 			continue
 		}
 		kept++
@@ -159,13 +169,16 @@ func (p *SetPlan) newMember(host string, entry *wire.SiteEntry, index int) *Memb
 	c := s.changes[host]
 	if c == nil {
 		c = new(s.Template)
-		c.Host, c.Managed, c.set = host, state.Managed, s
+		c.Host = host
+		c.Managed = state.Managed // a later plan must not take the request's own order for an existing one
+		c.set = s
 		s.changes[host] = c
 	}
 	c.Patch = nil
 	c.KnownKeys, c.Level = s.Template.KnownKeys, s.Template.Level
 	m := &Member{Change: c, Entry: entry, Index: index, differs: true}
-	if m.previous = Read(host, p.documents.lookup, c.Managed); m.previous != nil {
+	m.previous = Read(host, p.documents.lookup, c.Managed)
+	if m.previous != nil {
 		m.previous.BasicAuthUser = state.Users
 	}
 	return m
@@ -210,6 +223,25 @@ func (p *SetPlan) add(m *Member) bool {
 	p.Members = append(p.Members, m)
 	p.commit(plan, m)
 	return true
+}
+
+// checkRepeatable returns the refusal that the same entry would get next time. An unchanged option, such as
+// strip, is not planned, so it silently disappears together with the one that it depends on.
+func (p *SetPlan) checkRepeatable(m *Member) error {
+	if m.previous == nil || m.Patch == nil || !m.differs {
+		return nil
+	}
+	s := site{m.Host, p.documents.lookup}
+	now := Read(m.Host, s.Lookup, m.Managed)
+	now.BasicAuthUser = m.Entry.BasicAuthUser // they are not in the documents
+	again := *m.Change
+	again.Patch = &wire.SitePatch{}
+	newDifference(s, m.Entry, now).addOptions(again.Patch)
+	again.Patch.Reset = nil
+	if reflect.ValueOf(*again.Patch).IsZero() {
+		return nil
+	}
+	return again.newPlan(p.documents).run()
 }
 
 // commit makes a plan's edits visible to the later plans. writer is nil for the shared settings.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
@@ -52,18 +51,22 @@ func (d difference) patch(state State) (*wire.SitePatch, error) {
 	if reflect.ValueOf(*patch).IsZero() {
 		return nil, nil
 	}
+	patch.Gateway = d.wanted.Gateway // otherwise new ports would choose another one
 	return patch, nil
 }
 
 // hasBackend reports whether settings say what happens to the requests that no prefix matches.
 func hasBackend(spec *wire.SiteSpec) bool {
-	return len(spec.Targets) > 0 || spec.Service != "" || spec.Redirect != "" || slices.ContainsFunc(spec.Respond, replacesTargets)
+	forwards := len(spec.Targets) > 0 || spec.Service != ""
+	respondsToAll := responsePrefixes(spec.Respond, response.replacesTargets) != nil
+	return forwards || respondsToAll || spec.Redirect != ""
 }
 
 // checkBackend refuses an entry without a backend, unless an edit has made the stored one ambiguous.
 // Removing a redirect would otherwise restore targets that the set does not list.
 func (d difference) checkBackend() error {
-	if hasBackend(&d.wanted.SiteSpec) || d.stored != nil && !hasBackend(&d.stored.SiteSpec) {
+	isAmbiguous := d.stored != nil && !hasBackend(&d.stored.SiteSpec)
+	if isAmbiguous || hasBackend(&d.wanted.SiteSpec) {
 		return nil
 	}
 	return invalid("targets", "a site needs targets, a redirect, or a response for /")
@@ -87,48 +90,74 @@ func (d difference) ports() (http, https uint16) {
 // issuer is that of the site's managed certificate.
 func (d difference) addListeners(patch *wire.SitePatch, issuer string) {
 	http, https := d.ports()
-	if http != d.stored.HTTPPort && (d.stored.HTTPPort != 0 || d.wanted.HTTPPort != 0) {
+	lacksListener := d.stored.HTTPPort == 0 && d.wanted.HTTPPort == 0
+	if http != d.stored.HTTPPort && !lacksListener {
 		patch.HTTPPort = http
 	}
 	tls, old := d.wanted.TLS, d.stored.TLS
 	if tls == nil && old != nil && !d.site.isPort() {
 		tls = &wire.SiteTLS{Mode: wire.TLSAuto}
 	}
+	usesHTTPS := d.stored.HTTPSPort != 0
 	if tls != nil {
 		sameSecret := old != nil && tls.Mode == old.Mode && tls.Secret == old.Secret
-		if !sameSecret || tls.Issuer != "" && tls.Issuer != issuer {
+		otherIssuer := tls.Issuer != "" && tls.Issuer != issuer
+		if !sameSecret || otherIssuer {
 			patch.TLS = tls
 		}
+		usesHTTPS = tls.Mode != wire.TLSNone
 	}
-	usesHTTPS := tls != nil && tls.Mode != wire.TLSNone || tls == nil && d.stored.HTTPSPort != 0
 	if usesHTTPS && https != d.stored.HTTPSPort {
 		patch.HTTPSPort = https
 	}
 }
 
+// addOptions adds the fields of the table that differ. The patch must already have the ports.
 func (d difference) addOptions(patch *wire.SitePatch) {
 	for _, f := range Fields() {
-		wanted, stored := f.value(d.wanted), f.value(d.stored)
 		switch {
-		case f.Scope != PerSite || f.Type == Port || f.Name == "basic_auth" || f.Name == "oidc_client_secret":
-		case f.Name == "proxy_headers" && d.wanted.ProxyHeaders == wire.ProxyHeadersSet && d.stored.ProxyHeaders == "":
+		case f.Scope != PerSite || f.Type == Port:
+		case f.Name == "basic_auth" || f.Name == "oidc_client_secret": // see credentials
 		case f.IsSet(d.wanted):
-			if !reflect.DeepEqual(wanted.Interface(), stored.Interface()) {
-				f.value(patch).Set(wanted)
-			}
-		case f.Name == "basic_auth_user" && d.wanted.BasicAuth != "": // the file has the users
-		case f.Name == "respond": // a reset would also remove a response that an edit has hidden from the guard
-			for _, item := range d.stored.Respond {
-				path, _, _ := strings.Cut(item, "=")
-				patch.Respond = append(patch.Respond, RemoveItem+path)
+			if !d.isStored(f) {
+				f.value(patch).Set(f.value(d.wanted))
 			}
 		case f.IsSet(d.stored):
-			patch.Reset = append(patch.Reset, f.Name)
+			d.addRemoval(patch, f)
 		}
 	}
 	if patch.OIDCIssuer != "" { // another provider needs both, even if they are the same
 		patch.OIDCClientID, patch.OIDCClientSecret = d.wanted.OIDCClientID, d.wanted.OIDCClientSecret
 	}
+}
+
+// isStored reports whether the site has the entry's value for a field.
+func (d difference) isStored(f Field) bool {
+	if f.Name == "proxy_headers" { // Read omits the default
+		return d.wanted.ProxyHeaders == cmp.Or(d.stored.ProxyHeaders, wire.ProxyHeadersSet)
+	}
+	return reflect.DeepEqual(f.value(d.wanted).Interface(), f.value(d.stored).Interface())
+}
+
+// addRemoval returns a field that the entry omits to its default.
+func (d difference) addRemoval(patch *wire.SitePatch, f Field) {
+	switch {
+	case f.Name == "basic_auth_user" && d.wanted.BasicAuth != "": // the htpasswd file has the users
+	case f.Name == "gateway" && d.keepsGateway(patch):
+	case f.Name == "respond": // a reset would also remove a response that an edit has hidden from the guards
+		for _, path := range itemPrefixes(d.stored.Respond) {
+			patch.Respond = append(patch.Respond, RemoveItem+path)
+		}
+	default:
+		patch.Reset = append(patch.Reset, f.Name)
+	}
+}
+
+// keepsGateway reports whether the site's Gateway is its default, because that has one of the site's ports.
+func (d difference) keepsGateway(patch *wire.SitePatch) bool {
+	gateway := d.site.find(d.site.listenerSet().gateway())
+	changesPorts := patch.HTTPPort != 0 || patch.HTTPSPort != 0 || patch.TLS != nil
+	return gateway != nil && !changesPorts && gateway.listensOn(d.stored.HTTPPort, d.stored.HTTPSPort)
 }
 
 // credentials handles the entry's htpasswd file and client secret, which only the nodes can compare. It
@@ -158,9 +187,4 @@ func (d difference) credentials(patch *wire.SitePatch, fleet string) (*wire.Site
 		}
 	}
 	return patch, inUse
-}
-
-// replacesTargets reports whether an item of the field respond gets all requests of the main rule.
-func replacesTargets(item string) bool {
-	return strings.HasPrefix(item, "/=") && !strings.HasPrefix(item, "/=30")
 }

@@ -16,7 +16,8 @@ func Export(fleet string, ids iter.Seq[string], documents Lookup, state func(hos
 	for _, host := range Hosts(ids, documents) {
 		s, known := site{host, documents}, state(host)
 		spec := Read(host, documents, known.Managed)
-		if spec.BasicAuthUser = known.Users; IsAutomatic(spec) {
+		spec.BasicAuthUser = known.Users
+		if IsAutomatic(spec) {
 			spec.TLS.Issuer = known.Issuer
 		}
 		e.warnOfEdits(s, spec, fleet)
@@ -25,7 +26,7 @@ func Export(fleet string, ids iter.Seq[string], documents Lookup, state func(hos
 	}
 	e.addShared(specs)
 	if len(specs) > MaxSites {
-		e.warn("sites", "the fleet has %d sites, but one file can have at most %d; split the file", len(specs), MaxSites)
+		e.warn("sites", "the fleet has %d sites, but one file can have at most %d; split the file, and apply its parts without pruning", len(specs), MaxSites)
 	}
 	return e.set, e.warnings
 }

@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -13,88 +14,177 @@ import (
 // In a file, a missing line looks like a decision. The guards here keep such a line from opening or
 // deleting a site, and force overrides none of them.
 
+// loss is a part of a site's access control that its entry omits.
+type loss struct {
+	// option and item are how the field without names it. item may be empty.
+	option, item string
+	description  string
+}
+
 // checkAccessControl refuses an entry that loses access control without naming it.
 func (d difference) checkAccessControl() error {
-	was, is := d.stored, d.wanted
-	hasServer := is.AuthURL != "" || is.ForwardAuth != ""
-	for _, guard := range []struct {
-		lost       bool
-		name, what string
-	}{
-		{was.BasicAuthUser != nil && len(is.BasicAuthUser) == 0 && is.BasicAuth == "", "basic-auth", "its password login"},
-		{was.OIDCIssuer != "" && is.OIDCIssuer == "", "oidc", "its OIDC login"},
-		{was.AuthURL != "" && !hasServer, "auth-url", "its authentication server"},
-		{was.ForwardAuth != "" && !hasServer, "forward-auth", "its authentication server"},
-		{was.Allow != nil && len(is.Allow) == 0, "allow", "its allow list"},
-	} {
-		if guard.lost && !d.names(guard.name, "") {
-			return wouldOpen(guard.what, guard.name)
-		}
-	}
-	if item := lostClaim(was.OIDCAllow, is.OIDCAllow); item != "" && is.OIDCIssuer != "" && !d.names("oidc-allow", item) {
-		return wouldOpen("its condition "+item+" for accounts", "oidc-allow")
-	}
-	stillBlocked := blockedPrefixes(is.Respond)
-	for _, prefix := range blockedPrefixes(was.Respond) {
-		if !slices.Contains(stillBlocked, prefix) && !d.names("respond", prefix) {
-			return wouldOpen("the response that blocks "+prefix, "respond="+prefix)
+	for _, l := range slices.Concat(d.lostOptions(), d.lostClaims(), d.lostIdentityHeaders(), d.lostPaths()) {
+		if !d.names(l) {
+			return refuse(wire.CodeWouldOpen, "", "the site would lose %s; restore that option, or if you mean it, add: without: [%s]",
+				l.description, strings.TrimSuffix(l.option+"="+l.item, "="))
 		}
 	}
 	return nil
 }
 
-// names reports whether the entry's field without has an option, or one of its items.
-func (d difference) names(option, item string) bool {
+// names reports whether the entry's field without has a loss, or its whole option.
+func (d difference) names(l loss) bool {
 	return slices.ContainsFunc(d.entry.Without, func(text string) bool {
-		name, value, hasItem := strings.Cut(text, "=")
-		sameItem := item != "" && (value == item || value == item+"/")
-		return name == option && (!hasItem || sameItem)
+		option, item, hasItem := strings.Cut(text, "=")
+		sameItem := l.item != "" && (item == l.item || item == l.item+"/")
+		return option == l.option && (!hasItem || sameItem)
 	})
 }
 
-func wouldOpen(what, name string) error {
-	return refuse(wire.CodeWouldOpen, "", "the site would lose %s; restore that option, or if you mean it, add: without: [%s]", what, name)
-}
+func hasPassword(p *wire.SitePatch) bool { return len(p.BasicAuthUser) > 0 || p.BasicAuth != "" }
 
-// lostClaim returns an old item of oidc_allow without which more accounts are admitted, or "". Those are
-// a further condition, and the last of the alternatives.
-func lostClaim(old, now []string) string {
-	isCondition := func(item string) bool { return strings.HasPrefix(item, policyapi.EmailVerifiedClaim+"=") }
-	hasAlternative := slices.ContainsFunc(now, func(item string) bool { return !isCondition(item) })
-	for _, item := range old {
-		if !slices.Contains(now, item) && (isCondition(item) || !hasAlternative) {
-			return item
+func hasAuthServer(p *wire.SitePatch) bool { return p.AuthURL != "" || p.ForwardAuth != "" }
+
+func (d difference) lostOptions() (losses []loss) {
+	was, is := d.stored, d.wanted
+	add := func(lost bool, option, description string) {
+		if lost {
+			losses = append(losses, loss{option: option, description: description})
 		}
 	}
-	return ""
+	add(hasPassword(was) && !hasPassword(is), "basic-auth", "its password login")
+	add(was.OIDCIssuer != "" && is.OIDCIssuer == "", "oidc", "its OIDC login")
+	add(was.AuthURL != "" && !hasAuthServer(is), "auth-url", "its authentication server")
+	add(was.ForwardAuth != "" && !hasAuthServer(is), "forward-auth", "its authentication server")
+	add(len(was.Allow) > 0 && len(is.Allow) == 0, "allow", "its allow list")
+	return losses
 }
 
-func blockedPrefixes(responses []string) (all []string) {
-	for _, item := range responses {
-		if prefix, blocked := IsBlocked(item); blocked {
-			all = append(all, prefix)
+// lostClaims returns the items of oidc_allow without which more accounts are admitted. Those are a further
+// condition, and the last of the alternatives.
+func (d difference) lostClaims() (losses []loss) {
+	now := d.wanted.OIDCAllow
+	if d.wanted.OIDCIssuer == "" {
+		return nil
+	}
+	if len(now) == 0 && len(d.stored.OIDCAllow) > 0 {
+		return []loss{{option: "oidc-allow", description: "its list of admitted accounts"}}
+	}
+	isAlternative := func(item string) bool { return !strings.HasPrefix(item, policyapi.EmailVerifiedClaim+"=") }
+	keepsAlternative := slices.ContainsFunc(now, isAlternative)
+	for _, item := range d.stored.OIDCAllow {
+		widens := !isAlternative(item) || !keepsAlternative
+		if widens && !slices.Contains(now, item) {
+			losses = append(losses, loss{"oidc-allow", item, "its condition " + item + " for accounts"})
+		}
+	}
+	return losses
+}
+
+// lostIdentityHeaders returns the headers that a client could forge once the authentication server no
+// longer sets them.
+func (d difference) lostIdentityHeaders() (losses []loss) {
+	if !hasAuthServer(d.wanted) {
+		return nil
+	}
+	now := d.wanted.ForwardAuthHeader
+	if len(now) == 0 {
+		now = defaultAuthHeaders()
+	}
+	for _, name := range d.stored.ForwardAuthHeader {
+		if !slices.ContainsFunc(now, func(other string) bool { return strings.EqualFold(other, name) }) {
+			losses = append(losses, loss{"forward-auth-header", name, "its protection against a forged header " + name})
+		}
+	}
+	return losses
+}
+
+// lostPaths returns the blocked paths that are dropped, and the paths and responses whose public requests
+// would go to the backend that the login protects.
+func (d difference) lostPaths() (losses []loss) {
+	was, is := d.stored, d.wanted
+	stillBlocked := blockedPrefixes(is.Respond)
+	for _, prefix := range blockedPrefixes(was.Respond) {
+		if !slices.Contains(stillBlocked, prefix) {
+			losses = append(losses, loss{"respond", prefix, "the response that blocks " + prefix})
+		}
+	}
+	if !hasPassword(is) && !hasAuthServer(is) && is.OIDCIssuer == "" {
+		return losses
+	}
+	kept := slices.Concat(itemPrefixes(is.Path), answeredPrefixes(is.Respond))
+	add := func(option string, prefixes []string) {
+		for _, prefix := range prefixes {
+			overlaps := func(public string) bool { return isUnder(public, prefix) || isUnder(prefix, public) }
+			if !slices.Contains(kept, prefix) && slices.ContainsFunc(is.Public, overlaps) {
+				losses = append(losses, loss{option, prefix, "its rule for " + prefix + ", whose public requests would reach other targets without a login"})
+			}
+		}
+	}
+	add("path", itemPrefixes(was.Path))
+	add("respond", answeredPrefixes(was.Respond))
+	return losses
+}
+
+// itemPrefixes returns the part of each item before its "=".
+func itemPrefixes(items []string) (all []string) {
+	for _, item := range items {
+		prefix, _, _ := strings.Cut(item, "=")
+		all = append(all, prefix)
+	}
+	return all
+}
+
+// responsePrefixes returns the paths of some items of the field respond.
+func responsePrefixes(items []string, selects func(response) bool) (all []string) {
+	for _, item := range items {
+		if r, err := parseResponse(item, false); err == nil && selects(r) {
+			all = append(all, r.path)
 		}
 	}
 	return all
 }
 
+func blockedPrefixes(items []string) []string {
+	return responsePrefixes(items, func(r response) bool { return r.status >= http.StatusBadRequest })
+}
+
+// answeredPrefixes returns the prefixes below the root whose requests get a response from the proxy.
+func answeredPrefixes(items []string) []string {
+	return responsePrefixes(items, func(r response) bool { return !r.redirects() && !r.replacesTargets() })
+}
+
 // checkGatewayMove refuses to take a site from a Gateway that restricts it, only because its entry omits
 // the Gateway. bind is the set's address, or "".
 func (p *Plan) checkGatewayMove(bind string) error {
-	if p.isNew || p.patch.Gateway != "" || p.before.listenerSet().gateway() == p.gateway {
+	if p.isNew || p.patch.Gateway != "" {
 		return nil
 	}
-	old, was := p.before.listenerSet().gateway(), p.before.gatewaySettings().Bind
-	restricts := !was.IsUnspecified() && was.String() != cmp.Or(bind, p.after.gatewaySettings().Bind.String())
-	for d := range p.users(old) {
-		restricts = restricts || d.Kind == security
-	}
-	if !restricts {
+	old := p.before.listenerSet().gateway()
+	if old == p.gateway {
 		return nil
 	}
-	return refuse(wire.CodeWouldOpen, "", "%s would move from %s, whose address or policy restricts it, to %s; "+
-		"restore its Gateway and ports, or if you mean it, add to the site: gateway: %s",
-		p.change.Host, old, p.gateway, strings.TrimPrefix(p.gateway, "Gateway/"))
+	was, is := p.before.gatewaySettings().Bind, cmp.Or(bind, p.after.gatewaySettings().Bind.String())
+	leavesAddress := !was.IsUnspecified() && was.String() != is
+	if !leavesAddress && !p.hasAccessPolicy(p.before.find(old)) {
+		return nil
+	}
+	return refuse(wire.CodeWouldOpen, "", "the site would move from %s, whose address or policy restricts it, to %s; "+
+		"restore its Gateway and ports, or if you mean it, add: gateway: %s",
+		old, p.gateway, strings.TrimPrefix(p.gateway, "Gateway/"))
+}
+
+// hasAccessPolicy reports whether a Gateway, which may be nil, has a policy that may require a login or a
+// client certificate.
+func (p *Plan) hasAccessPolicy(gateway *document) bool {
+	for _, kind := range []string{security, policyapi.KindClientTrafficPolicy} {
+		for d := range p.mentioning(`"` + kind + `"`) {
+			if d.Kind == kind && !p.before.owns(d) && d.sectionsOf(gateway) != nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // maxNamedSites is the number of hostnames that a message lists. The rest are only counted.

@@ -8,8 +8,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// MaxSites is the number of sites in one site file. More get invalid_argument, and belong in several files
-// or fleets.
+// MaxSites is the number of sites in one site file. More get invalid_argument, and belong in several
+// fleets, or in several files that are applied without --prune.
 const MaxSites = 1000
 
 // PathPrune is the path of the errors about the sites that a set would prune.
@@ -26,7 +26,7 @@ func EntryPath(index int, field string) string {
 // NormalizeSet is like [Normalize], for a set of sites.
 func NormalizeSet(set *wire.SiteSet) (errs []wire.FieldError) {
 	if len(set.Sites) > MaxSites {
-		detail := fmt.Sprintf("must have at most %d sites, not %d; use several files or fleets", MaxSites, len(set.Sites))
+		detail := fmt.Sprintf("must have at most %d sites, not %d; use several fleets, or several files without pruning", MaxSites, len(set.Sites))
 		return []wire.FieldError{{Code: wire.CodeInvalid, Path: "sites", Detail: detail}}
 	}
 	errs = normalizeShared(set)
@@ -44,18 +44,22 @@ func NormalizeSet(set *wire.SiteSet) (errs []wire.FieldError) {
 func sharedPatch(set *wire.SiteSet) *wire.SitePatch {
 	patch := &wire.SitePatch{}
 	patch.Bind = set.Bind
-	if patch.AccessLog = set.AccessLog; isNone(set.AccessLog) {
+	patch.AccessLog = set.AccessLog
+	patch.TrustedProxies = set.TrustedProxies
+	if isNone(set.AccessLog) {
 		patch.AccessLog = nil
 		patch.Reset = append(patch.Reset, "access_log")
 	}
-	if patch.TrustedProxies = set.TrustedProxies; isNone(set.TrustedProxies) {
+	if isNone(set.TrustedProxies) {
 		patch.TrustedProxies = nil
 		patch.Reset = append(patch.Reset, "trusted_proxies")
 	}
 	return patch
 }
 
-func isNone(items []string) bool { return len(items) == 1 && strings.EqualFold(items[0], wire.None) }
+func isNone(items []string) bool {
+	return len(items) == 1 && strings.EqualFold(strings.TrimSpace(items[0]), wire.None)
+}
 
 func normalizeShared(set *wire.SiteSet) []wire.FieldError {
 	patch := sharedPatch(set)
@@ -77,7 +81,7 @@ func checkWholeLists(patch *wire.SitePatch) (errs []wire.FieldError) {
 		return sign != ""
 	}
 	for _, f := range Fields() {
-		if f.Items != ReplaceAll && slices.ContainsFunc(*f.In(patch).(*[]string), hasSign) {
+		if f.Items != ReplaceAll && slices.ContainsFunc(*f.itemsIn(patch), hasSign) {
 			errs = append(errs, invalidField(f.Name, "must list all its items, without + or - before them"))
 		}
 	}
@@ -138,10 +142,14 @@ func checkWithout(patch *wire.SitePatch, text string) error {
 			continue
 		}
 		known = true
-		// Some items of these lists may remain.
-		losesItems := hasItem || f.Items == AddOrRemove || f.Name == "oidc_allow"
-		if f.IsSet(patch) && !losesItems {
-			return fmt.Errorf("names %s, but the site also sets that option; remove one of the two", name)
+		// If the name could stay beside the option, it would excuse every later loss.
+		remains := f.IsSet(patch)
+		if f.Name == "respond" {
+			remains = blockedPrefixes(patch.Respond) != nil
+		}
+		if remains && !hasItem {
+			return fmt.Errorf("names %s, but the site also sets that option; remove one of the two, "+
+				"or name a single item, as in respond=/admin", name)
 		}
 	}
 	if !known {

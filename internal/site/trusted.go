@@ -11,7 +11,7 @@ import (
 
 func normalizeTrustedProxies(patch *wire.SitePatch, fail failFunc) {
 	// In a site file, an omitted key keeps its value, so there must be a word for the empty list.
-	if len(patch.TrustedProxies) == 1 && strings.EqualFold(strings.TrimSpace(patch.TrustedProxies[0]), "none") {
+	if isNone(patch.TrustedProxies) {
 		patch.TrustedProxies = nil
 		addReset(patch, "trusted_proxies")
 	}

@@ -23,19 +23,21 @@ func ClusterRows(rev *fsm.Revision, clusters []string, statName func(name string
 // a rule cannot tell its backends apart. The query must have had the site's [ClusterRows].
 func (l *Live) AddBackendTraffic(out *wire.Site, list *List, site *explain.Site) {
 	hasSplit := out.Spec != nil && out.Spec.Split != ""
-	hasWeights := slices.ContainsFunc(site.Rules, func(r *wire.SiteRule) bool { return len(r.Clusters) > 1 })
 	hasEvidence := l.Routes.Reporting > 0 && !l.Routes.Truncated
-	if !hasSplit && !hasWeights || !hasEvidence {
+	if !hasSplit || !hasEvidence {
 		return
 	}
 	clusters := l.Routes.Responses(ClusterRows(l.Revision, site.Clusters, l.StatName))
 	if clusters.All == 0 && l.Routes.Responses(site.Statistics).All > 0 {
 		return // the proxies may not send the statistics of clusters
 	}
+	ownNames := append([]string{out.Host, out.AliasOf}, out.Spec.Alias...)
 	for i := range out.Backends {
 		b := &out.Backends[i]
 		r := l.Routes.Responses(ClusterRows(l.Revision, []string{b.Cluster}, l.StatName))
-		usesItToo := func(other *explain.Site) bool { return other != site && slices.Contains(other.Clusters, b.Cluster) }
+		usesItToo := func(other *explain.Site) bool {
+			return !slices.Contains(ownNames, other.Host) && slices.Contains(other.Clusters, b.Cluster)
+		}
 		b.Traffic = &wire.SiteBackendTraffic{
 			Requests:     int64(math.Round(r.All)),
 			ClientErrors: int64(math.Round(r.ClientErrors)),

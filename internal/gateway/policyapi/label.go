@@ -4,7 +4,7 @@ package policyapi
 // they need. Pruning spares them, and earlier releases of ecpctl do not know the label.
 const LabelExposePolicy = "ecp.internal/expose-policy"
 
-// AnnotationProxyHeaders, with the value "set", makes a route send X-Real-IP and X-Forwarded-Host. Older
+// AnnotationProxyHeaders makes a route send X-Real-IP and X-Forwarded-Host if its value is "set". Older
 // nodes and other implementations ignore its prefix, and a site's filter then only removes those headers.
 const AnnotationProxyHeaders = "expose.ecp.internal/proxy-headers"
 

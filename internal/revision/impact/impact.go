@@ -53,7 +53,7 @@ type Route struct {
 	Fixed bool
 	// Hidden marks a rule that gets no requests, because the site responds with its maintenance page.
 	Hidden bool
-	// SmallestShare is the part of the requests that the least used of several weighted backends gets, or 0.
+	// SmallestShare is the part of the requests that the smaller side of "ecpctl expose --split" gets, or 0.
 	SmallestShare float64
 }
 

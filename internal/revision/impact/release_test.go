@@ -37,3 +37,14 @@ func TestSplitCanBeRolledBack(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyHeadersCanBeRolledBack(t *testing.T) {
+	site := `a.test targets: ["10.0.0.5:80"]` + plain
+	diff := Compare(revisionOf(t, site), revisionOf(t, site, "a.test proxy_headers: remove"))
+	if len(diff.Changes) != 1 || diff.Changes[0].Aspects != Rewrite || diff.Unsafe != "" {
+		t.Errorf("the difference is %+v", diff)
+	}
+	if diff := Compare(revisionOf(t, site), revisionOf(t, site, `a.test request_header: ["X-Real-IP: 10.0.0.1"]`)); diff.Unsafe == "" {
+		t.Errorf("a header of the user can be rolled back: %+v", diff)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -123,6 +124,7 @@ func (x *index) addRoute(h *host, r *rule, route revision.Route) {
 		t[trait{Protection, "invalid policy"}] = route.InvalidPolicy
 		r.fragile = r.fragile || route.Share != nil
 		route.Metadata = nil
+		t[trait{Rewrite, "proxy headers"}] = takeProxyHeaders(route.Route)
 	}
 	switch status := route.GetDirectResponse().GetStatus(); route.Kind {
 	case revision.Forward:
@@ -146,6 +148,19 @@ func (x *index) addRoute(h *host, r *rule, route revision.Route) {
 	r.routes = append(r.routes, t.addFields(route.Route))
 }
 
+// takeProxyHeaders removes X-Real-IP and X-Forwarded-Host from the headers that a site's route adds, and returns
+// their names. They say nothing that a backend could not get otherwise, so their change may be rolled back.
+func takeProxyHeaders(route *routev3.Route) (taken string) {
+	route.RequestHeadersToAdd = slices.DeleteFunc(slices.Clone(route.RequestHeadersToAdd), func(h *corev3.HeaderValueOption) bool {
+		isProxyHeader := generated.IsProxyHeader(h.GetHeader())
+		if isProxyHeader {
+			taken += h.GetHeader().GetKey()
+		}
+		return isProxyHeader
+	})
+	return taken
+}
+
 // addAction is like addRoute, for an action that forwards.
 func (x *index) addAction(r *rule, a *routev3.RouteAction) {
 	t := traits{}
@@ -165,7 +180,10 @@ func (x *index) addAction(r *rule, a *routev3.RouteAction) {
 			weighted.RandomValueSpecifier = nil
 			t[trait{Balancing, "choice among weighted backends"}] = "by hash"
 		}
-		r.SmallestShare = smallestShare(weighted)
+		if weighted.RuntimeKeyPrefix == policyapi.SplitMark {
+			weighted.RuntimeKeyPrefix = ""
+			r.SmallestShare = smallestShare(weighted)
+		}
 		onlyWeights := len(encoded.Without(encoded.Marshal(weighted), encoded.WeightedItems)) == 0
 		for _, w := range weighted.Clusters {
 			addCluster(w.Name, fmt.Sprintf(" (weight %d)", w.Weight.GetValue()))

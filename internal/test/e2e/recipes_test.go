@@ -73,7 +73,7 @@ func TestPrintedCommandsOfRecipes(t *testing.T) {
 				exports += step.command + "\n"
 			case strings.HasSuffix(step.command, " &"):
 				s.startInBackground(strings.TrimSuffix(step.command, " &"))
-			case strings.Contains(step.command, "curl "):
+			case strings.Contains(step.command, "curl "), strings.HasPrefix(step.command, "pg_isready"):
 				testkit.Eventually(t, title, run)
 			default:
 				if err := run(); err != nil {

@@ -233,16 +233,16 @@ func TestExposePassesRequestsAsSent(t *testing.T) {
 	f.check(t, rewrite("/a/../b/./c", "/b/c"))
 	forged := headers{
 		"X_Forwarded_For", "X-Forwarded_Proto", "X_Forwarded-Host", "X_Forwarded_Port", "X_Forwarded_Prefix", "X_Real_IP", "X-Real_IP",
-		"X_Real-IP", "X-Forwarded-Client_Cert", "X_Envoy_External_Address", "X-Forwarded-Host",
+		"X_Real-IP", "X-Forwarded-Client_Cert", "X_Envoy_External_Address",
 	}
-	sent := headers{"X-Amz-Meta-Uploaded_by: ann"}
+	sent := headers{"X-Amz-Meta-Uploaded_by: ann", "X-Forwarded-Host: forged"}
 	for _, name := range forged {
 		sent = append(sent, name+": forged")
 	}
 	for _, http2 := range []bool{false, true} {
 		f.check(t, call{
 			url: "http://x.test/api/queues/%2F/jobs", method: "DELETE", header: sent, http2: http2, want: "a",
-			saw: seen{URI: "/api/queues/%2F/jobs"}, sawHeader: append(headers{sent[0]}, forged...),
+			saw: seen{URI: "/api/queues/%2F/jobs"}, sawHeader: append(headers{sent[0], "X-Forwarded-Host: x.test"}, forged...),
 		})
 	}
 

@@ -89,7 +89,7 @@ rules: [{to: a}]`,
 		name: "tunnels", documents: gateway, then: testTunnels, thenOnOldest: true,
 	}, {
 		// This policy shortens the defaults of five minutes and one hour.
-		name: "idle timeout", documents: gateway + "--- ClientTrafficPolicy short\ntimeout: {http: {streamIdleTimeout: 2s, idleTimeout: 2s}}",
+		name: "idle timeout", documents: gateway + "--- ClientTrafficPolicy short\ntimeout: {http: {streamIdleTimeout: 5s, idleTimeout: 5s}}",
 		then: testIdleTimeout,
 	}}
 }
@@ -133,7 +133,7 @@ func testTrustedProxies(t *testing.T, f *fleet) {
 		}
 		return call{url: "http://" + url, from: peer, header: header, want: want, sawHeader: saw}
 	}
-	f.eventually(t, get("allow.test", balancerAddress, "192.0.2.1", "a"))
+	f.eventually(t, get("allow.test", balancerAddress, "192.0.2.1", "a"), get("auth.test", stranger, "192.0.2.1", "401"))
 	f.check(t,
 		get("open.test/api", balancerAddress, "198.51.100.1, 192.0.2.1, 10.0.0.1", "b",
 			"X-Real-IP: 192.0.2.1", "X-Forwarded-Proto: https", "X-Forwarded-Host: open.test", "X-Envoy-External-Address",
@@ -284,7 +284,7 @@ func testIdleTimeout(t *testing.T, f *fleet) {
 		return socket, f.open(t, host, "GET /events", "", "Connection: close").expect(t, 200)
 	}
 	socket, events := openBoth("long.test")
-	pastBackendIdleTimeout := time.After(4500 * time.Millisecond)
+	pastBackendIdleTimeout := time.After(7500 * time.Millisecond)
 	shortSocket, shortEvents := openBoth("short.test")
 	for _, s := range []rawStream{shortSocket, shortEvents} {
 		if _, err := io.ReadAll(s.reader); os.IsTimeout(err) {

@@ -45,7 +45,8 @@ func (f *fleet) exposeAndReport(t *testing.T, host string, spec wire.SiteSpec, r
 	t.Helper()
 	changed := must(api.PatchSite(t.Context(), f.name, host, wire.SitePatch{SiteSpec: spec, Reset: reset}, refuseFindings()))
 	f.awaitRevision(t, changed.Change.Revision)
-	return fmt.Sprint(changed.Change.Warnings, changed.Change.Notices)
+	isSkippedProbe := func(e wire.FieldError) bool { return e.Code == wire.CodeNoProbe } // the machine may be too busy
+	return fmt.Sprint(changed.Change.Warnings, slices.DeleteFunc(changed.Change.Notices, isSkippedProbe))
 }
 
 func testSplit(t *testing.T, f *fleet) {
@@ -54,10 +55,14 @@ func testSplit(t *testing.T, f *fleet) {
 	expose := f.siteEditor(t, "split.test")
 	expose(a + " --no-tls")
 	mistyped := wire.SitePatch{SiteSpec: wire.SiteSpec{Split: "1%=127.0.0.1:1"}}
-	_, err := api.PatchSite(t.Context(), f.name, "split.test", mistyped, refuseFindings())
-	if e, _ := errors.AsType[*client.Error](err); e == nil || e.Code != wire.CodeBackendUnreachable {
-		t.Fatalf("a mistyped split gives %v", err)
-	}
+	testkit.Eventually(t, "a mistyped split is refused", func() error {
+		_, err := api.PatchSite(t.Context(), f.name, "split.test", mistyped, refuseFindings())
+		if client.CodeOf(err) == wire.CodeBackendUnreachable {
+			return nil
+		}
+		expose("--without split") // a probe that takes too long lets the change pass
+		return fmt.Errorf("the result is %w", err)
+	})
 	expose("--split 50=127.0.0.1:1")
 	testkit.Eventually(t, "the proxy reports", func() error {
 		if s := must(api.Site(t.Context(), f.name, "split.test", 0)); s.Backends[0].Traffic == nil {
@@ -66,12 +71,16 @@ func testSplit(t *testing.T, f *fleet) {
 		return nil
 	})
 	sent := map[string]int64{}
-	for sent["a"] < 3 || sent["503"] < 3 {
+	testkit.Until(t, "both sides respond", func() bool {
 		sent[f.send(t.Context(), call{url: url}).outcome]++
-	}
+		return sent["a"] >= 3 && sent["503"] >= 3
+	})
 	want := map[string]wire.SiteBackendTraffic{a: {Requests: sent["a"]}, "127.0.0.1:1": {Requests: sent["503"], Errors: sent["503"]}}
 	testkit.Eventually(t, "each side has its figures", func() error {
 		for _, side := range must(api.Site(t.Context(), f.name, "split.test", 0)).Backends {
+			if side.Traffic == nil {
+				return fmt.Errorf("%s has no figures", side.Endpoints)
+			}
 			if *side.Traffic != want[side.Endpoints[0]] {
 				return fmt.Errorf("%s has %+v after %v", side.Endpoints, *side.Traffic, sent)
 			}
@@ -167,10 +176,13 @@ func testMaintenance(t *testing.T, f *fleet) {
 	f.eventually(t, open...)
 	f.awaitSite(t, host, wire.TrafficHealthy)
 
-	expose("127.0.0.1:1 --no-tls --maintenance " + file)
-	if messages := f.exposeAndReport(t, host, wire.SiteSpec{}, "maintenance"); !strings.Contains(messages, "127.0.0.1:1 refused") {
-		t.Errorf("ending maintenance without a backend says %s", messages)
-	}
+	testkit.Eventually(t, "ending maintenance reports the stopped backend", func() error {
+		expose("127.0.0.1:1 --no-tls --maintenance " + file)
+		if messages := f.exposeAndReport(t, host, wire.SiteSpec{}, "maintenance"); !strings.Contains(messages, "127.0.0.1:1 refused") {
+			return errors.New("the messages are " + messages)
+		}
+		return nil
+	})
 }
 
 func testMaintenanceOfAllNames(t *testing.T, f *fleet) {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // canary starts the name of a backend that gets a tenth of a rule's requests, beside "old".
@@ -16,6 +17,7 @@ const canary = "canary "
 
 func splitAction(backend string) *routev3.RouteAction {
 	return &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_WeightedClusters{WeightedClusters: &routev3.WeightedCluster{
+		RuntimeKeyPrefix: policyapi.SplitMark,
 		Clusters: []*routev3.WeightedCluster_ClusterWeight{
 			{Name: "old", Weight: wrapperspb.UInt32(90)}, {Name: backend, Weight: wrapperspb.UInt32(10)},
 		},

@@ -321,6 +321,10 @@ func (e *exposure) sayNextSteps(ctx context.Context) {
 
 // printSite prints the documents that expose would write to an empty fleet.
 func printSite(env *cli.Env, s *site.Change) error {
+	if s.Patch.ProxyHeaders == "" { // scripts apply the documents to existing sites, and compare them with those
+		s.Patch.ProxyHeaders = wire.ProxyHeadersRemove
+		env.Note("notice: with these documents, the targets get no X-Real-IP or X-Forwarded-Host; to send both, add --proxy-headers set")
+	}
 	p, err := s.Plan(nil)
 	if err != nil {
 		return cmp.Or(explainRefusal(err), err)

@@ -3,6 +3,7 @@ package sitefile
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -254,6 +255,8 @@ func (p *parser) content(key, name string, line int) string {
 	content, err := p.readFile(name)
 	if err == nil {
 		err = CheckContent(name, content)
+	} else if cause, ok := errors.AsType[*fs.PathError](err); ok && key != "backend-ca" {
+		err = cause.Err // the name may be the secret itself
 	}
 	if err != nil {
 		p.fail(line, "%s: %v; the value is the name of a file, relative to the site file", key, err)

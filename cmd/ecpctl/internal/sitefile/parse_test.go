@@ -191,6 +191,16 @@ func TestReadFindsFilesBesideTheSiteFile(t *testing.T) {
 	}
 }
 
+func TestASecretInPlaceOfItsFileIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"basic-auth", "oidc-client-secret-file"} {
+		_, err := Read("-", strings.NewReader("sites: {a.test: {"+key+": hunter2}}"))
+		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "name of a file") {
+			t.Errorf("%s: the error is %v", key, err)
+		}
+	}
+}
+
 type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
