@@ -212,7 +212,7 @@ func TestRandomSiteSets(t *testing.T) {
 
 	// Deleting the sites leaves nothing behind.
 	for i := range previous {
-		previous[i].Delete = true
+		previous[i] = wire.SiteEntry{Host: previous[i].Host, Delete: true}
 	}
 	r.putSites("?force=true", jsonText(wire.SiteSet{Sites: previous})).is(200)
 	if left := r.get(documentsPath).is(200).raw; strings.Contains(string(left), `"kind"`) {

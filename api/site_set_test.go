@@ -110,6 +110,7 @@ func TestSiteSetIsOneRevisionOrNothing(t *testing.T) {
 		{"", setOf(good, plainEntry("b.test", `"rate_limit":"fast"`)), wire.CodeInvalid, "sites[1].rate_limit"},
 		{"", setOf(good, plainEntry("b.test", `"bind":"::"`)), wire.CodeInvalid, "sites[1].bind"},
 		{"", setOf(good, plainEntry("NEW.example.com.")), wire.CodeDuplicateName, "sites[1].host"},
+		{"", setOf(good, plainEntry("wiki.test", `"delete":true`)), wire.CodeInvalid, "sites[1].delete"},
 		{"", setOf(good, `{"host":"b.test"}`), wire.CodeInvalid, "sites[1].targets"},
 		{"", setOf(good, `{"host":"b.test","service":"web","tls":{"secret":"missing"}}`), wire.CodeInvalid, "sites[1].tls.secret"},
 		{"", setOf(good, secureEntry("*.example.com")), wire.CodeInvalid, "sites[1].tls.issuer"},

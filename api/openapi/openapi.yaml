@@ -3288,7 +3288,7 @@ components:
         basic_auth: {type: string, writeOnly: true, description: 'The content of an htpasswd file, instead of `basic_auth_user`'}
         oidc_client_secret: {type: string, writeOnly: true, description: A site keeps its secret if this is omitted}
         without: {type: array, description: 'The access control that the site may lose, such as `allow`, `basic-auth`, `oidc` or `respond=/admin`', items: {type: string}}
-        delete: {type: boolean, description: Delete the site if it exists. The other fields are then ignored}
+        delete: {type: boolean, description: Delete the site if it exists. The other fields must then be omitted}
     SiteExport:
       type: object
       additionalProperties: false

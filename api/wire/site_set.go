@@ -35,7 +35,7 @@ type SiteEntry struct {
 	OIDCClientSecret string `json:"oidc_client_secret,omitempty"`
 	// Without names the access control that the site may lose, as the flag --without does.
 	Without []string `json:"without,omitempty"`
-	// Delete deletes the site if it exists. The other fields are then ignored.
+	// Delete deletes the site if it exists. The other fields must then be empty.
 	Delete bool `json:"delete,omitempty"`
 }
 

@@ -57,7 +57,7 @@ func TestSitesApply(t *testing.T) {
 	x.writesNothing(siteFile, "sites apply --expect-revision 7").exits(cli.ExitFailed)
 	x.with(siteFile, "sites apply -m first").exits(cli.ExitDone).prints("revision 1, 3 sites added", "wiki.example.com: password for ann: ")
 	x.hasCertificates("shop.example.com@edge www.example.com@edge")
-	x.with(siteFile, "sites apply --prune --wait --strict --fail-on-notice").exits(cli.ExitDone).prints("no difference").omits("password for")
+	x.with(siteFile, "sites apply --prune --strict --fail-on-notice").exits(cli.ExitDone).prints("no difference").omits("password for")
 
 	for _, format := range []string{"table", "json"} {
 		exported := x.run("sites export -o " + format).exits(cli.ExitDone).prints("basic-auth-user").omits("{SHA}").omits("http-port").out
@@ -67,8 +67,10 @@ func TestSitesApply(t *testing.T) {
 	edited := strings.NewReplacer("5/s", "9/s", "stdout", "json", "  www.example.com", "#").Replace(siteFile)
 	x.with(edited, "sites diff").exits(cli.ExitDone).complains("does not list: www.example.com", "--prune").
 		prints("  - rate-limit: 5/s\n  + rate-limit: 9/s\n", "+ access-log: json", "EFFECT").omits("compress")
-	x.with(edited, "sites apply --prune --wait").exits(cli.ExitDone).prints("1 site removed, 1 site updated", "no longer renewed")
+	x.with(edited, "sites apply --prune --wait=1s").exits(cli.ExitWait).prints("1 site removed, 1 site updated", "no longer renewed")
 	x.hasCertificates("shop.example.com@edge")
+	// No CA issues the certificate, so repeating the command must not succeed either.
+	x.with(edited, "sites apply --wait=1s").exits(cli.ExitWait).complains("shop.example.com was not issued")
 	x.with("sites: {shop.example.com: {delete: true}}", "sites apply").exits(cli.ExitDone).prints("removed  shop.example.com")
 	x.hasCertificates("")
 }
@@ -151,7 +153,10 @@ func TestApplyPointsToSitesApply(t *testing.T) {
 		x.writesNothing(siteFile, command+" --fleet edge").exits(cli.ExitFailed).complains("ecpctl sites " + command)
 	}
 	x.run("expose a.test 10.0.0.5:80 --no-tls").exits(cli.ExitDone)
-	printed := x.run("expose a.test 10.0.0.5:80 --no-tls --print").exits(cli.ExitDone).out
+	if strings.Contains(x.run("expose a.test web --print").complains("--proxy-headers set").out, "proxy-headers") {
+		t.Error("printed documents would change the headers of an existing site")
+	}
+	printed := x.run("expose a.test 10.0.0.5:80 --no-tls --print --proxy-headers set").exits(cli.ExitDone).out
 	x.run("expose b.test 10.0.0.5:80 --no-tls").exits(cli.ExitDone)
 	for _, command := range []string{"apply", "diff --exit-code"} {
 		x.with(printed, command+" --fleet edge --prune --fail-on-notice").exits(cli.ExitDone).prints("no difference").

@@ -223,7 +223,11 @@ func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Rout
 			e.Action = respond(http.StatusServiceUnavailable) // the gRPC status UNAVAILABLE
 		}
 	case f.redirect != nil:
-		return redirectRoutes(l, x.route.variant.hostname, e, f.redirect)
+		routes := redirectRoutes(l, x.route.variant.hostname, e, f.redirect)
+		if x.redirectsWithinSite(f.redirect) {
+			e.GetRedirect().PortRedirect = 0
+		}
+		return routes
 	default:
 		action := forwardTo(br.shares)
 		g.setTimeoutsAndRetries(action, x)

@@ -8,6 +8,7 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/proto"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -61,4 +62,14 @@ func (x *rule) services() (all []*service) {
 		}
 	}
 	return all
+}
+
+// redirectsWithinSite reports whether a rule is a redirect of "ecpctl expose --respond" that names only a path.
+// It keeps the request's port, because behind a load balancer, clients cannot reach that of the listener.
+func (x *rule) redirectsWithinSite(f *gatewayv1.HTTPRequestRedirectFilter) bool {
+	if f.Scheme != nil || f.Hostname != nil || f.Port != nil {
+		return false
+	}
+	i := slices.Index(x.route.rules, x)
+	return i >= 0 && strings.HasPrefix(x.route.ruleNames()[i], policyapi.ExposeRedirectRule)
 }

@@ -60,6 +60,9 @@ func ParseHost(text string) (string, error) {
 	if strings.HasPrefix(text, ":") {
 		return parsePortHost(text)
 	}
+	if _, err := netip.ParseAddr(text); err == nil {
+		return "", fmt.Errorf("%s is an IP address, not a hostname; a site that is named after a port, such as :80, serves every address", text)
+	}
 	domain, wildcard := strings.CutPrefix(text, "*.")
 	if strings.Contains(domain, "*") {
 		return "", fmt.Errorf("%q: a wildcard must be the whole first label, as in *.example.com", text)

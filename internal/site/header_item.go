@@ -100,12 +100,15 @@ func parseRequestHeader(text string, removal bool) (header, error) {
 	if h.value == "" {
 		return h, errors.New("cannot remove Host, because every request needs it")
 	}
+	if foreignVariable.MatchString(h.value) {
+		return h, fmt.Errorf("has no variables such as %s; the targets get the client's Host unless you set another", h.value)
+	}
 	if _, _, err := net.SplitHostPort(h.value); err == nil {
 		return h, fmt.Errorf("needs a Host without a scheme or port, which the Gateway API cannot store, not %.60q", h.value)
 	}
 	host, err := normalizeHostname(h.value)
 	if err != nil || len(host) > maxObjectName {
-		return h, fmt.Errorf("needs a hostname such as example.com as the Host, not %.60q", h.value)
+		return h, fmt.Errorf("needs a Host of letters, digits, hyphens and dots, such as example.com, not %.60q", h.value)
 	}
 	h.value = host
 	return h, nil

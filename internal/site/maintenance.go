@@ -86,7 +86,8 @@ func (p *Plan) writeMaintenance() error {
 		return nil
 	}
 	if p.patch.Maintenance == "" {
-		p.notice("maintenance", "the site still responds with its maintenance page; end that with --without maintenance")
+		p.notice("maintenance", "the site still responds with its maintenance page; "+
+			"to end that, run: ecpctl expose %s --fleet %s --without maintenance", wire.ShellWord(p.change.Host), p.change.Fleet)
 	}
 	return p.updateMaintenanceRoute()
 }

@@ -17,7 +17,9 @@ func maxBodyOption() option {
 	return option{
 		fields: []string{"max_body"}, kind: traffic, path: "requestBuffer",
 		normalize: func(patch *wire.SitePatch, fail failFunc) {
-			if patch.MaxBody != "" && quantityOf(patch.MaxBody).Bytes() == 0 {
+			if patch.MaxBody == "0" {
+				fail("max_body", "must be a whole size above 0; for no limit, remove the option")
+			} else if patch.MaxBody != "" && quantityOf(patch.MaxBody).Bytes() == 0 {
 				fail("max_body", "must be a whole size, such as 512KiB, 200MB or 10GB, not %.40q", patch.MaxBody)
 			}
 		},

@@ -23,7 +23,7 @@ const (
 	publicRule     = policyapi.ExposePublicRule
 	headerOnlyRule = policyapi.ExposeHeaderRule
 	// This one matches a single path, so it can exist beside a rule for the same prefix.
-	redirectRule = "expose-redirect-"
+	redirectRule = policyapi.ExposeRedirectRule
 )
 
 // maxPaths is the number of distinct prefixes that --path, --public, --respond, --header and

@@ -34,6 +34,9 @@ func (p *Plan) checkPortSite() error {
 	case len(p.patch.Alias) > 0:
 		return invalid("alias", "the site :%d needs no alias, because it serves every hostname that no other site has", port)
 	}
+	if p.isNew && port == defaultHTTPSPort {
+		p.notice(PathHost, "the site :%d serves plain HTTP, although browsers expect HTTPS on that port; for HTTPS, give it a hostname", port)
+	}
 	return nil
 }
 

@@ -40,10 +40,10 @@ func (d destination) String() string {
 func parseDestination(text string) (d destination, _ error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	switch {
+	case strings.ContainsAny(text, "?#${") || err == nil && u.User != nil:
+		return d, errors.New("must have no user name, query, fragment or variable; each request's path and query are appended to it")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https":
 		return d, errors.New("must be a URL such as https://example.com")
-	case u.User != nil || strings.ContainsAny(text, "?#${"):
-		return d, errors.New("must have no user name, query, fragment or variable; each request's path and query are appended to it")
 	}
 	d.scheme = u.Scheme
 	if d.host, err = normalizeHostname(u.Hostname()); err != nil || len(d.host) > maxObjectName {
@@ -155,7 +155,9 @@ func (p *Plan) suspendBackends(r object, field, cause string) {
 	if refs := list(r, "backendRefs"); refs != nil {
 		text, _ := json.Marshal(refs) // it has only JSON values
 		p.annotate(p.after.id("HTTPRoute"), suspendedBackends, string(text))
-		p.notice(field, "the site's own backend gets no requests until you remove %s", cause)
+		if p.change.set == nil { // a set no longer lists that backend
+			p.notice(field, "the site's own backend gets no requests until you remove %s", cause)
+		}
 	}
 }
 

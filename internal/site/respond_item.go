@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,11 +104,18 @@ func (r response) checkBody() error {
 	return nil
 }
 
+// locationVariable finds the variables of nginx and the placeholders of Caddy that redirects usually have.
+var locationVariable = regexp.MustCompile(`\$(request_uri|uri|host|scheme|args|is_args|server_name)\b|\{(uri|path|query|host|scheme)\}`)
+
 // parseLocation parses the target of a redirect. The result's path includes any query and fragment, and
 // it has no scheme and host if the text has none.
 func parseLocation(text string) (to destination, err error) {
 	if strings.ContainsFunc(text, unicode.IsControl) || !utf8.ValidString(text) {
 		return to, errors.New("a redirect needs a location in UTF-8, without line breaks or other control characters")
+	}
+	if variable := locationVariable.FindString(text); variable != "" {
+		return to, fmt.Errorf("a location has no variables, so %s would be sent as text; to keep each request's path, "+
+			"use the option redirect", variable)
 	}
 	if !strings.HasPrefix(text, "/") {
 		scheme, rest, isURL := strings.Cut(text, "://")
@@ -115,6 +123,9 @@ func parseLocation(text string) (to destination, err error) {
 			return to, fmt.Errorf("a redirect needs a path or a URL, such as /docs/ or https://example.com/, not %.60q", text)
 		}
 		end := strings.IndexAny(rest+"/", "/?#")
+		if strings.ContainsAny(rest[:end], "@${") {
+			return to, errors.New("the location's hostname must have no user name or variable")
+		}
 		if to, err = parseDestination(scheme + "://" + rest[:end]); err != nil {
 			return to, fmt.Errorf("the location %w", err)
 		}

@@ -107,7 +107,7 @@ func (s *Set) Plan(stored map[string][]byte) (*SetPlan, []wire.FieldError) {
 		errs = append(errs, m.Locate(m.err))
 	}
 	for _, m := range p.Members {
-		if err := p.checkRepeatable(m); err != nil {
+		if err := cmp.Or(m.checkDroppedNames(), p.checkRepeatable(m)); err != nil {
 			errs = append(errs, m.Locate(err))
 		}
 	}
@@ -218,6 +218,7 @@ func (p *SetPlan) add(m *Member) bool {
 	if m.err != nil {
 		return false
 	}
+	m.noteDefaultPorts(plan)
 	plan.Credentials = append(plan.Credentials, m.credentials...)
 	m.Plan = plan
 	p.Members = append(p.Members, m)

@@ -69,6 +69,10 @@ func (d difference) checkBackend() error {
 	if isAmbiguous || hasBackend(&d.wanted.SiteSpec) {
 		return nil
 	}
+	if slices.Contains(itemPrefixes(d.wanted.Respond), "/") {
+		return invalid("targets", "a response that redirects / matches only that path, so the site also needs targets; "+
+			"to redirect all paths, use the option redirect")
+	}
 	return invalid("targets", "a site needs targets, a redirect, or a response for /")
 }
 

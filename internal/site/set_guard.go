@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -44,6 +45,10 @@ func (d difference) names(l loss) bool {
 func hasPassword(p *wire.SitePatch) bool { return len(p.BasicAuthUser) > 0 || p.BasicAuth != "" }
 
 func hasAuthServer(p *wire.SitePatch) bool { return p.AuthURL != "" || p.ForwardAuth != "" }
+
+func hasLogin(p *wire.SitePatch) bool {
+	return hasPassword(p) || hasAuthServer(p) || p.OIDCIssuer != ""
+}
 
 func (d difference) lostOptions() (losses []loss) {
 	was, is := d.stored, d.wanted
@@ -109,7 +114,7 @@ func (d difference) lostPaths() (losses []loss) {
 			losses = append(losses, loss{"respond", prefix, "the response that blocks " + prefix})
 		}
 	}
-	if !hasPassword(is) && !hasAuthServer(is) && is.OIDCIssuer == "" {
+	if !hasLogin(is) {
 		return losses
 	}
 	kept := slices.Concat(itemPrefixes(is.Path), answeredPrefixes(is.Respond))
@@ -185,6 +190,35 @@ func (p *Plan) hasAccessPolicy(gateway *document) bool {
 		}
 	}
 	return false
+}
+
+// checkDroppedNames refuses to leave the name of a protected site to a wildcard or a site :PORT, which may have
+// the same targets. It needs the documents of the whole set.
+func (m *Member) checkDroppedNames() error {
+	if m.previous == nil || !isProtected(m.previous) {
+		return nil
+	}
+	d := difference{entry: m.Entry}
+	for _, name := range m.Hostnames() {
+		heir := m.Plan.siteFor(name)
+		if heir.listenerSet() == nil {
+			heir.host = ":" + strconv.Itoa(int(m.previous.HTTPPort))
+		}
+		isListed := heir.host == name || slices.Contains(heir.aliases(), name)
+		const effect = "%s would lose its access control, because the site %s would serve it; "
+		switch {
+		case isListed || heir.listenerSet() == nil:
+		case m.Entry == nil:
+			return refuse(wire.CodeWouldOpen, "", effect+"if you mean it, list %s with delete: true", name, heir.host, m.Host)
+		case !m.Entry.Delete && !d.names(loss{option: "alias", item: name}):
+			return refuse(wire.CodeWouldOpen, "", effect+"restore the alias, or if you mean it, add: without: [alias=%[1]s]", name, heir.host)
+		}
+	}
+	return nil
+}
+
+func isProtected(spec *wire.SiteSpec) bool {
+	return hasLogin(&wire.SitePatch{SiteSpec: *spec}) || len(spec.Allow) > 0 || blockedPrefixes(spec.Respond) != nil
 }
 
 // maxNamedSites is the number of hostnames that a message lists. The rest are only counted.

@@ -2,6 +2,7 @@ package site
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -82,7 +83,11 @@ func checkWholeLists(patch *wire.SitePatch) (errs []wire.FieldError) {
 	}
 	for _, f := range Fields() {
 		if f.Items != ReplaceAll && slices.ContainsFunc(*f.itemsIn(patch), hasSign) {
-			errs = append(errs, invalidField(f.Name, "must list all its items, without + or - before them"))
+			hint := ""
+			if strings.HasSuffix(f.Name, "header") {
+				hint = `; to remove a header, give it an empty value, as in "Server:"`
+			}
+			errs = append(errs, invalidField(f.Name, "must list all its items, without + or - before them%s", hint))
 		}
 	}
 	return errs
@@ -108,7 +113,7 @@ func normalizeEntry(entry *wire.SiteEntry, owners map[string]string) []wire.Fiel
 	entry.Host = host
 	owners[host] = host
 	if entry.Delete {
-		return nil
+		return checkDeletion(entry)
 	}
 	patch := entryPatch(entry)
 	if errs := checkWholeLists(patch); errs != nil {
@@ -131,6 +136,15 @@ func normalizeEntry(entry *wire.SiteEntry, owners map[string]string) []wire.Fiel
 		}
 	}
 	return errs
+}
+
+// checkDeletion refuses a deletion beside other fields. In a file, it moves into the previous site if the line
+// with its own hostname is lost.
+func checkDeletion(entry *wire.SiteEntry) []wire.FieldError {
+	if reflect.DeepEqual(*entry, wire.SiteEntry{Host: entry.Host, Delete: true}) {
+		return nil
+	}
+	return []wire.FieldError{invalidField("delete", "cannot be combined with other settings")}
 }
 
 // checkWithout validates an item of [wire.SiteEntry.Without].

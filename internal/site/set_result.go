@@ -27,6 +27,20 @@ func (m *Member) Path(field string) string {
 	return EntryPath(m.Index, field)
 }
 
+// noteDefaultPorts points out a move to a default port, which a firewall may not restrict like the old one.
+func (m *Member) noteDefaultPorts(plan *Plan) {
+	if m.previous == nil || m.Patch == nil {
+		return
+	}
+	const moves = "the site moves from port %d to the default port %d, because it lists no port"
+	if m.Entry.HTTPPort == 0 && m.Patch.HTTPPort != 0 {
+		plan.notice("", moves, m.previous.HTTPPort, m.Patch.HTTPPort)
+	}
+	if m.Entry.HTTPSPort == 0 && m.Patch.HTTPSPort != 0 && m.previous.HTTPSPort != 0 {
+		plan.notice("", moves, m.previous.HTTPSPort, m.Patch.HTTPSPort)
+	}
+}
+
 // Objects returns the documents for a change set.
 func (p *SetPlan) Objects() []json.RawMessage { return objectsOf(p.Documents) }
 

@@ -17,12 +17,13 @@ import (
 type setFleet struct {
 	t      *testing.T
 	stored map[string][]byte
+	prune  bool
 }
 
 // try applies a set, which is given as JSON, and returns its errors as "CODE PATH: DETAIL".
 func (f *setFleet) try(body string) string {
 	f.t.Helper()
-	set := &Set{Sites: &wire.SiteSet{}, Template: Change{Fleet: "edge"}, State: func(string) State { return State{} }}
+	set := &Set{Sites: &wire.SiteSet{}, Prune: f.prune, Template: Change{Fleet: "edge"}, State: func(string) State { return State{} }}
 	if err := json.Unmarshal([]byte(body), set.Sites); err != nil {
 		f.t.Fatalf("%s: %v", body, err)
 	}
@@ -68,7 +69,7 @@ func setJSON(entries ...string) string { return `{"sites":[` + strings.Join(entr
 
 func newSetFleet(t *testing.T, entries ...string) *setFleet {
 	t.Helper()
-	f := &setFleet{t, map[string][]byte{}}
+	f := &setFleet{t: t, stored: map[string][]byte{}}
 	f.apply(setJSON(entries...))
 	return f
 }
@@ -110,6 +111,24 @@ func TestADeletedLineOpensNoSite(t *testing.T) {
 		}
 		f.apply(setJSON(entryJSON("a.test", c.kept, c.after, `"without":["`+c.name+`"]`)))
 	}
+}
+
+func TestADroppedNameDoesNotFallToAnOpenSite(t *testing.T) {
+	const allow, alias = `"allow":["10.0.0.0/8"]`, `"alias":["b.w.test"]`
+	for _, other := range []string{entryJSON("*.w.test"), entryJSON(":80")} {
+		f := newSetFleet(t, other, entryJSON("a.w.test", allow, alias), entryJSON("open.w.test"))
+		f.prune = true
+		if refusal := f.try(setJSON(other, entryJSON("a.w.test", allow))); !strings.HasSuffix(refusal, "without: [alias=b.w.test]") {
+			t.Errorf("beside %s, dropping the alias gives %q", other, refusal)
+		}
+		f.apply(setJSON(other, entryJSON("a.w.test", allow, `"without":["alias=b.w.test"]`)))
+		if refusal := f.try(setJSON(other)); !strings.HasPrefix(refusal, "would_open prune") {
+			t.Errorf("beside %s, pruning the site gives %q", other, refusal)
+		}
+		f.apply(setJSON(other, `{"host":"a.w.test","delete":true}`))
+	}
+	f := newSetFleet(t, entryJSON("a.w.test", allow, alias))
+	f.apply(setJSON(entryJSON("a.w.test", allow)))
 }
 
 func TestLostClaims(t *testing.T) {

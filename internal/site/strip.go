@@ -42,7 +42,7 @@ func (p *Plan) writeStrip() error {
 		isNamed := slices.Contains(p.patch.Strip, prefix) || slices.Contains(p.patch.Strip, AddItem+prefix)
 		switch {
 		case i < 0 && isNamed:
-			return invalid("strip", "%s is not one of the site's paths; also give it targets, as in --path %[1]s=10.0.0.6:8080", prefix)
+			return invalid("strip", "%s is not one of the site's paths; also give it targets in the option path, as in %[1]s=10.0.0.6:8080", prefix)
 		case i < 0:
 			continue // it disappears with its path
 		case stripsPrefix(objects[i]):

@@ -20,5 +20,8 @@ const (
 	ExposeHeaderRule = "expose-header-"
 )
 
+// ExposeRedirectRule starts the names of the rules for the redirects of `ecpctl expose --respond`.
+const ExposeRedirectRule = "expose-redirect-"
+
 // SiteClaimRulePrefix starts the names of the authorization rules that `ecpctl expose --oidc-allow` writes.
 const SiteClaimRulePrefix = "expose-claim-"

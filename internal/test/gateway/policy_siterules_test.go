@@ -48,6 +48,7 @@ func testSiteRules(t *testing.T, f *fleet) {
 		call{url: "http://x.test/api/a%2Fb//c", want: "b", saw: seen{URI: "/a%2Fb//c"}},
 		call{url: "http://x.test/api/v1/x?q", header: own, want: "b", saw: seen{URI: "/v1/x?q"}, gotHeader: headers{"X-Text", "Server: x"}},
 		call{url: "http://x.test/docs?q", want: "301", gotHeader: headers{"Location: http://x.test/docs/?q", "X-Text: " + text, "Server"}},
+		call{url: "http://x.test/docs", host: "x.test:9999", want: "301", gotHeader: headers{"Location: http://x.test:9999/docs/"}},
 		redirect("http://x.test/old?q", "308", "https://y.test/new?a=b"),
 	)
 

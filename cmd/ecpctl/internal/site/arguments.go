@@ -113,7 +113,8 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 		return "", cli.Misuse("%q lists several hostnames; run the command once for each", arg)
 	case notIP == nil:
 		return "", cli.Misuse("%s is an IP address, but the first argument must be the site's hostname; "+
-			"for a local test, use a name such as app.localhost, and --bind to choose the address", host)
+			"for a local test, use a name such as app.localhost, and --bind to choose the address; "+
+			"to serve every name and address, use a port such as :80", host)
 	case scheme != "" && scheme != "http" && scheme != "https":
 		return "", cli.Misuse("%q: expose serves only HTTP and HTTPS; for other protocols, apply Gateway API documents", arg)
 	case scheme == "http" && !f.settings.NoTLS && !f.remove:

@@ -36,7 +36,7 @@ func adviceFor(e wire.FieldError) (string, bool) {
 		{Code: wire.CodeInvalid, Path: "accept_terms"}: "add --accept-terms, or use --secret or --no-tls",
 
 		{Code: wire.CodeHostInUse, Path: site.PathHost}: "Change or remove that document. " +
-			"To take the hostname anyway, run the command again with --force.",
+			"To take the hostname from a route or an Ingress anyway, run the command again with --force.",
 		{Code: wire.CodeAddressConflict, Path: "gateway"}: "Choose one with --gateway, " +
 			"and ports that the others do not use with --http-port and --https-port.",
 		{Code: wire.CodeAddressConflict, Path: "bind"}: "Omit --bind, change the Gateway's annotation ecp.internal/bind, " + orOtherGateway,

@@ -152,13 +152,24 @@ func (r *setRun) write(ctx context.Context) error {
 		return nil
 	}
 	if r.result.Status, err = change.AwaitChange(ctx, r.Env, r.c, &r.f.Flags, done.Change, r.repeat); err != nil {
-		r.noteKeptCertificates()
+		r.noteLeftovers(ctx, err)
 		return err
 	}
 	if err := r.releaseCertificates(ctx); err != nil {
 		return err
 	}
 	return r.awaitCertificates(ctx)
+}
+
+// noteLeftovers names the passwords and certificates that outlast a failed rollout.
+func (r *setRun) noteLeftovers(ctx context.Context, cause error) {
+	restored := change.RolledBackTo(cause)
+	if restored == 0 {
+		r.noteKeptCertificates(r.unusedCertificates())
+		return
+	}
+	change.ReportLeftovers(context.WithoutCancel(ctx), r.Env, r.c, r.f.Fleet, restored)
+	r.noteKeptCertificates(r.newCertificates())
 }
 
 // preflight fails if --strict or --fail-on-notice forbids the write.

@@ -32,10 +32,10 @@ func (r *setRun) unusedCertificates() (names []string) {
 	return names
 }
 
-// noteKeptCertificates names the certificates that were not released. Another run would not find them,
-// because their sites no longer differ.
-func (r *setRun) noteKeptCertificates() {
-	if names := r.unusedCertificates(); names != nil {
+// noteKeptCertificates names certificates that were not released. Another run may not find them, because
+// their sites no longer differ.
+func (r *setRun) noteKeptCertificates(names []string) {
+	if names != nil {
 		r.Note("these certificates may still be renewed: %s; once no site needs one: ecpctl certificates delete NAME", cli.NameSome(names))
 	}
 }
@@ -58,21 +58,56 @@ func (r *setRun) releaseCertificates(ctx context.Context) error {
 		o.Actions = append(o.Actions, c.Result.Actions...)
 		o.CertificateDeleted = c.Result.CertificateDeleted
 		if err != nil {
-			r.noteKeptCertificates()
+			r.noteKeptCertificates(r.unusedCertificates())
 			return err
 		}
 	}
 	return nil
 }
 
-// awaitCertificates waits until the new certificates are issued, and the proxies have them.
-func (r *setRun) awaitCertificates(ctx context.Context) error {
-	var names []string
+// newCertificates returns the certificates that the change has given to sites.
+func (r *setRun) newCertificates() (names []string) {
 	for _, o := range r.result.Sites {
 		names = append(names, certificatesOnlyIn(o.Host, o.Spec, o.Previous)...)
 	}
-	if names == nil {
-		return nil
+	return names
+}
+
+// unissuedCertificates returns the new certificates, and those of the file's other sites that are not valid.
+// Without the latter, repeating a failed run would succeed.
+func (r *setRun) unissuedCertificates(ctx context.Context) ([]string, error) {
+	listed := map[string]bool{}
+	for _, entry := range r.file.Set.Sites {
+		isAutomatic := entry.TLS == nil || entry.TLS.Mode == wire.TLSAuto
+		if entry.Delete || !isAutomatic || isPortSite(entry.Host) {
+			continue
+		}
+		for _, name := range append([]string{entry.Host}, entry.Alias...) {
+			host, _ := site.ParseHost(name) // the nodes have accepted it
+			listed[host] = true
+		}
+	}
+	if len(listed) == 0 {
+		return nil, nil
+	}
+	names := r.newCertificates()
+	for x, err := range r.c.Certificates(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if listed[x.Name] && x.Status.State != wire.CertificateValid {
+			names = append(names, x.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// awaitCertificates waits until the sites' certificates are issued, and the proxies have them.
+func (r *setRun) awaitCertificates(ctx context.Context) error {
+	names, err := r.unissuedCertificates(ctx)
+	if len(names) == 0 {
+		return err
 	}
 	for _, name := range names {
 		if _, err := secret.AwaitCertificate(ctx, r.Env, r.c, name, certificateWait(r.f.Wait, r.started)); err != nil {
@@ -80,6 +115,6 @@ func (r *setRun) awaitCertificates(ctx context.Context) error {
 		}
 	}
 	r.Say("certificates that are valid, and renewed automatically: %s", cli.NameSome(names))
-	_, err := r.c.FleetStatus(ctx, r.f.Fleet, client.StatusQuery{Revision: r.result.Change.Revision, Wait: change.MaxLongPoll})
+	_, err = r.c.FleetStatus(ctx, r.f.Fleet, client.StatusQuery{Revision: r.result.Change.Revision, Wait: change.MaxLongPoll})
 	return err
 }

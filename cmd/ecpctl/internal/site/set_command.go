@@ -46,7 +46,7 @@ A site with delete: true is removed, and with --prune, so are the sites of "ecpc
 omits. --prune refuses to delete sites if the file has none, or if it also adds one, because that is
 what a mistyped hostname looks like.
 
-Probes, rollouts and exit codes are as for "ecpctl apply". With --wait, the command also waits for new
+Probes, rollouts and exit codes are as for "ecpctl apply". With --wait, the command also waits for the
 certificates. New users' passwords are printed only once.`
 
 func sitesApply(env *cli.Env) *cobra.Command {

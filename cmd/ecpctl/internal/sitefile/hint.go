@@ -74,6 +74,8 @@ func syntaxProblem(text []byte, err error) problem {
 		x.text += fmt.Sprintf("; quote the address, as in %q", m[1]+m[2])
 	} else if m := nestedColon.FindStringSubmatch(line); m != nil {
 		x.text += fmt.Sprintf("; quote a value that has a colon and a space, as in %s: %.80q", m[1], m[2])
+	} else if strings.HasPrefix(x.text, "did not find expected") && !strings.ContainsAny(x.text, ":;") {
+		x.text += "; check the indentation and the brackets near this line, and that no key is missing above it"
 	}
 	return x
 }
@@ -84,6 +86,10 @@ func explainHost(name string, err error) string {
 	switch template := envoyfile.Template(name); {
 	case template != "":
 		return template
+	case strings.HasPrefix(name, "{$"):
+		return fmt.Sprintf("%.80q is a variable, but site files have none; write the hostname, or use envsubst", name)
+	case name == "_":
+		return `"_" is not a hostname; for a site that serves every hostname on a port, write ":80"`
 	case portValue(name) != "":
 		return fmt.Sprintf("%q is not a hostname; for a site on that port, write \":%s\"", name, name)
 	case strings.ContainsAny(name, ", "):
@@ -92,6 +98,14 @@ func explainHost(name string, err error) string {
 		return fmt.Sprintf(`%.80q must be only a hostname; use the keys "no-tls", "http-port", "https-port" and "path" for the rest`, name)
 	}
 	return err.Error()
+}
+
+// explainTarget returns the error for a target that would otherwise be misread, or "".
+func explainTarget(target string) string {
+	if words := strings.Fields(target); len(words) > 1 {
+		return fmt.Sprintf("%.80q is not one target; write a list, as in [%.80s]", target, strings.Join(words, ", "))
+	}
+	return envoyfile.Template(target)
 }
 
 const notAKey = `%q is not a key, so that applying a file never changes it; use "ecpctl expose HOST --%[1]s FILE"`

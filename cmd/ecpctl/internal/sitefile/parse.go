@@ -125,6 +125,10 @@ func (p *parser) root(text []byte) *yaml.Node {
 		p.fail(1, `the file is empty; it needs the key "sites", as in the output of "ecpctl sites export"`)
 	case roots[0].Kind != yaml.MappingNode:
 		p.fail(roots[0].Line, `a site file must be a mapping with the key "sites", as in the output of "ecpctl sites export"`)
+	case circularAlias(roots[0], map[*yaml.Node]bool{}) != nil:
+		alias := circularAlias(roots[0], map[*yaml.Node]bool{})
+		p.fail(alias.Line, "*%s is inside its own anchor on line %d; check the indentation, and that no line such as sites: is missing",
+			alias.Value, alias.Alias.Line)
 	case expandedSize(roots[0], map[*yaml.Node]int{}) > maxFileBytes:
 		p.fail(roots[0].Line, "with its aliases expanded, the file is larger than the limit of %d MiB; "+
 			"look for aliases that contain each other", maxFileBytes>>20)
@@ -209,8 +213,11 @@ func (p *parser) readSite(host string, body pair) {
 		}
 	}
 	entry := wire.SiteEntry{Host: host, Delete: true}
-	if !p.values.remove { // the files of a deleted site may be gone
+	if !p.values.remove {
 		entry = p.entry(host, at)
+	} else if len(p.pairs(body.value)) > 1 {
+		p.fail(at[keyDelete].line, `"delete" would remove %.80q, which has other keys; if you mean that site, remove those keys, `+
+			"and otherwise restore the hostname above this line", body.key)
 	}
 	p.file.Set.Sites = append(p.file.Set.Sites, entry)
 	p.file.sites = append(p.file.sites, at)
@@ -236,6 +243,11 @@ func (p *parser) entry(host string, at positions) wire.SiteEntry {
 		BasicAuth: v.Patch.BasicAuth, OIDCClientSecret: v.Patch.OIDCClientSecret,
 	}
 	entry.TLS = v.TLS()
+	for _, target := range v.targets {
+		if hint := explainTarget(target); hint != "" {
+			p.fail(at[keyTargets].line, "targets: %s", hint)
+		}
+	}
 	SetTargets(&entry.SiteSpec, v.targets)
 	return entry
 }

@@ -39,7 +39,7 @@ sites:
       - Cache-Control: no-cache, no-store
       - Server:
   "*.example.com": {redirect: "https://shop.example.com", secret: wild, basic-auth: users, without: allow}
-  old.example.com: {delete: true, basic-auth: gone}
+  old.example.com: {delete: true}
 `
 
 func parseText(text string) (*File, error) {
@@ -134,7 +134,6 @@ func invalidFiles() map[string][2]string {
 		"a.test: {targets: web}\n":             {"f:1:", `below "sites"`},
 		"a.test {\n\treverse_proxy :80\n}\n":   {"f:1:", "Caddyfile"},
 		"apiVersion: v1\n---\nkind: Service\n": {"f:1:", "ecpctl apply"},
-		"sites: &a {a.test: *a}\n":             {"f:1:", "aliases"},
 		"s\x00i\x00":                           {"f:1:", "UTF-16"},
 		bomb + site + "    <<: *a40\n":         {"f:1:", "aliases"},
 
@@ -157,6 +156,11 @@ func invalidFiles() map[string][2]string {
 		site + "    basic-auth: gone\n":            {"f:4:", "relative to the site file"},
 		site + "    header: X-A: b\n":              {"f:4:", `header: "X-A: b"`},
 		site + "    header: {X-A: b, c}\n":         {"f:4:", "quotes"},
+		site + "    delete: true\n":                {"f:4:", "restore the hostname"},
+		"x-a: &a\n  b.test: {<<: *a}\n":            {"f:2:", "inside its own anchor on line 1"},
+		"sites: {a.test: {targets: 'a:1 b:2'}}":    {"f:1:", "[a:1, b:2]"},
+		"sites: {a.test: {targets: '${T}'}}":       {"f:1:", "envsubst"},
+		"sites: {10.0.0.5: {targets: web}}":        {"f:1:", ":80"},
 		site + "    bind: 127.0.0.1\n":             {"f:4:", "top level"},
 		site + "    maintenance: page.html\n":      {"f:4:", "ecpctl expose HOST --maintenance"},
 		site + "compress: true\n":                  {"f:4:", "key of each site"},

@@ -46,18 +46,31 @@ func documents(text []byte) (roots []*yaml.Node, _ error) {
 	}
 }
 
+// circularAlias returns an alias that is inside its own anchor, or nil. enclosing has the nodes around n.
+func circularAlias(n *yaml.Node, enclosing map[*yaml.Node]bool) *yaml.Node {
+	if n.Kind == yaml.AliasNode && enclosing[n.Alias] {
+		return n
+	}
+	enclosing[n] = true
+	defer delete(enclosing, n)
+	for _, child := range n.Content {
+		if alias := circularAlias(child, enclosing); alias != nil {
+			return alias
+		}
+	}
+	return nil
+}
+
 // nodeBytes is what a node counts for besides its text, so that empty nodes are limited too.
 const nodeBytes = 2
 
 // expandedSize returns the size of a node with its aliases expanded, without expanding them. Above
-// maxFileBytes, the result is not exact. known has the sizes of the anchors so far.
+// maxFileBytes, the result is not exact. known has the sizes of the anchors so far. No alias may be
+// circular.
 func expandedSize(n *yaml.Node, known map[*yaml.Node]int) int {
 	const tooLarge = maxFileBytes + 1
 	if n.Kind == yaml.AliasNode {
-		if size, ok := known[n.Alias]; ok {
-			return size
-		}
-		return tooLarge // the anchor contains its own alias
+		return known[n.Alias]
 	}
 	size := nodeBytes + len(n.Value)
 	for _, child := range n.Content {
