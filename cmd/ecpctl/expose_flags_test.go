@@ -68,7 +68,7 @@ func TestExposeNewOptionsSurviveAnExport(t *testing.T) {
 	x.converges("expose a.example.com --respond /=404 --alias b.example.com --accept-terms").prints("/ responds with 404").omits("->")
 	exported := x.run("sites export").exits(cli.ExitDone).out
 	x.writesNothing(exported, "sites diff --prune --exit-code").exits(cli.ExitDone)
-	x.with(strings.Replace(exported, "alias:", "#", 1), "sites apply --wait").exits(cli.ExitDone)
+	x.with(strings.Replace(exported, "alias:", "#", 1), "sites apply --wait=1s").exits(cli.ExitWait)
 	x.hasCertificates("a.example.com@edge")
 	x.converges("expose :8080 --delete")
 }
