@@ -137,7 +137,12 @@ func (g siteGenerator) addAccessControl(e *wire.SiteEntry) {
 		"auth-url": e.AuthURL == "", "forward-auth": e.ForwardAuth == "",
 		"oidc-allow": e.OIDCAllow == nil, "forward-auth-header": e.ForwardAuthHeader == nil,
 	}
-	e.Without = []string{"respond=/", "respond=/docs", "respond=/health", "respond=/api/metrics", "path=/api", "path=/api/v2"}
+	for _, path := range []string{"/", "/docs", "/health", "/api/metrics"} {
+		unset["respond="+path] = !slices.ContainsFunc(e.Respond, func(item string) bool { return strings.HasPrefix(item, path+"=4") })
+	}
+	for _, prefix := range []string{"/api", "/api/v2"} {
+		unset["path="+prefix] = !slices.ContainsFunc(e.Path, func(item string) bool { return strings.HasPrefix(item, prefix+"=") })
+	}
 	for name, isUnset := range unset {
 		if isUnset {
 			e.Without = append(e.Without, name)

@@ -77,7 +77,8 @@ func requestAndResponseFields() []Field {
 		},
 		{
 			Name: "proxy_headers",
-			Help: "`MODE` for the request headers X-Real-IP and X-Forwarded-Host: set or remove (default for a new site: set)",
+			Help: "`MODE` for the request headers X-Real-IP and X-Forwarded-Host: set or remove " +
+				"(default: set for a new site, remove with --print)",
 		},
 	}
 }

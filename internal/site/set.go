@@ -107,7 +107,7 @@ func (s *Set) Plan(stored map[string][]byte) (*SetPlan, []wire.FieldError) {
 		errs = append(errs, m.Locate(m.err))
 	}
 	for _, m := range p.Members {
-		if err := cmp.Or(m.checkDroppedNames(), p.checkRepeatable(m)); err != nil {
+		if err := cmp.Or(m.checkDroppedNames(), m.checkDroppedPorts(), p.checkRepeatable(m)); err != nil {
 			errs = append(errs, m.Locate(err))
 		}
 	}

@@ -89,14 +89,19 @@ func (d difference) lostClaims() (losses []loss) {
 // lostIdentityHeaders returns the headers that a client could forge once the authentication server no
 // longer sets them.
 func (d difference) lostIdentityHeaders() (losses []loss) {
-	if !hasAuthServer(d.wanted) {
+	if !hasAuthServer(d.stored) || !hasAuthServer(d.wanted) {
 		return nil
 	}
-	now := d.wanted.ForwardAuthHeader
+	old, now := d.stored.ForwardAuthHeader, d.wanted.ForwardAuthHeader
 	if len(now) == 0 {
 		now = defaultAuthHeaders()
 	}
-	for _, name := range d.stored.ForwardAuthHeader {
+	// Read omits a list of the default headers. Only a part of that list can result from a deleted line.
+	isOwnChoice := func(name string) bool { return !slices.Contains(defaultAuthHeaders(), name) }
+	if len(old) == 0 && !slices.ContainsFunc(now, isOwnChoice) {
+		old = defaultAuthHeaders()
+	}
+	for _, name := range old {
 		if !slices.ContainsFunc(now, func(other string) bool { return strings.EqualFold(other, name) }) {
 			losses = append(losses, loss{"forward-auth-header", name, "its protection against a forged header " + name})
 		}
@@ -108,16 +113,15 @@ func (d difference) lostIdentityHeaders() (losses []loss) {
 // would go to the backend that the login protects.
 func (d difference) lostPaths() (losses []loss) {
 	was, is := d.stored, d.wanted
-	stillBlocked := blockedPrefixes(is.Respond)
+	kept := slices.Concat(itemPrefixes(is.Path), answeredPrefixes(is.Respond))
 	for _, prefix := range blockedPrefixes(was.Respond) {
-		if !slices.Contains(stillBlocked, prefix) {
+		if !slices.Contains(blockedPrefixes(is.Respond), longestPrefix(kept, prefix)) {
 			losses = append(losses, loss{"respond", prefix, "the response that blocks " + prefix})
 		}
 	}
 	if !hasLogin(is) {
 		return losses
 	}
-	kept := slices.Concat(itemPrefixes(is.Path), answeredPrefixes(is.Respond))
 	add := func(option string, prefixes []string) {
 		for _, prefix := range prefixes {
 			overlaps := func(public string) bool { return isUnder(public, prefix) || isUnder(prefix, public) }
@@ -129,6 +133,17 @@ func (d difference) lostPaths() (losses []loss) {
 	add("path", itemPrefixes(was.Path))
 	add("respond", answeredPrefixes(was.Respond))
 	return losses
+}
+
+// longestPrefix returns the one of some prefixes that gets the requests for a path, or "/".
+func longestPrefix(prefixes []string, path string) string {
+	longest := "/"
+	for _, prefix := range prefixes {
+		if isUnder(path, prefix) && len(prefix) > len(longest) {
+			longest = prefix
+		}
+	}
+	return longest
 }
 
 // itemPrefixes returns the part of each item before its "=".
@@ -204,7 +219,7 @@ func (m *Member) checkDroppedNames() error {
 		if heir.listenerSet() == nil {
 			heir.host = ":" + strconv.Itoa(int(m.previous.HTTPPort))
 		}
-		isListed := heir.host == name || slices.Contains(heir.aliases(), name)
+		isListed := heir.host == name || heir.host == m.Host || slices.Contains(heir.aliases(), name)
 		const effect = "%s would lose its access control, because the site %s would serve it; "
 		switch {
 		case isListed || heir.listenerSet() == nil:
@@ -212,6 +227,33 @@ func (m *Member) checkDroppedNames() error {
 			return refuse(wire.CodeWouldOpen, "", effect+"if you mean it, list %s with delete: true", name, heir.host, m.Host)
 		case !m.Entry.Delete && !d.names(loss{option: "alias", item: name}):
 			return refuse(wire.CodeWouldOpen, "", effect+"restore the alias, or if you mean it, add: without: [alias=%[1]s]", name, heir.host)
+		}
+	}
+	return nil
+}
+
+// checkDroppedPorts is like checkDroppedNames, for a site that leaves a port because its entry omits that.
+func (m *Member) checkDroppedPorts() error {
+	if m.previous == nil || m.Patch == nil || !isProtected(m.previous) {
+		return nil
+	}
+	_, parent, _ := strings.Cut(m.Host, ".")
+	for _, port := range []struct {
+		key              string
+		old, listed, now uint16
+	}{
+		{"http-port", m.previous.HTTPPort, m.Entry.HTTPPort, m.Patch.HTTPPort},
+		{"https-port", m.previous.HTTPSPort, m.Entry.HTTPSPort, m.Patch.HTTPSPort},
+	} {
+		if port.listed != 0 || port.now == 0 {
+			continue
+		}
+		for _, host := range []string{"*." + parent, ":" + strconv.Itoa(int(port.old))} {
+			heir := site{host, m.Plan.after.Lookup}.listenerSet()
+			if heir != nil && heir.listensOn(port.old) {
+				return refuse(wire.CodeWouldOpen, "", "on port %d, the site would lose its access control, because the site %s would "+
+					"serve it; restore the port, or if you mean it, add: %s: %d", port.old, host, port.key, port.now)
+			}
 		}
 	}
 	return nil

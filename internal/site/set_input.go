@@ -147,27 +147,38 @@ func checkDeletion(entry *wire.SiteEntry) []wire.FieldError {
 	return []wire.FieldError{invalidField("delete", "cannot be combined with other settings")}
 }
 
-// checkWithout validates an item of [wire.SiteEntry.Without].
+// checkWithout validates an item of [wire.SiteEntry.Without]. It cannot name what the site still has, because
+// it would then excuse a later loss.
 func checkWithout(patch *wire.SitePatch, text string) error {
-	name, _, hasItem := strings.Cut(text, "=")
-	known := false
-	for _, f := range Fields() {
-		if f.Without != name || name == "" {
-			continue
-		}
-		known = true
-		// If the name could stay beside the option, it would excuse every later loss.
-		remains := f.IsSet(patch)
-		if f.Name == "respond" {
-			remains = blockedPrefixes(patch.Respond) != nil
-		}
-		if remains && !hasItem {
+	name, item, hasItem := strings.Cut(text, "=")
+	fields := slices.DeleteFunc(Fields(), func(f Field) bool { return f.Without != name || name == "" })
+	if len(fields) == 0 {
+		return fmt.Errorf("must name an option, such as allow, basic-auth, oidc or respond=/admin, not %.60q", text)
+	}
+	for _, f := range fields {
+		items := guardedItems(patch, f)
+		isSet := f.IsSet(patch) && (f.Name != "respond" || len(items) > 0)
+		switch {
+		case hasItem && slices.Contains(items, item):
+			return fmt.Errorf("names %s, but the site still has that item; remove one of the two", text)
+		case !hasItem && isSet:
 			return fmt.Errorf("names %s, but the site also sets that option; remove one of the two, "+
 				"or name a single item, as in respond=/admin", name)
 		}
 	}
-	if !known {
-		return fmt.Errorf("must name an option, such as allow, basic-auth, oidc or respond=/admin, not %.60q", text)
+	return nil
+}
+
+// guardedItems returns the items of a field as the field without names them. Of the responses, only the
+// blocked paths count.
+func guardedItems(patch *wire.SitePatch, f Field) []string {
+	switch {
+	case f.Name == "respond":
+		return blockedPrefixes(patch.Respond)
+	case f.Name == "path":
+		return itemPrefixes(patch.Path)
+	case f.Type == List || f.Type == Array:
+		return *f.itemsIn(patch)
 	}
 	return nil
 }

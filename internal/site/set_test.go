@@ -90,6 +90,10 @@ func TestADeletedLineOpensNoSite(t *testing.T) {
 		{"", `"forward_auth":"http://10.0.0.3:80"`, "", "forward-auth"},
 		{server, `"forward_auth_header":["X-User"]`, "", "forward-auth-header=X-User"},
 		{server, `"forward_auth_header":["Remote-User"]`, "", ""},
+		{server, "", `"forward_auth_header":["X-User"]`, ""},
+		{server, "", `"forward_auth_header":["Remote-User","Remote-Email","Remote-Name"]`, "forward-auth-header=Remote-Groups"},
+		{"", `"respond":["/a/b=404"]`, `"respond":["/a=404"]`, ""},
+		{`"path":["/a/b=10.0.0.6:80"]`, `"respond":["/a/b/c=404"]`, `"respond":["/a=404"]`, "respond=/a/b/c"},
 		{"", oidc, "", "oidc"},
 		{"", `"respond":["/a=404","/b=403"]`, `"respond":["/b=403"]`, "respond=/a"},
 		{"", `"respond":["/a=404"]`, `"respond":["/a=403"]`, ""},
@@ -129,6 +133,12 @@ func TestADroppedNameDoesNotFallToAnOpenSite(t *testing.T) {
 	}
 	f := newSetFleet(t, entryJSON("a.w.test", allow, alias))
 	f.apply(setJSON(entryJSON("a.w.test", allow)))
+
+	f.apply(setJSON(entryJSON(":8080"), entryJSON("a.w.test", allow, `"http_port":8080`)))
+	if refusal := f.try(setJSON(entryJSON("a.w.test", allow))); !strings.HasSuffix(refusal, "add: http-port: 80") {
+		t.Errorf("dropping the port gives %q", refusal)
+	}
+	f.apply(setJSON(entryJSON("a.w.test", allow, `"http_port":80`)))
 }
 
 func TestLostClaims(t *testing.T) {
@@ -157,6 +167,7 @@ func TestWithoutExcusesNoLaterLoss(t *testing.T) {
 	for _, fields := range []string{
 		`"allow":["10.0.0.0/8"],"without":["allow"]`, `"respond":["/a=404"],"without":["respond"]`,
 		`"oidc_allow":["sub=ann"],"without":["oidc-allow"]`, `"without":["alow"]`,
+		`"respond":["/a=404"],"without":["respond=/a"]`, `"alias":["b.test"],"without":["alias=b.test"]`,
 	} {
 		if refusal := f.try(setJSON(entryJSON("a.test", fields))); !strings.Contains(refusal, "sites[0].without[0]") {
 			t.Errorf("%s gives %q", fields, refusal)

@@ -83,8 +83,11 @@ function changed(draft: Draft, stored: Draft, ...names: Stored[]): SitePatch {
 }
 
 export function patchOf(draft: Draft, stored: Draft, isNew: boolean): SitePatch {
+  const options = changed(draft, stored, draft.backend as Stored, ...Object.keys(independent) as Stored[]);
   return {
-    ...changed(draft, stored, draft.backend as Stored, ...Object.keys(independent) as Stored[]),
+    ...options,
+    // Unless it is sent, a stripped prefix would silently disappear with its path.
+    ...("path" in options && draft.strip.trim() && { strip: lines.parse(draft.strip) as string[] }),
     ...(!isPortOnly(draft) && { ...changed(draft, stored, "alias", "http_port"), ...tlsPatch(draft, stored, isNew) }),
     ...(hasBackendTLS(draft, stored) && changed(draft, stored, "backend_ca", "backend_insecure")),
     ...loginPatch(draft, stored),

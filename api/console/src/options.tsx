@@ -25,7 +25,9 @@ export function optionSections(controls: Controls, draft: Draft, stored: Draft) 
 
 function access(controls: Controls, draft: Draft, stored: Draft) {
   const { input, select, area, file, check } = controls;
-  const several = stored.login in logins ? [] : [[stored.login, "Both: " + stored.login.split("+").map((method) => logins[method]).join(" + ")]];
+  const both = (choice: string) => [choice, "Both: " + choice.split("+").map((method) => logins[method]).join(" + ")];
+  const combinations = new Set([stored.login, stored.login.replace("users", "file")]);
+  const several = stored.login in logins ? [] : [...combinations].map(both);
   return (
     <>
       {select("login", "Login", [...Object.entries(logins), ...several])}
@@ -75,7 +77,7 @@ function headers({ area, select }: Controls) {
     <>
       {area("header", "Response headers", "One NAME: VALUE per line, optionally after a path, as in /assets Cache-Control: max-age=86400. An empty value removes the header.")}
       {area("request_header", "Request headers", "The same, for the requests that the backend gets. Values are sent literally, and viewers can read them.")}
-      {select("proxy_headers", "X-Real-IP and X-Forwarded-Host", [["set", "Set to the client's address and the original Host"], ["remove", "Remove"]])}
+      {select("proxy_headers", "X-Real-IP and X-Forwarded-Host", [["set", "Set to the client's address and the original Host (from feature level 23)"], ["remove", "Remove"]])}
     </>
   );
 }

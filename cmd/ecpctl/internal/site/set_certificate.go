@@ -3,6 +3,7 @@ package site
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -73,7 +74,7 @@ func (r *setRun) newCertificates() (names []string) {
 	return names
 }
 
-// unissuedCertificates returns the new certificates, and those of the file's other sites that are not valid.
+// unissuedCertificates returns the new certificates, and those of the file's other sites that have none to serve.
 // Without the latter, repeating a failed run would succeed.
 func (r *setRun) unissuedCertificates(ctx context.Context) ([]string, error) {
 	listed := map[string]bool{}
@@ -95,7 +96,8 @@ func (r *setRun) unissuedCertificates(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if listed[x.Name] && x.Status.State != wire.CertificateValid {
+		isUsable := cli.TimeOrZero(x.Status.Expires).After(time.Now()) // even if its renewal fails
+		if listed[x.Name] && !isUsable {
 			names = append(names, x.Name)
 		}
 	}

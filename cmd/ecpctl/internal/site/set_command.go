@@ -39,8 +39,8 @@ Top-level keys that start with x- only hold YAML anchors. Maintenance is no key,
 it. A file has at most 1,000 sites and 10 MiB.
 
 An omitted key returns to its default, but your own edits to a site's documents are kept. To drop a
-login, an allow list, oidc-allow or a blocked path, the site must also name it, as in without: [allow].
---force does not override that.
+login, an allow list, a blocked path or other access control, the site must also name it, as in
+without: [allow]. --force does not override that.
 
 A site with delete: true is removed, and with --prune, so are the sites of "ecpctl expose" that the file
 omits. --prune refuses to delete sites if the file has none, or if it also adds one, because that is
