@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -92,10 +93,26 @@ func runDevAt(t *testing.T, offset int, cmd *exec.Cmd, args ...string) *devClust
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("dev ended with %v:\n%s", err, d.said.String())
 		}
+		removeDevPostgres(t, d.said.String())
 	})
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Ctrl-C stops") {
 	}
 	return d
+}
+
+var devPostgresDir = regexp.MustCompile(`(?m)^ +Postgres +(/.*/ecp-postgres-[0-9a-f]+)$`)
+
+// removeDevPostgres removes the Postgres directory that a stopped dev has named in its output. If root runs
+// dev, Postgres runs as another user, and keeps its data outside the test's temporary directory.
+func removeDevPostgres(t testing.TB, output string) {
+	t.Helper()
+	match := devPostgresDir.FindStringSubmatch(output)
+	if match == nil {
+		return
+	}
+	if err := os.RemoveAll(match[1]); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestDev starts everything with one command, tries the commands that it prints, and stops

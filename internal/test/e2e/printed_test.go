@@ -603,6 +603,7 @@ func (r *reader) interrupt(p printed, text string, start func(*exec.Cmd) error, 
 	}
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) // the command may already have ended
 	<-ended
+	removeDevPostgres(r.t, said())
 }
 
 func (r *reader) revision() uint64 {

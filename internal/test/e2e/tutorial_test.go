@@ -76,11 +76,12 @@ func (s *terminal) makeRun(text string) string {
 	if err := errors.Join(err, cmd.Start()); err != nil {
 		s.t.Fatal(err)
 	}
+	var said strings.Builder
 	s.t.Cleanup(func() {
 		_, _ = io.Copy(io.Discard, out)
 		_ = cmd.Wait() // make reports the interrupt as a failure
+		removeDevPostgres(s.t, said.String())
 	})
-	var said strings.Builder
 	for lines := bufio.NewScanner(io.TeeReader(out, &said)); lines.Scan(); {
 		if strings.HasPrefix(lines.Text(), "Ctrl-C stops everything") {
 			return said.String()
