@@ -323,10 +323,7 @@ func (p *Plan) writePathBackend(r object, old rule, prefix, targets string) erro
 	} else if n := len(old.BackendRefs); n > 1 && !p.change.Force {
 		return p.edited("path", "the rule for %s in %s has %d backends instead of one", prefix, p.after.id("HTTPRoute"), n)
 	}
-	addresses, service := strings.Split(targets, ","), ""
-	if IsServiceName(targets) {
-		addresses, service = nil, targets
-	}
+	addresses, service := splitTargets(targets)
 	ref, err := p.writeService(p.after.pathBackend(prefix), addresses, service, old.BackendRefs)
 	if len(old.BackendRefs) == 1 {
 		replaceInRule(r, old.BackendRefs, ref)

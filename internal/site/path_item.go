@@ -125,6 +125,14 @@ func joinTargets(targets []string) (_ string, err error) {
 	return strings.Join(slices.Compact(targets), ","), nil
 }
 
+// splitTargets reverses joinTargets.
+func splitTargets(targets string) (addresses []string, service string) {
+	if IsServiceName(targets) {
+		return nil, targets
+	}
+	return strings.Split(targets, ","), ""
+}
+
 // applyItems returns the prefixes of a field after the change. Their values are the targets that the
 // change names, if any.
 func (p *Plan) applyItems(field string, items, old []string) map[string]string {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // A list of the kind [ReplaceOrRemove] may name the items to remove, in place of the new list. The
@@ -28,6 +29,7 @@ func cutRemovals(patch *wire.SitePatch, fail failFunc) (restore func()) {
 				break
 			}
 			(*items)[i] = strings.TrimPrefix(item, RemoveItem)
+			checkRemovable(f.Name, (*items)[i], fail)
 		}
 		lists = append(lists, items)
 	}
@@ -37,6 +39,17 @@ func cutRemovals(patch *wire.SitePatch, fail failFunc) (restore func()) {
 				(*items)[i] = RemoveItem + item
 			}
 		}
+	}
+}
+
+// checkRemovable refuses the words that stand for a field's default. Without its sign, such a word would
+// be normalized into a reset, which removes all other items.
+func checkRemovable(field, item string, fail failFunc) {
+	switch word := strings.ToLower(strings.TrimSpace(item)); {
+	case field == "upgrade" && word == policyapi.WebSocket:
+		fail(field, "cannot have %s removed, because WebSocket is always allowed", word)
+	case field == "trusted_proxies" && word == wire.None:
+		fail(field, "cannot have %s removed, because that is not a range; name one, or remove the whole option", word)
 	}
 }
 

@@ -217,10 +217,7 @@ func (p *Plan) writeSplitBackend(old *split, targets string) (object, error) {
 			return ref, nil
 		}
 	}
-	addresses, service := strings.Split(targets, ","), ""
-	if IsServiceName(targets) {
-		addresses, service = nil, targets
-	}
+	addresses, service := splitTargets(targets)
 	if service == p.after.name("") || service == p.after.splitBackend() {
 		return nil, invalid("split", "the service %s has the name of one of the site's documents; use its addresses, or another name", service)
 	}
