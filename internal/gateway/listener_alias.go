@@ -40,13 +40,19 @@ func (b *builder) protectAliases() {
 func (b *builder) protectAlias(alias, main *listener) {
 	for declared := range covering(main.hostname) {
 		for _, r := range main.routes[declared] {
-			if slices.Contains(r.listeners, alias) || !r.restricts() {
+			// A route that names the main hostname must name the alias too. Under a wildcard, the site's own
+			// rules would outrank it, and under the main hostname, it gets no request for a wildcard alias.
+			isAttached := slices.Contains(r.listeners, alias)
+			servesAlias := isAttached && (declared != main.hostname || slices.Contains(alias.routes[alias.hostname], r))
+			if servesAlias || !r.restricts() {
 				continue
 			}
 			routes := append(alias.routes[alias.hostname], r)
 			slices.SortFunc(routes, func(x, y *route) int { return cmp.Compare(x.order, y.order) })
 			alias.routes[alias.hostname] = routes
-			r.listeners = append(r.listeners, alias)
+			if !isAttached {
+				r.listeners = append(r.listeners, alias)
+			}
 			b.hostnames++
 			b.advise(Notice, specOf(r.id), "the route also serves %s on port %d, because that alias would otherwise bypass it; "+
 				"add the hostname, and a parentRef for listener %s", alias.hostname, alias.Port, alias.Name)

@@ -27,6 +27,7 @@ rules: [{matches: [{path: {value: /own}}], to: c}]`,
 		then: func(t *testing.T, f *fleet) {
 			testAliases(t, f)
 			testPortSites(t, f)
+			testAliasesOfAttachedRoutes(t, f)
 		},
 	}})
 }
@@ -54,6 +55,26 @@ rules: [{matches: [{path: {value: /admin}}], to: a}]
 target: admin
 authorization: {defaultAction: Deny}`))
 	f.eventually(t, call{url: "https://www.test/admin", from: "127.0.0.8", header: login, want: "403"})
+}
+
+// testAliasesOfAttachedRoutes has a route that is attached to the listeners of the aliases, but whose
+// hostnames do not give it the precedence that it has on the main name.
+func testAliasesOfAttachedRoutes(t *testing.T, f *fleet) {
+	f.siteEditor(t, "app.one.test")("a --no-tls --alias *.one.test,www.two.test --force") // it takes names from the site :80
+	f.change(t, f.update(`
+--- HTTPRoute app-admin
+parentRefs: [{kind: ListenerSet, name: app.one.test}]
+hostnames: [app.one.test, "*.two.test"]
+rules: [{matches: [{path: {value: /admin}}], to: a}]
+--- SecurityPolicy app-admin
+target: app-admin
+authorization: {defaultAction: Deny}`))
+	f.eventually(t, call{url: "http://app.one.test/admin", want: "403"}, call{url: "http://x.one.test/", want: "a"})
+	f.eventually(t,
+		call{url: "http://x.one.test/admin", want: "403"},
+		call{url: "http://www.two.test/admin", want: "403"},
+		call{url: "http://www.two.test/", want: "a"},
+	)
 }
 
 func testPortSites(t *testing.T, f *fleet) {
