@@ -134,7 +134,7 @@ func (p *Plan) run() error {
 
 // writeGatewaySettings writes the fields that all sites of the Gateway share.
 func (p *Plan) writeGatewaySettings() error {
-	return runSteps(p.writeBind, p.writeAccessLog, p.writeTrustedProxies)
+	return runSteps(p.resolveSharedRemovals, p.writeBind, p.writeAccessLog, p.writeTrustedProxies)
 }
 
 func runSteps(steps ...func() error) error {

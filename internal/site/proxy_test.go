@@ -155,6 +155,17 @@ func TestTrustedProxiesBelongToTheGateway(t *testing.T) {
 	f.keepsDocuments(func() { f.patch(`{}`, "trusted_proxies") })
 }
 
+func TestATrustedProxyIsRemovedFromTheChosenGateway(t *testing.T) {
+	const other = "Gateway/infra/other"
+	f := newFleet(t)
+	f.patch(`{"gateway": "infra/other", "trusted_proxies": ["10.0.0.1", "10.0.0.3"]}`)
+	f.stored["ListenerSet/default/b"] = []byte(`{"kind": "ListenerSet", "metadata": {"name": "b", "namespace": "default"}, ` +
+		`"spec": {"parentRef": {"name": "other", "namespace": "infra"}}}`)
+	f.patch(`{"gateway": "default/expose", "trusted_proxies": ["10.0.0.1", "10.0.0.2"]}`)
+	f.patch(`{"gateway": "infra/other", "trusted_proxies": ["-10.0.0.1"]}`)
+	f.has(other, `trusted-proxies":"10.0.0.3/32"`)
+}
+
 func TestProxyHeadersWithTrustedHops(t *testing.T) {
 	f := newFleet(t)
 	f.patch(`{"proxy_headers": "remove"}`)

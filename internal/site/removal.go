@@ -55,19 +55,33 @@ func checkRemovable(field, item string, fail failFunc) {
 
 func isRemoval(item string) bool { return strings.HasPrefix(item, RemoveItem) }
 
-// resolveRemovals replaces each list of items to remove with the items that remain.
+// resolveRemovals replaces each of the site's own lists of items to remove with the items that remain.
 func (p *Plan) resolveRemovals() error {
+	return p.resolveRemovalsFrom(false, func() wire.SiteSpec {
+		if p.isNew {
+			return wire.SiteSpec{}
+		}
+		return *Read(p.change.Host, p.before.Lookup, p.change.Managed)
+	})
+}
+
+// resolveSharedRemovals does that for the lists of the Gateway, which the change may have just chosen.
+func (p *Plan) resolveSharedRemovals() error {
+	return p.resolveRemovalsFrom(true, func() wire.SiteSpec {
+		return wire.SiteSpec{TrustedProxies: p.after.gatewaySettings().TrustedProxies}
+	})
+}
+
+// resolveRemovalsFrom reads the stored lists only if the patch removes an item.
+func (p *Plan) resolveRemovalsFrom(shared bool, stored func() wire.SiteSpec) error {
 	for _, f := range Fields() {
-		if f.Items != ReplaceOrRemove || !slices.ContainsFunc(*f.itemsIn(p.patch), isRemoval) {
+		removes := f.Items == ReplaceOrRemove && slices.ContainsFunc(*f.itemsIn(p.patch), isRemoval)
+		if !removes || (f.Scope == Shared) != shared {
 			continue
 		}
-		var stored wire.SitePatch
-		if !p.isNew {
-			stored.SiteSpec = *Read(p.change.Host, p.before.Lookup, p.change.Managed)
-		}
+		old := *f.itemsIn(&wire.SitePatch{SiteSpec: stored()})
 		p.patch = new(*p.patch) // the caller may plan its patch again for another revision
 		items := f.itemsIn(p.patch)
-		old := *f.itemsIn(&stored)
 		remaining := slices.Clone(old)
 		for _, item := range *items {
 			item = strings.TrimPrefix(item, RemoveItem)
