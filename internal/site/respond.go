@@ -149,6 +149,9 @@ func (p *Plan) writeRootResponse() error {
 		}
 	case !had || !p.after.respondsToAll():
 		return nil
+	case has && p.patch.Redirect == "" && !p.namesBackend():
+		return invalid("respond", "a response that redirects / matches only that path, so all other paths would reach the site's "+
+			"previous targets; if you mean it, name the targets too; to redirect all paths, use the option redirect")
 	case p.patch.Redirect == "":
 		return p.restoreBackends("the response for /")
 	default:

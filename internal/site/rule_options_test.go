@@ -137,6 +137,10 @@ func TestResponseReplacesTargets(t *testing.T) {
 		f.equals(original)
 	}
 
+	f.patch(`{"respond":["+/=403"]}`)
+	f.fails(`{"respond":["+/=302 /app/"]}`, "name the targets")
+	f.patch(`{"respond":["+/=302 /app/"],"targets":["10.0.0.5:80"]}`)
+
 	f = &fleet{t: t, stored: map[string][]byte{}}
 	f.fails(`{"respond":["/=302 /app/"]}`, "needs targets")
 	f.patch(`{"respond":["/=404"],"public":["/open"],"path":["/api=api"],"tls":{"secret":"cert"}}`)
