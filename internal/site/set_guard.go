@@ -113,15 +113,17 @@ func (d difference) lostIdentityHeaders() (losses []loss) {
 // would go to the backend that the login protects.
 func (d difference) lostPaths() (losses []loss) {
 	was, is := d.stored, d.wanted
-	kept := slices.Concat(itemPrefixes(is.Path), answeredPrefixes(is.Respond))
+	// A shorter blocked prefix is no substitute, because the user's own rule or route may lie between them.
+	stillBlocked := blockedPrefixes(is.Respond)
 	for _, prefix := range blockedPrefixes(was.Respond) {
-		if !slices.Contains(blockedPrefixes(is.Respond), longestPrefix(kept, prefix)) {
+		if !slices.Contains(stillBlocked, prefix) {
 			losses = append(losses, loss{"respond", prefix, "the response that blocks " + prefix})
 		}
 	}
 	if !hasLogin(is) {
 		return losses
 	}
+	kept := slices.Concat(itemPrefixes(is.Path), answeredPrefixes(is.Respond))
 	add := func(option string, prefixes []string) {
 		for _, prefix := range prefixes {
 			overlaps := func(public string) bool { return isUnder(public, prefix) || isUnder(prefix, public) }
@@ -133,17 +135,6 @@ func (d difference) lostPaths() (losses []loss) {
 	add("path", itemPrefixes(was.Path))
 	add("respond", answeredPrefixes(was.Respond))
 	return losses
-}
-
-// longestPrefix returns the one of some prefixes that gets the requests for a path, or "/".
-func longestPrefix(prefixes []string, path string) string {
-	longest := "/"
-	for _, prefix := range prefixes {
-		if isUnder(path, prefix) && len(prefix) > len(longest) {
-			longest = prefix
-		}
-	}
-	return longest
 }
 
 // itemPrefixes returns the part of each item before its "=".
@@ -237,7 +228,6 @@ func (m *Member) checkDroppedPorts() error {
 	if m.previous == nil || m.Patch == nil || !isProtected(m.previous) {
 		return nil
 	}
-	_, parent, _ := strings.Cut(m.Host, ".")
 	for _, port := range []struct {
 		key              string
 		old, listed, now uint16
@@ -248,7 +238,7 @@ func (m *Member) checkDroppedPorts() error {
 		if port.listed != 0 || port.now == 0 {
 			continue
 		}
-		for _, host := range []string{"*." + parent, ":" + strconv.Itoa(int(port.old))} {
+		for _, host := range append(m.wildcardSites(), ":"+strconv.Itoa(int(port.old))) {
 			heir := site{host, m.Plan.after.Lookup}.listenerSet()
 			if heir != nil && heir.listensOn(port.old) {
 				return refuse(wire.CodeWouldOpen, "", "on port %d, the site would lose its access control, because the site %s would "+
@@ -257,6 +247,20 @@ func (m *Member) checkDroppedPorts() error {
 		}
 	}
 	return nil
+}
+
+// wildcardSites returns the other sites whose hostname or alias covers one of the member's previous names.
+func (m *Member) wildcardSites() (hosts []string) {
+	for _, name := range m.Hostnames() {
+		for strings.Contains(name, ".") {
+			_, name, _ = strings.Cut(name, ".")
+			other := m.Plan.siteFor("*." + name)
+			if other.host != m.Host && other.listenerSet() != nil {
+				hosts = append(hosts, other.host)
+			}
+		}
+	}
+	return hosts
 }
 
 func isProtected(spec *wire.SiteSpec) bool {

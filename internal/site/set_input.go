@@ -158,8 +158,9 @@ func checkWithout(patch *wire.SitePatch, text string) error {
 	for _, f := range fields {
 		items := guardedItems(patch, f)
 		isSet := f.IsSet(patch) && (f.Name != "respond" || len(items) > 0)
+		isListed := slices.Contains(items, item) || slices.Contains(items, strings.TrimSuffix(item, "/"))
 		switch {
-		case hasItem && slices.Contains(items, item):
+		case hasItem && isListed:
 			return fmt.Errorf("names %s, but the site still has that item; remove one of the two", text)
 		case !hasItem && isSet:
 			return fmt.Errorf("names %s, but the site also sets that option; remove one of the two, "+

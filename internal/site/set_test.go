@@ -92,8 +92,8 @@ func TestADeletedLineOpensNoSite(t *testing.T) {
 		{server, `"forward_auth_header":["Remote-User"]`, "", ""},
 		{server, "", `"forward_auth_header":["X-User"]`, ""},
 		{server, "", `"forward_auth_header":["Remote-User","Remote-Email","Remote-Name"]`, "forward-auth-header=Remote-Groups"},
-		{"", `"respond":["/a/b=404"]`, `"respond":["/a=404"]`, ""},
-		{`"path":["/a/b=10.0.0.6:80"]`, `"respond":["/a/b/c=404"]`, `"respond":["/a=404"]`, "respond=/a/b/c"},
+		// The user's own rule or route for /a/b would get the requests.
+		{"", `"respond":["/a=404","/a/b/c=403"]`, `"respond":["/a=404"]`, "respond=/a/b/c"},
 		{"", oidc, "", "oidc"},
 		{"", `"respond":["/a=404","/b=403"]`, `"respond":["/b=403"]`, "respond=/a"},
 		{"", `"respond":["/a=404"]`, `"respond":["/a=403"]`, ""},
@@ -133,12 +133,26 @@ func TestADroppedNameDoesNotFallToAnOpenSite(t *testing.T) {
 	}
 	f := newSetFleet(t, entryJSON("a.w.test", allow, alias))
 	f.apply(setJSON(entryJSON("a.w.test", allow)))
+}
 
-	f.apply(setJSON(entryJSON(":8080"), entryJSON("a.w.test", allow, `"http_port":8080`)))
-	if refusal := f.try(setJSON(entryJSON("a.w.test", allow))); !strings.HasSuffix(refusal, "add: http-port: 80") {
-		t.Errorf("dropping the port gives %q", refusal)
+func TestADroppedPortDoesNotFallToAnOpenSite(t *testing.T) {
+	const protected, port = `"allow":["10.0.0.0/8"],"alias":["a.alias.test"]`, `"http_port":8080`
+	for other, opens := range map[string]bool{
+		entryJSON(":8080"):                                true,
+		entryJSON("*.eu.w.test", port):                    true,
+		entryJSON("*.w.test", port):                       true,
+		entryJSON("*.alias.test", port):                   true,
+		entryJSON("b.test", port, `"alias":["*.w.test"]`): true,
+		entryJSON("*.other.test", port):                   false,
+		entryJSON("*.w.test"):                             false,
+	} {
+		f := newSetFleet(t, other, entryJSON("a.eu.w.test", protected, port))
+		refusal := f.try(setJSON(other, entryJSON("a.eu.w.test", protected)))
+		if opens && !strings.HasSuffix(refusal, "add: http-port: 80") || !opens && refusal != "" {
+			t.Errorf("beside %s, dropping the port gives %q", other, refusal)
+		}
+		f.apply(setJSON(other, entryJSON("a.eu.w.test", protected, `"http_port":80`)))
 	}
-	f.apply(setJSON(entryJSON("a.w.test", allow, `"http_port":80`)))
 }
 
 func TestLostClaims(t *testing.T) {
@@ -168,6 +182,7 @@ func TestWithoutExcusesNoLaterLoss(t *testing.T) {
 		`"allow":["10.0.0.0/8"],"without":["allow"]`, `"respond":["/a=404"],"without":["respond"]`,
 		`"oidc_allow":["sub=ann"],"without":["oidc-allow"]`, `"without":["alow"]`,
 		`"respond":["/a=404"],"without":["respond=/a"]`, `"alias":["b.test"],"without":["alias=b.test"]`,
+		`"respond":["/a/=404"],"without":["respond=/a/"]`, `"path":["/a/=web"],"without":["path=/a/"]`,
 	} {
 		if refusal := f.try(setJSON(entryJSON("a.test", fields))); !strings.Contains(refusal, "sites[0].without[0]") {
 			t.Errorf("%s gives %q", fields, refusal)
