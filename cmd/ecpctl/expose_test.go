@@ -313,6 +313,7 @@ func TestExposePrint(t *testing.T) {
 	if len(list.Items) != 3 || slices.ContainsFunc(list.Items, func(d object) bool { return d.Kind == "Gateway" }) {
 		t.Errorf("printed %+v", list.Items)
 	}
+	x.leavesAlone("expose a.test web --gateway infra/public --trusted-proxies 10.0.0.0/24 --print").exits(cli.ExitDone).prints("10.0.0.0/24")
 }
 
 // TestGeneratedChallengeRouteFollowsChanges covers "certificates route" and "issuers rotate".

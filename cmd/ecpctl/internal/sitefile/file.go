@@ -14,8 +14,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
-// maxFileBytes is the size of a site file, also with its YAML aliases expanded, and of each file that it
-// names. ecpctl refuses a larger one.
+// maxFileBytes is the size of a site file, also with its YAML aliases expanded, and of all files that it
+// names. ecpctl refuses more.
 const maxFileBytes = 10 << 20
 
 // File is a parsed site file.

@@ -63,6 +63,8 @@ type parser struct {
 	readFile func(name string) ([]byte, error)
 	// contents has the files that have been read, since many sites may name the same one.
 	contents map[string]string
+	// contentBytes counts such a file once for each site, as the request will.
+	contentBytes int
 
 	problems []problem
 	// reported is a set, because every site that merges a mapping finds its errors again.
@@ -236,6 +238,7 @@ func (p *parser) entry(host string, at positions) wire.SiteEntry {
 		if field := p.fields[key]; field.Type == site.File && field.IsSet(&v.Patch) {
 			value, _ := field.In(&v.Patch).(*string)
 			*value = p.content(key, *value, position.line)
+			p.countContent(key, len(*value), position.line)
 		}
 	}
 	entry := wire.SiteEntry{
@@ -250,6 +253,16 @@ func (p *parser) entry(host string, at positions) wire.SiteEntry {
 	}
 	SetTargets(&entry.SiteSpec, v.targets)
 	return entry
+}
+
+// countContent reports the file that takes the sites past the limit.
+func (p *parser) countContent(key string, size, line int) {
+	wasWithinLimit := p.contentBytes <= maxFileBytes
+	p.contentBytes += size
+	if wasWithinLimit && p.contentBytes > maxFileBytes {
+		p.fail(line, "%s: the files that the sites name exceed %d MiB in total, counted once for each site; use smaller files",
+			key, maxFileBytes>>20)
+	}
 }
 
 // content returns the content of the file that a key names.

@@ -56,6 +56,19 @@ func asJSON(v any) string {
 	return string(raw)
 }
 
+func TestNamedFilesCountForEverySite(t *testing.T) {
+	t.Parallel()
+	read := func(string) ([]byte, error) { return []byte(strings.Repeat("x", maxFileBytes/2)), nil }
+	text := "sites:\n  a.test: &site {targets: web, basic-auth: users}\n  b.test: *site\n"
+	if _, err := parse("f", []byte(text), read); err != nil {
+		t.Fatal(err)
+	}
+	_, err := parse("f", []byte(text+"  c.test: *site\n"), read)
+	if err == nil || !strings.Contains(err.Error(), "f:2: basic-auth: the files that the sites name") {
+		t.Errorf("past the limit, the error is %v", err)
+	}
+}
+
 func TestParse(t *testing.T) {
 	t.Parallel()
 	want := wire.SiteSet{AccessLog: []string{"stdout"}, Sites: []wire.SiteEntry{
