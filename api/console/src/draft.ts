@@ -86,6 +86,8 @@ export function patchOf(draft: Draft, stored: Draft, isNew: boolean): SitePatch 
   const options = changed(draft, stored, draft.backend as Stored, ...Object.keys(independent) as Stored[]);
   return {
     ...options,
+    // A reset would also remove an edited response, which the form cannot show.
+    ...(options.respond === null && { respond: parseResponses(stored.respond).map((r) => "-" + r.path) }),
     // Unless it is sent, a stripped prefix would silently disappear with its path.
     ...("path" in options && draft.strip.trim() && { strip: lines.parse(draft.strip) as string[] }),
     ...(!isPortOnly(draft) && { ...changed(draft, stored, "alias", "http_port"), ...tlsPatch(draft, stored, isNew) }),

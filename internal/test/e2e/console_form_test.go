@@ -117,6 +117,12 @@ func (f *siteForm) changeOptions() {
 		"respond": ["/robots.txt=404 User-agent: *\nDisallow: /a,b=%20"]}`)
 	f.press("Apply")
 	f.shows(".settings", `=404 .* Link: \S+ rel=preload Request headers .* removed Idle timeout 1h Trusted`)
+
+	f.press("Edit site")
+	f.does("remove the response", `document.querySelector("[aria-label='Remove response 1']").click(), ""`)
+	f.sends(`{"respond": ["-/robots.txt"]}`)
+	f.press("Apply")
+	f.shows(".settings", `Stripped prefixes /api Response headers`)
 }
 
 // chooseLogin starts with two logins, which only ecpctl can combine.
