@@ -331,7 +331,7 @@ func printSite(env *cli.Env, s *site.Change) error {
 	}
 	p.Describe()
 	documents, gateway := p.Documents, p.Documents[0].ID
-	changesGateway := s.Patch.Bind != "" || len(s.Patch.AccessLog) > 0 || len(s.Patch.TrustedProxies) > 0
+	changesGateway := s.Patch.Bind != "" || len(s.Patch.AccessLog) > 0 || len(s.Result.Spec.TrustedProxies) > 0
 	if s.Result.Spec.Gateway != "" && !changesGateway {
 		documents = documents[1:] // applying a new Gateway would replace the user's own
 		env.Note("notice: the Gateway %s is not printed; it must exist and set spec.allowedListeners", gateway)
