@@ -37,27 +37,32 @@ func (b *builder) protectAliases() {
 	}
 }
 
+// protectAlias considers only the routes that name the main hostname, because the site's own rules outrank
+// those of a wildcard. For the same reason, being attached to the alias's listener is not enough.
 func (b *builder) protectAlias(alias, main *listener) {
-	for declared := range covering(main.hostname) {
-		for _, r := range main.routes[declared] {
-			// A route that names the main hostname must name the alias too. Under a wildcard, the site's own
-			// rules would outrank it, and under the main hostname, it gets no request for a wildcard alias.
-			isAttached := slices.Contains(r.listeners, alias)
-			servesAlias := isAttached && (declared != main.hostname || slices.Contains(alias.routes[alias.hostname], r))
-			if servesAlias || !r.restricts() {
-				continue
-			}
-			routes := append(alias.routes[alias.hostname], r)
-			slices.SortFunc(routes, func(x, y *route) int { return cmp.Compare(x.order, y.order) })
-			alias.routes[alias.hostname] = routes
-			if !isAttached {
-				r.listeners = append(r.listeners, alias)
-			}
-			b.hostnames++
-			b.advise(Notice, specOf(r.id), "the route also serves %s on port %d, because that alias would otherwise bypass it; "+
-				"add the hostname, and a parentRef for listener %s", alias.hostname, alias.Port, alias.Name)
+	mainRoutes := main.routes[main.hostname]
+	hasPublicRule := slices.ContainsFunc(mainRoutes, (*route).skipsLogin)
+	for _, r := range mainRoutes {
+		// Even without a policy of its own, a route can put a part of a public path behind the login.
+		restricts := r.restricts() || hasPublicRule && r.protector(main) != nil
+		if !restricts || slices.Contains(alias.routes[alias.hostname], r) {
+			continue
 		}
+		routes := append(alias.routes[alias.hostname], r)
+		slices.SortFunc(routes, func(x, y *route) int { return cmp.Compare(x.order, y.order) })
+		alias.routes[alias.hostname] = routes
+		if !slices.Contains(r.listeners, alias) {
+			r.listeners = append(r.listeners, alias)
+		}
+		b.hostnames++
+		b.advise(Notice, specOf(r.id), "the route also serves %s on port %d, because that alias would otherwise bypass it; "+
+			"add the hostname, and a parentRef for listener %s if it has none", alias.hostname, alias.Port, alias.Name)
 	}
+}
+
+// skipsLogin reports whether a route has a rule that is exempt from the login.
+func (r *route) skipsLogin() bool {
+	return slices.ContainsFunc(r.policies, func(own listenerPolicies) bool { return own.skipLogin != nil })
 }
 
 // restricts reports whether a route has a policy of its own, a raw filter, or a rule that refuses requests.

@@ -292,7 +292,7 @@ func (p *Plan) checkAliasProtection() error {
 			return p.edited("alias", "%s targets only a listener of %s, not those of an alias; make it target the whole ListenerSet",
 				d.id(), p.after.host)
 		case p.servesAliases(d, added):
-		case p.isRestricted(d):
+		case p.isRestricted(d), p.after.own(p.after.publicID()) != nil: // the route may narrow a public path
 			return p.edited("alias", "%s protects %s, but does not serve %s; move its rules to %s, or remove its hostnames and sectionName",
 				d.id(), p.after.host, added[0], p.after.id("HTTPRoute"))
 		default:

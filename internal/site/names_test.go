@@ -212,17 +212,18 @@ func TestAliasMustNotBypassOtherDocuments(t *testing.T) {
 		onAdmin   = `{"targetRefs":[{"kind":"HTTPRoute","name":"admin"}]}`
 		adminOnly = `{"parentRefs":[` + https + `],` + forwards + `}`
 	)
-	for name, c := range map[string]struct{ route, policy, refusal string }{
-		"open route":             {route: adminOnly},
-		"route with a login":     {route: adminOnly, policy: onAdmin, refusal: "HTTPRoute/default/admin protects"},
-		"route that blocks":      {route: `{"parentRefs":[` + https + `],"rules":[{}]}`, refusal: "HTTPRoute/default/admin protects"},
-		"route for all names":    {route: `{"parentRefs":[` + whole + `],` + forwards + `}`, policy: onAdmin},
-		"policy for a listener":  {policy: `{"targetRefs":[` + https + `]}`, refusal: "targets only a listener"},
-		"policy for all of them": {policy: `{"targetRefs":[` + whole + `]}`},
+	for name, c := range map[string]struct{ options, route, policy, refusal string }{
+		"route beside a public path": {options: `,"auth_url":"http://10.0.0.3:80/","public":["/open"]`, route: adminOnly, refusal: "admin protects"},
+		"open route":                 {route: adminOnly},
+		"route with a login":         {route: adminOnly, policy: onAdmin, refusal: "HTTPRoute/default/admin protects"},
+		"route that blocks":          {route: `{"parentRefs":[` + https + `],"rules":[{}]}`, refusal: "HTTPRoute/default/admin protects"},
+		"route for all names":        {route: `{"parentRefs":[` + whole + `],` + forwards + `}`, policy: onAdmin},
+		"policy for a listener":      {policy: `{"targetRefs":[` + https + `]}`, refusal: "targets only a listener"},
+		"policy for all of them":     {policy: `{"targetRefs":[` + whole + `]}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newNamedSites(t)
-			f.patch("a.test", `{"service": "web"}`)
+			f.patch("a.test", `{"service": "web"`+c.options+`}`)
 			if c.route != "" {
 				f.add("HTTPRoute", "admin", c.route)
 			}

@@ -28,6 +28,7 @@ rules: [{matches: [{path: {value: /own}}], to: c}]`,
 			testAliases(t, f)
 			testPortSites(t, f)
 			testAliasesOfAttachedRoutes(t, f)
+			testAliasesKeepPrecedence(t, f)
 		},
 	}})
 }
@@ -75,6 +76,33 @@ authorization: {defaultAction: Deny}`))
 		call{url: "http://www.two.test/admin", want: "403"},
 		call{url: "http://www.two.test/", want: "a"},
 	)
+}
+
+// testAliasesKeepPrecedence has a route that the site's blocked path outranks, and one that puts a part of a
+// public path behind the login again.
+func testAliasesKeepPrecedence(t *testing.T, f *fleet) {
+	f.siteEditor(t, "app.three.test")("a --no-tls --alias www.four.test --force --respond /admin=403 --public /open --basic-auth " +
+		passwordFile(t, "-s"))
+	f.change(t, f.update(`
+--- HTTPRoute wildcard
+parentRefs: [{kind: ListenerSet, name: app.three.test}]
+hostnames: ["*.three.test"]
+rules: [{matches: [{path: {value: /admin/x}}], to: b}]
+--- BackendTrafficPolicy wildcard
+target: wildcard
+timeout: {http: {requestTimeout: 1m}}
+--- HTTPRoute secret
+parentRefs: [{kind: ListenerSet, name: app.three.test}]
+hostnames: [app.three.test]
+rules: [{matches: [{path: {value: /open/secret}}], to: a}]`))
+	f.eventually(t, call{url: "http://app.three.test/open/secret", want: "401"})
+	for _, host := range []string{"app.three.test", "www.four.test"} {
+		f.check(t,
+			call{url: "http://" + host + "/open", want: "a"},
+			call{url: "http://" + host + "/open/secret", want: "401"},
+			call{url: "http://" + host + "/admin/x", header: basicLogin("ann", "one"), want: "403"},
+		)
+	}
 }
 
 func testPortSites(t *testing.T, f *fleet) {
