@@ -44,8 +44,9 @@ func (b *builder) protectAlias(alias, main *listener) {
 	hasPublicRule := slices.ContainsFunc(mainRoutes, (*route).skipsLogin)
 	for _, r := range mainRoutes {
 		// Even without a policy of its own, a route can put a part of a public path behind the login.
-		restricts := r.restricts() || hasPublicRule && r.protector(main) != nil
-		if !restricts || slices.Contains(alias.routes[alias.hostname], r) {
+		mayNarrowPublicPath := hasPublicRule && r.protector(main) != nil
+		protects := r.restricts() || mayNarrowPublicPath
+		if !protects || slices.Contains(alias.routes[alias.hostname], r) {
 			continue
 		}
 		routes := append(alias.routes[alias.hostname], r)

@@ -55,53 +55,68 @@ func checkRemovable(field, item string, fail failFunc) {
 
 func isRemoval(item string) bool { return strings.HasPrefix(item, RemoveItem) }
 
-// resolveRemovals replaces each of the site's own lists of items to remove with the items that remain.
-func (p *Plan) resolveRemovals() error {
-	return p.resolveRemovalsFrom(false, func() wire.SiteSpec {
-		if p.isNew {
-			return wire.SiteSpec{}
-		}
-		return *Read(p.change.Host, p.before.Lookup, p.change.Managed)
-	})
-}
-
-// resolveSharedRemovals does that for the lists of the Gateway, which the change may have just chosen.
-func (p *Plan) resolveSharedRemovals() error {
-	return p.resolveRemovalsFrom(true, func() wire.SiteSpec {
-		return wire.SiteSpec{TrustedProxies: p.after.gatewaySettings().TrustedProxies}
-	})
-}
-
-// resolveRemovalsFrom reads the stored lists only if the patch removes an item.
-func (p *Plan) resolveRemovalsFrom(shared bool, stored func() wire.SiteSpec) error {
+// fieldsWithRemovals returns the fields for which the patch still names items to remove.
+func (p *Plan) fieldsWithRemovals() (fields []Field) {
 	for _, f := range Fields() {
-		removes := f.Items == ReplaceOrRemove && slices.ContainsFunc(*f.itemsIn(p.patch), isRemoval)
-		if !removes || (f.Scope == Shared) != shared {
-			continue
+		if f.Items == ReplaceOrRemove && slices.ContainsFunc(*f.itemsIn(p.patch), isRemoval) {
+			fields = append(fields, f)
 		}
-		old := *f.itemsIn(&wire.SitePatch{SiteSpec: stored()})
-		p.patch = new(*p.patch) // the caller may plan its patch again for another revision
-		items := f.itemsIn(p.patch)
-		remaining := slices.Clone(old)
-		for _, item := range *items {
-			item = strings.TrimPrefix(item, RemoveItem)
-			if !slices.Contains(old, item) {
-				p.notice(f.Name, "the option %s does not list %s, so there is nothing to remove", f.Name, item)
-			}
-			remaining = slices.DeleteFunc(remaining, func(other string) bool { return other == item })
+	}
+	return fields
+}
+
+// resolveRemovals resolves the removals from the site's own lists.
+func (p *Plan) resolveRemovals() error {
+	for _, f := range p.fieldsWithRemovals() {
+		if f.Scope == Shared {
+			continue // the Gateway has not been chosen yet
 		}
-		switch {
-		case len(remaining) == len(old):
-			*items = nil
-		case len(remaining) > 0:
-			*items = remaining
-		case f.Name == "allow":
-			return invalid(f.Name, "removing the last range would admit every client; "+
-				"to do that, remove the whole option with --without allow (in the API, set allow to null)")
-		default:
-			*items = nil
-			p.patch.Reset = append(slices.Clip(p.patch.Reset), f.Name)
+		var stored wire.SiteSpec
+		if !p.isNew {
+			stored = *Read(p.change.Host, p.before.Lookup, p.change.Managed)
 		}
+		if err := p.resolveRemoval(f, stored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resolveSharedRemovals resolves the remaining removals, which are from the lists of the chosen Gateway.
+func (p *Plan) resolveSharedRemovals() error {
+	for _, f := range p.fieldsWithRemovals() {
+		stored := wire.SiteSpec{TrustedProxies: p.after.gatewaySettings().TrustedProxies}
+		if err := p.resolveRemoval(f, stored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resolveRemoval replaces a field's list of items to remove with the stored items that remain.
+func (p *Plan) resolveRemoval(f Field, stored wire.SiteSpec) error {
+	p.patch = new(*p.patch) // the caller may plan its patch again for another revision
+	items := f.itemsIn(p.patch)
+	old := *f.itemsIn(&wire.SitePatch{SiteSpec: stored})
+	remaining := slices.Clone(old)
+	for _, item := range *items {
+		item = strings.TrimPrefix(item, RemoveItem)
+		if !slices.Contains(old, item) {
+			p.notice(f.Name, "the option %s does not list %s, so there is nothing to remove", f.Name, item)
+		}
+		remaining = slices.DeleteFunc(remaining, func(other string) bool { return other == item })
+	}
+	switch {
+	case len(remaining) == len(old):
+		*items = nil
+	case len(remaining) > 0:
+		*items = remaining
+	case f.Name == "allow":
+		return invalid(f.Name, "removing the last range would admit every client; "+
+			"to do that, remove the whole option with --without allow (in the API, set allow to null)")
+	default:
+		*items = nil
+		p.patch.Reset = append(slices.Clip(p.patch.Reset), f.Name)
 	}
 	return nil
 }

@@ -92,6 +92,7 @@ func TestADeletedLineOpensNoSite(t *testing.T) {
 		{server, `"forward_auth_header":["Remote-User"]`, "", ""},
 		{server, "", `"forward_auth_header":["X-User"]`, ""},
 		{server, "", `"forward_auth_header":["Remote-User","Remote-Email","Remote-Name"]`, "forward-auth-header=Remote-Groups"},
+		{`"path":["/a/b=10.0.0.6:80"]`, `"respond":["/a/b/c=404"]`, `"respond":["/a=404"]`, "respond=/a/b/c"},
 		// The user's own rule or route for /a/b would get the requests.
 		{"", `"respond":["/a=404","/a/b/c=403"]`, `"respond":["/a=404"]`, "respond=/a/b/c"},
 		{"", oidc, "", "oidc"},
