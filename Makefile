@@ -47,7 +47,7 @@ NOTICES := deploy/packages/THIRD_PARTY_NOTICES
 FSM_COVERAGE := 90
 
 # The maximum size of the container image, in MB. Before you raise it, check what a new import links.
-IMAGE_MAX_MB := 96
+IMAGE_MAX_MB := 97
 
 .PHONY: help
 help: ## List the targets

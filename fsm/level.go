@@ -66,8 +66,10 @@ const (
 	// LevelSiteOptions allows the options of sites that older nodes would overwrite or serve differently,
 	// such as headers, aliases and trusted proxies. Apply is unchanged.
 	LevelSiteOptions = 23
+	// LevelIssuers allows local CAs, and DNS-01 challenges through Cloudflare. Apply is unchanged.
+	LevelIssuers = 24
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 23
+	SupportedLevel = 24
 )
 
 // FeatureLevel returns the level that decides how commands behave.
@@ -80,6 +82,9 @@ func (s *State) LevelIndex() uint64 { return s.levelIndex }
 
 // RequiredLevel returns the lowest level at which a command may be proposed.
 func RequiredLevel(c *fsmpb.Command) uint32 {
+	if storesNewerIssuer(c) || slices.ContainsFunc(c.GetBatch().GetCommands(), storesNewerIssuer) {
+		return LevelIssuers
+	}
 	if c.GetPutBinding().GetEmail() != "" {
 		return LevelOperations
 	}
@@ -90,6 +95,13 @@ func RequiredLevel(c *fsmpb.Command) uint32 {
 		return LevelDocuments
 	}
 	return knownFrom(c)
+}
+
+// storesNewerIssuer reports whether a command stores a local CA or a Cloudflare token. Older nodes
+// would keep the issuer, but could not renew its certificates as the leader.
+func storesNewerIssuer(c *fsmpb.Command) bool {
+	spec := c.GetPutIssuer().GetSpec()
+	return spec.GetLocal() != nil || spec.GetDns().GetCloudflare()
 }
 
 // storesLogin reports whether a command stores passwords or an OIDC client for a policy. Earlier

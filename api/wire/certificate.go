@@ -21,11 +21,27 @@ type Issuer struct {
 	EAB *ExternalAccount `json:"eab,omitempty"`
 	// DNS is absent if names are proved over HTTP.
 	DNS *DNSProof `json:"dns,omitempty"`
+	// Local is set for a CA that the cluster runs itself. Such an issuer has no ACME settings.
+	Local *LocalCA `json:"local,omitempty"`
 	// Thumbprint is that of the tenant's account key, which all its issuers share. Proxies answer challenges with it.
 	Thumbprint string    `json:"thumbprint"`
 	Index      uint64    `json:"index"`
 	At         time.Time `json:"at"`
 	By         string    `json:"by"`
+}
+
+// LocalCA is a CA that the cluster runs itself, for names that no public CA would certify.
+type LocalCA struct {
+	// Domains are the only domains, with their subdomains, for which clients accept the CA.
+	Domains []string `json:"domains"`
+	// Root is the certificate that clients must trust, in PEM.
+	Root    string    `json:"root"`
+	Expires time.Time `json:"expires"`
+}
+
+// LocalCAPut creates a local CA. Repeating it keeps the CA, and other domains are refused.
+type LocalCAPut struct {
+	Domains []string `json:"domains"`
 }
 
 // ExternalAccount is an account that the authority knows already.
@@ -45,12 +61,16 @@ type IssuerPut struct {
 	CA          string           `json:"ca,omitempty"`
 	EAB         *ExternalAccount `json:"eab,omitempty"`
 	DNS         *DNSProof        `json:"dns,omitempty"`
+	// Local makes the issuer a local CA, and excludes all other fields.
+	Local *LocalCAPut `json:"local,omitempty"`
 }
 
-// DNSProof says how names are proved in the DNS (dns-01), which certificates for wildcards need. Either RFC2136 or Webhook is set.
+// DNSProof says how names are proved in the DNS (dns-01), which certificates for wildcards need.
+// Exactly one of RFC2136, Webhook and Cloudflare is set.
 type DNSProof struct {
-	RFC2136 *DNSUpdates `json:"rfc2136,omitempty"`
-	Webhook *DNSWebhook `json:"webhook,omitempty"`
+	RFC2136    *DNSUpdates    `json:"rfc2136,omitempty"`
+	Webhook    *DNSWebhook    `json:"webhook,omitempty"`
+	Cloudflare *DNSCloudflare `json:"cloudflare,omitempty"`
 	// Wait is how long all servers of the zone need to get a record, at most "3m"; default: "1m".
 	Wait string `json:"wait,omitempty"`
 	// Resolver is the host and port of the DNS server that knows the CNAMEs of _acme-challenge; absent: that of the nodes.
@@ -78,6 +98,14 @@ type DNSWebhook struct {
 	User string `json:"user,omitempty"`
 	// Password is in no answer. In a PUT it may be absent if the issuer has it already, for the same URL and user.
 	Password string `json:"password,omitempty"`
+}
+
+// DNSCloudflare writes the records through Cloudflare's API.
+type DNSCloudflare struct {
+	// Token is an API token. No response contains it. A PUT may omit it if the issuer already has one.
+	Token string `json:"token,omitempty"`
+	// Zone is found with SOA queries if it is absent.
+	Zone string `json:"zone,omitempty"`
 }
 
 // IssuerWritten answers a PUT of an issuer.

@@ -683,7 +683,7 @@ func (x Grant_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Grant_Role.Descriptor instead.
 func (Grant_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45, 0}
 }
 
 type Member_Role int32
@@ -732,7 +732,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54, 0}
 }
 
 // Refuse configuration writes (block) or leave an explicit gap when the
@@ -780,7 +780,7 @@ func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveSettings_Overflow.Descriptor instead.
 func (ArchiveSettings_Overflow) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56, 0}
 }
 
 // Tenant owns everything below it; nothing crosses tenants.
@@ -3838,7 +3838,10 @@ type IssuerSpec struct {
 	Sealed []byte `protobuf:"bytes,5,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	KeyId  string `protobuf:"bytes,6,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	// How names are proved in the DNS; without it they are proved over HTTP.
-	Dns           *DNSProof `protobuf:"bytes,7,opt,name=dns,proto3" json:"dns,omitempty"`
+	Dns *DNSProof `protobuf:"bytes,7,opt,name=dns,proto3" json:"dns,omitempty"`
+	// Set for a CA that the cluster runs itself. Such an issuer has no ACME settings, and sealed is the
+	// key of its intermediate certificate. From LevelIssuers on.
+	Local         *LocalCA `protobuf:"bytes,8,opt,name=local,proto3" json:"local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3922,6 +3925,76 @@ func (x *IssuerSpec) GetDns() *DNSProof {
 	return nil
 }
 
+func (x *IssuerSpec) GetLocal() *LocalCA {
+	if x != nil {
+		return x.Local
+	}
+	return nil
+}
+
+// LocalCA is the public part of a CA that the cluster runs itself. It never changes.
+type LocalCA struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sorted domains to which both certificates are constrained.
+	Domains []string `protobuf:"bytes,1,rep,name=domains,proto3" json:"domains,omitempty"`
+	// The certificates, in DER. The root's key was discarded after it had signed the intermediate.
+	Root          []byte `protobuf:"bytes,2,opt,name=root,proto3" json:"root,omitempty"`
+	Intermediate  []byte `protobuf:"bytes,3,opt,name=intermediate,proto3" json:"intermediate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalCA) Reset() {
+	*x = LocalCA{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalCA) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalCA) ProtoMessage() {}
+
+func (x *LocalCA) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalCA.ProtoReflect.Descriptor instead.
+func (*LocalCA) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *LocalCA) GetDomains() []string {
+	if x != nil {
+		return x.Domains
+	}
+	return nil
+}
+
+func (x *LocalCA) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *LocalCA) GetIntermediate() []byte {
+	if x != nil {
+		return x.Intermediate
+	}
+	return nil
+}
+
 // DNSProof says who writes the records that authorities look for: a DNS server that takes updates (RFC 2136), or a webhook.
 type DNSProof struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3941,14 +4014,16 @@ type DNSProof struct {
 	// How long the zone's other servers need to get a record, in milliseconds.
 	WaitMs int64 `protobuf:"varint,9,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// Host and port of the DNS server that knows where the names' records are; empty: the node's own.
-	Resolver      string `protobuf:"bytes,10,opt,name=resolver,proto3" json:"resolver,omitempty"`
+	Resolver string `protobuf:"bytes,10,opt,name=resolver,proto3" json:"resolver,omitempty"`
+	// Cloudflare's API writes the records, and sealed is the API token. From LevelIssuers on.
+	Cloudflare    bool `protobuf:"varint,11,opt,name=cloudflare,proto3" json:"cloudflare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DNSProof) Reset() {
 	*x = DNSProof{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3960,7 +4035,7 @@ func (x *DNSProof) String() string {
 func (*DNSProof) ProtoMessage() {}
 
 func (x *DNSProof) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3973,7 +4048,7 @@ func (x *DNSProof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProof.ProtoReflect.Descriptor instead.
 func (*DNSProof) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DNSProof) GetServer() string {
@@ -4046,6 +4121,13 @@ func (x *DNSProof) GetResolver() string {
 	return ""
 }
 
+func (x *DNSProof) GetCloudflare() bool {
+	if x != nil {
+		return x.Cloudflare
+	}
+	return false
+}
+
 // ManagedCertificate is one that the leader orders and renews. It is stored as the secret of the same name.
 type ManagedCertificate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4062,7 +4144,7 @@ type ManagedCertificate struct {
 
 func (x *ManagedCertificate) Reset() {
 	*x = ManagedCertificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4156,7 @@ func (x *ManagedCertificate) String() string {
 func (*ManagedCertificate) ProtoMessage() {}
 
 func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4169,7 @@ func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManagedCertificate.ProtoReflect.Descriptor instead.
 func (*ManagedCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ManagedCertificate) GetTenant() string {
@@ -4156,7 +4238,7 @@ type CertificateSpec struct {
 
 func (x *CertificateSpec) Reset() {
 	*x = CertificateSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4250,7 @@ func (x *CertificateSpec) String() string {
 func (*CertificateSpec) ProtoMessage() {}
 
 func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4263,7 @@ func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateSpec.ProtoReflect.Descriptor instead.
 func (*CertificateSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CertificateSpec) GetNames() []string {
@@ -4240,7 +4322,7 @@ type CertificateProgress struct {
 
 func (x *CertificateProgress) Reset() {
 	*x = CertificateProgress{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4252,7 +4334,7 @@ func (x *CertificateProgress) String() string {
 func (*CertificateProgress) ProtoMessage() {}
 
 func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4265,7 +4347,7 @@ func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateProgress.ProtoReflect.Descriptor instead.
 func (*CertificateProgress) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CertificateProgress) GetSealed() []byte {
@@ -4357,7 +4439,7 @@ type SecretInfo struct {
 
 func (x *SecretInfo) Reset() {
 	*x = SecretInfo{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4451,7 @@ func (x *SecretInfo) String() string {
 func (*SecretInfo) ProtoMessage() {}
 
 func (x *SecretInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4464,7 @@ func (x *SecretInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretInfo.ProtoReflect.Descriptor instead.
 func (*SecretInfo) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SecretInfo) GetKind() string {
@@ -4439,7 +4521,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4533,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4546,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Credential) GetCa() string {
@@ -4527,7 +4609,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4621,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4634,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Certificate) GetSubject() string {
@@ -4614,7 +4696,7 @@ type ProxyKey struct {
 
 func (x *ProxyKey) Reset() {
 	*x = ProxyKey{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4626,7 +4708,7 @@ func (x *ProxyKey) String() string {
 func (*ProxyKey) ProtoMessage() {}
 
 func (x *ProxyKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4639,7 +4721,7 @@ func (x *ProxyKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyKey.ProtoReflect.Descriptor instead.
 func (*ProxyKey) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ProxyKey) GetTenant() string {
@@ -4706,7 +4788,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4718,7 +4800,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4731,7 +4813,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Proxy) GetTenant() string {
@@ -4913,7 +4995,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4925,7 +5007,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4938,7 +5020,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Locality) GetRegion() string {
@@ -4987,7 +5069,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4999,7 +5081,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5012,7 +5094,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Stream) GetNode() string {
@@ -5093,7 +5175,7 @@ type Beginning struct {
 
 func (x *Beginning) Reset() {
 	*x = Beginning{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5105,7 +5187,7 @@ func (x *Beginning) String() string {
 func (*Beginning) ProtoMessage() {}
 
 func (x *Beginning) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5118,7 +5200,7 @@ func (x *Beginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beginning.ProtoReflect.Descriptor instead.
 func (*Beginning) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Beginning) GetStream() *Stream {
@@ -5160,7 +5242,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5172,7 +5254,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5185,7 +5267,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Rejection) GetTypeUrl() string {
@@ -5249,7 +5331,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5343,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5356,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Grant) GetRole() Grant_Role {
@@ -5317,7 +5399,7 @@ type Binding struct {
 
 func (x *Binding) Reset() {
 	*x = Binding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5329,7 +5411,7 @@ func (x *Binding) String() string {
 func (*Binding) ProtoMessage() {}
 
 func (x *Binding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5342,7 +5424,7 @@ func (x *Binding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Binding.ProtoReflect.Descriptor instead.
 func (*Binding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Binding) GetName() string {
@@ -5419,7 +5501,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5513,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5526,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Token) GetName() string {
@@ -5516,7 +5598,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5528,7 +5610,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5541,7 +5623,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Revocation) GetFingerprint() string {
@@ -5608,7 +5690,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5620,7 +5702,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5633,7 +5715,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Origin) GetAddress() string {
@@ -5669,7 +5751,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +5763,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5694,7 +5776,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NodeStart) GetNode() string {
@@ -5735,7 +5817,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5747,7 +5829,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5760,7 +5842,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Identity) GetClusterId() string {
@@ -5818,7 +5900,7 @@ type Revert struct {
 
 func (x *Revert) Reset() {
 	*x = Revert{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5830,7 +5912,7 @@ func (x *Revert) String() string {
 func (*Revert) ProtoMessage() {}
 
 func (x *Revert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5843,7 +5925,7 @@ func (x *Revert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revert.ProtoReflect.Descriptor instead.
 func (*Revert) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Revert) GetAt() int64 {
@@ -5875,7 +5957,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5887,7 +5969,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5900,7 +5982,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Membership) GetLeader() string {
@@ -5939,7 +6021,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6033,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,7 +6046,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Member) GetNode() string {
@@ -6010,7 +6092,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6022,7 +6104,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6035,7 +6117,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadOnly) GetIndex() uint64 {
@@ -6079,7 +6161,7 @@ type ArchiveSettings struct {
 
 func (x *ArchiveSettings) Reset() {
 	*x = ArchiveSettings{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6091,7 +6173,7 @@ func (x *ArchiveSettings) String() string {
 func (*ArchiveSettings) ProtoMessage() {}
 
 func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6104,7 +6186,7 @@ func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSettings.ProtoReflect.Descriptor instead.
 func (*ArchiveSettings) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ArchiveSettings) GetEnabled() bool {
@@ -6151,7 +6233,7 @@ type Remembered struct {
 
 func (x *Remembered) Reset() {
 	*x = Remembered{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6163,7 +6245,7 @@ func (x *Remembered) String() string {
 func (*Remembered) ProtoMessage() {}
 
 func (x *Remembered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6176,7 +6258,7 @@ func (x *Remembered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remembered.ProtoReflect.Descriptor instead.
 func (*Remembered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Remembered) GetTenant() string {
@@ -6252,7 +6334,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6264,7 +6346,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6277,7 +6359,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Result) GetIndex() uint64 {
@@ -6402,7 +6484,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6414,7 +6496,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6427,7 +6509,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FieldError) GetPath() string {
@@ -6476,7 +6558,7 @@ type Convergence struct {
 
 func (x *Convergence) Reset() {
 	*x = Convergence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6488,7 +6570,7 @@ func (x *Convergence) String() string {
 func (*Convergence) ProtoMessage() {}
 
 func (x *Convergence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6501,7 +6583,7 @@ func (x *Convergence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convergence.ProtoReflect.Descriptor instead.
 func (*Convergence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Convergence) GetTenant() string {
@@ -6605,7 +6687,7 @@ type Reached struct {
 
 func (x *Reached) Reset() {
 	*x = Reached{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6617,7 +6699,7 @@ func (x *Reached) String() string {
 func (*Reached) ProtoMessage() {}
 
 func (x *Reached) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6630,7 +6712,7 @@ func (x *Reached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reached.ProtoReflect.Descriptor instead.
 func (*Reached) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Reached) GetWithinMs() uint32 {
@@ -6657,7 +6739,7 @@ type SlowProxy struct {
 
 func (x *SlowProxy) Reset() {
 	*x = SlowProxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6751,7 @@ func (x *SlowProxy) String() string {
 func (*SlowProxy) ProtoMessage() {}
 
 func (x *SlowProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6764,7 @@ func (x *SlowProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowProxy.ProtoReflect.Descriptor instead.
 func (*SlowProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{61}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SlowProxy) GetProxy() string {
@@ -6712,7 +6794,7 @@ type SiteCheck_Finding struct {
 
 func (x *SiteCheck_Finding) Reset() {
 	*x = SiteCheck_Finding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6724,7 +6806,7 @@ func (x *SiteCheck_Finding) String() string {
 func (*SiteCheck_Finding) ProtoMessage() {}
 
 func (x *SiteCheck_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7130,7 +7212,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02at\x18\x04 \x01(\x03R\x02at\x12\x0e\n" +
 	"\x02by\x18\x05 \x01(\tR\x02by\x12*\n" +
-	"\x04spec\x18\x06 \x01(\v2\x16.ecp.fsm.v1.IssuerSpecR\x04spec\"\xc0\x01\n" +
+	"\x04spec\x18\x06 \x01(\v2\x16.ecp.fsm.v1.IssuerSpecR\x04spec\"\xeb\x01\n" +
 	"\n" +
 	"IssuerSpec\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
@@ -7139,7 +7221,12 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\aeab_kid\x18\x04 \x01(\tR\x06eabKid\x12\x16\n" +
 	"\x06sealed\x18\x05 \x01(\fR\x06sealed\x12\x15\n" +
 	"\x06key_id\x18\x06 \x01(\tR\x05keyId\x12&\n" +
-	"\x03dns\x18\a \x01(\v2\x14.ecp.fsm.v1.DNSProofR\x03dns\"\xf0\x01\n" +
+	"\x03dns\x18\a \x01(\v2\x14.ecp.fsm.v1.DNSProofR\x03dns\x12)\n" +
+	"\x05local\x18\b \x01(\v2\x13.ecp.fsm.v1.LocalCAR\x05local\"[\n" +
+	"\aLocalCA\x12\x18\n" +
+	"\adomains\x18\x01 \x03(\tR\adomains\x12\x12\n" +
+	"\x04root\x18\x02 \x01(\fR\x04root\x12\"\n" +
+	"\fintermediate\x18\x03 \x01(\fR\fintermediate\"\x90\x02\n" +
 	"\bDNSProof\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x10\n" +
@@ -7151,7 +7238,10 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x06key_id\x18\b \x01(\tR\x05keyId\x12\x17\n" +
 	"\await_ms\x18\t \x01(\x03R\x06waitMs\x12\x1a\n" +
 	"\bresolver\x18\n" +
-	" \x01(\tR\bresolver\"\xe4\x01\n" +
+	" \x01(\tR\bresolver\x12\x1e\n" +
+	"\n" +
+	"cloudflare\x18\v \x01(\bR\n" +
+	"cloudflare\"\xe4\x01\n" +
 	"\x12ManagedCertificate\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7429,7 +7519,7 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
-var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(FleetSettings_Probe)(0),       // 0: ecp.fsm.v1.FleetSettings.Probe
 	(Rollout_State)(0),             // 1: ecp.fsm.v1.Rollout.State
@@ -7476,46 +7566,47 @@ var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(*Account)(nil),                // 42: ecp.fsm.v1.Account
 	(*Issuer)(nil),                 // 43: ecp.fsm.v1.Issuer
 	(*IssuerSpec)(nil),             // 44: ecp.fsm.v1.IssuerSpec
-	(*DNSProof)(nil),               // 45: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 46: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 47: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 48: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 49: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 50: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 51: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 52: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 53: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 54: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 55: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 56: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 57: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 58: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 59: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 60: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 61: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 62: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 63: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 64: ecp.fsm.v1.Identity
-	(*Revert)(nil),                 // 65: ecp.fsm.v1.Revert
-	(*Membership)(nil),             // 66: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 67: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 68: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 69: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 70: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 71: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 72: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 73: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 74: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 75: ecp.fsm.v1.SlowProxy
-	nil,                            // 76: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 77: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 78: ecp.fsm.v1.SiteCheck.Finding
-	nil,                            // 79: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 80: ecp.fsm.v1.Agent
+	(*LocalCA)(nil),                // 45: ecp.fsm.v1.LocalCA
+	(*DNSProof)(nil),               // 46: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 47: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 48: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 49: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 50: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 51: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 52: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 53: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 54: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 55: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 56: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 57: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 58: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 59: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 60: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 61: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 62: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 63: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 64: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 65: ecp.fsm.v1.Identity
+	(*Revert)(nil),                 // 66: ecp.fsm.v1.Revert
+	(*Membership)(nil),             // 67: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 68: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 69: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 70: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 71: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 72: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 73: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 74: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 75: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 76: ecp.fsm.v1.SlowProxy
+	nil,                            // 77: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 78: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 79: ecp.fsm.v1.SiteCheck.Finding
+	nil,                            // 80: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 81: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	76, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	77, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	77, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	78, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
 	17, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
 	16, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
 	18, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
@@ -7531,7 +7622,7 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	21, // 14: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
 	3,  // 15: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
 	4,  // 16: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	78, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	79, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
 	23, // 18: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
 	19, // 19: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
 	25, // 20: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
@@ -7551,43 +7642,44 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	9,  // 34: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
 	39, // 35: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
 	10, // 36: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	49, // 37: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	50, // 37: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
 	41, // 38: ecp.fsm.v1.Secret.stopped_renewal:type_name -> ecp.fsm.v1.StoppedRenewal
-	47, // 39: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	48, // 39: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
 	44, // 40: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	45, // 41: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	47, // 42: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	48, // 43: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	51, // 44: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	55, // 45: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	54, // 46: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	79, // 47: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	57, // 48: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	56, // 49: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	51, // 50: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	55, // 51: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	55, // 52: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	11, // 53: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	58, // 54: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	58, // 55: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	65, // 56: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
-	67, // 57: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	12, // 58: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	13, // 59: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	71, // 60: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	72, // 61: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	72, // 62: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	30, // 63: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	71, // 64: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	80, // 65: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	74, // 66: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	75, // 67: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	4,  // 68: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	46, // 41: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	45, // 42: ecp.fsm.v1.IssuerSpec.local:type_name -> ecp.fsm.v1.LocalCA
+	48, // 43: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	49, // 44: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	52, // 45: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	56, // 46: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	55, // 47: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	80, // 48: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	58, // 49: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	57, // 50: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	52, // 51: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	56, // 52: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	56, // 53: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	11, // 54: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	59, // 55: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	59, // 56: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	66, // 57: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
+	68, // 58: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	12, // 59: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	13, // 60: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	72, // 61: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	73, // 62: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	73, // 63: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	30, // 64: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	72, // 65: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	81, // 66: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	75, // 67: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	76, // 68: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	4,  // 69: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7603,7 +7695,7 @@ func file_fsm_fsmpb_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
 			NumEnums:      14,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
