@@ -4,6 +4,7 @@ set -e
 
 if [ ! -e /etc/ecp-agent/config.yaml ]; then
   echo "ecp-agent: to connect this machine to a fleet, run: sudo ecp-agent join TOKEN"
+  echo "If it also runs the control plane, use this instead: sudo envoy-control-plane init --advertise localhost --proxy"
 fi
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
