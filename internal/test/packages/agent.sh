@@ -205,6 +205,8 @@ agent_removal() {
   in_debian systemctl start ecp-agent
   eventually serves own=true
   apt purge ecp-agent
+  grep -q "^  $agent_data" "$work/apt.log" || fail "purge does not say where the keys are"
+  ! grep -i "install" "$work/apt.log" | grep -v "Reading database" || fail "purge asks for a reinstallation"
   ! serves own=true 2>/dev/null || fail "the Envoy of a removed package still serves"
   apt install ./ecp-agent_1_amd64.deb
   grep -q "enable --now ecp-agent" "$work/apt.log" || fail "the reinstallation does not say how to start the agent"

@@ -5,7 +5,7 @@
 #
 #   try.sh [NODE.deb [AGENT.deb]]     default: build both from these sources
 #
-# Needs root, and Debian's mmdebstrap, which is installed. GORELEASER names the
+# Needs root, curl, and Debian's mmdebstrap, which is installed. GORELEASER names the
 # program; "make packages-test" sets it.
 set -euo pipefail
 
@@ -23,6 +23,8 @@ source "$(dirname "$self")/agent.sh"
 # shellcheck source=/dev/null
 source "$(dirname "$self")/init.sh"
 # shellcheck source=/dev/null
+source "$(dirname "$self")/one_machine.sh"
+# shellcheck source=/dev/null
 source "$(dirname "$self")/operations.sh"
 
 main() {
@@ -31,6 +33,7 @@ main() {
   clean_debian
   package="${1-}" agent_package="${2-}"
   [[ -n "$package" ]] || build
+  [[ -z "$agent_package" ]] || one_machine_steps
   unpack
   boot
   one_node
