@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/host"
+	"github.com/org/envoy-control-plane/cmd/internal/loopback"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
@@ -218,6 +219,10 @@ func (j *joining) explain(err error) error {
 	switch code := agentapi.CodeOf(err); {
 	case errors.Is(err, agentapi.ErrUntrusted), errors.Is(err, agentapi.ErrClock):
 		next = "The token was not sent to that server. " + next
+	case code == "" && loopback.Only(j.token.Addresses):
+		next = "The token has only loopback addresses. On the node's own machine, check that the node is running. " +
+			"For another machine, first run this on the node, and then create a new token: " +
+			"sudo envoy-control-plane init --advertise HOST --bind 0.0.0.0"
 	case code == "" || transient(err):
 		next = "Check that the nodes are running and that this machine can reach their xDS port. " +
 			"It is safe to run the same command again"

@@ -93,12 +93,16 @@ func (a *Agent) loadIdentity() (err error) {
 
 // Trusts reports whether a token belongs to the cluster of the enrolment.
 func (e Enrolment) Trusts(token agentapi.Token) bool {
+	return slices.ContainsFunc(e.caKeyHashes(), func(hash []byte) bool { return slices.Equal(hash, token.Pin) })
+}
+
+func (e Enrolment) caKeyHashes() (hashes [][]byte) {
 	for block, rest := pem.Decode([]byte(e.Cluster.CA)); block != nil; block, rest = pem.Decode(rest) {
-		if ca, err := x509.ParseCertificate(block.Bytes); err == nil && slices.Equal(agentapi.KeyHash(ca), token.Pin) {
-			return true
+		if ca, err := x509.ParseCertificate(block.Bytes); err == nil {
+			hashes = append(hashes, agentapi.KeyHash(ca))
 		}
 	}
-	return false
+	return hashes
 }
 
 // nodes returns every known xDS address.

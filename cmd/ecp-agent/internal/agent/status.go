@@ -23,6 +23,8 @@ type Status struct {
 	// AgentPID is 0 if the agent is not running.
 	AgentPID int      `json:"agent_pid,omitempty"`
 	Nodes    []string `json:"nodes"`
+	// CAKeyHashes identify the cluster: they are the SHA-256 hashes of its node CAs' public keys.
+	CAKeyHashes [][]byte `json:"ca_key_hashes,omitempty"`
 	// Sync is nil if this agent process has not reached a node yet.
 	Sync      *SyncStatus      `json:"sync,omitempty"`
 	Instances []InstanceStatus `json:"instances"`
@@ -121,6 +123,7 @@ func (a *Agent) status(ctx context.Context) Status {
 	a.mu.Lock()
 	s.Tenant, s.Fleet, s.ID = a.enrolment.Identity.Tenant, a.enrolment.Identity.Fleet, a.enrolment.Identity.ID
 	s.Nodes, s.Drained = a.enrolment.nodes(), a.state.Drain.Drained
+	s.CAKeyHashes = a.enrolment.caKeyHashes()
 	if o := a.state.Order; o.ID != "" {
 		s.Order = &OrderStatus{ID: o.ID, Revert: o.Revert, Version: o.Version, Step: o.Step, Detail: o.Detail}
 	}
