@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/migration"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/node"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/setup"
 )
 
@@ -64,7 +65,7 @@ func rootCommand() *cobra.Command {
 
 func commands() []*cobra.Command {
 	return []*cobra.Command{
-		setup.InitCommand(), setup.InviteCommand(), setup.JoinCommand(), setup.KeysCommand(), serveCommand(), config.Command(), validateCommand(), devCommand(),
+		setup.InitCommand(node.Run), setup.InviteCommand(), setup.JoinCommand(), setup.KeysCommand(), serveCommand(), config.Command(), validateCommand(), devCommand(),
 		migrateCommand(), doctorCommand(), recoverCommand(), caCommand(), healthCommand(), gatewayControllerCommand(),
 		createKeysCommand(), migration.Command(), versionCommand(),
 	}

@@ -50,7 +50,7 @@ func (a *access) export(w io.Writer) error {
 }
 
 // InitCommand returns the init command.
-func InitCommand() *cobra.Command {
+func InitCommand(runNode NodeRunner) *cobra.Command {
 	var restore, output string
 	cmd := &cobra.Command{
 		Use:   "init --advertise HOST",
@@ -60,11 +60,18 @@ generates the CAs and keys that do not exist yet, writes the configuration, star
 the node with systemd, and prints an export line with an admin token for ecpctl.
 Only that line goes to standard output.
 
+With --proxy, this machine also serves traffic: init joins its agent to the fleet
+"edge", or to the only existing fleet, and waits until Envoy has connected. That needs
+ecp-agent and Envoy. With --dir or --no-start, init runs the node only while the agent
+joins, and prints how to start both. A new node with --proxy and a loopback address
+listens only on loopback, until you repeat init with another --advertise address.
+
 Repeating the command keeps the cluster, applies any flags, and prints a new token.
 It never creates a second cluster: a node that has lost its data rejoins with the
 invite and join commands. If all nodes are lost, put the saved keys, config.yaml and
 node.env back and use --restore.`,
 		Example: `  sudo envoy-control-plane init --advertise cp-0.example.com
+  sudo envoy-control-plane init --advertise localhost --proxy
   sudo envoy-control-plane init --advertise cp-0.example.com --restore monday.snapshot
 
   # Without root or systemd:
@@ -72,6 +79,8 @@ node.env back and use --restore.`,
 		Args: cobra.NoArgs,
 	}
 	m := newMachine(cmd, "public-host", "trust-domain")
+	m.runNode = runNode
+	cmd.Flags().BoolVar(&m.withProxy, "proxy", false, "also run a proxy on this machine; requires ecp-agent and Envoy")
 	cmd.Flags().StringVar(&restore, "restore", "", "backup to create the cluster from; requires the old cluster's keys")
 	cmd.Flags().StringVarP(&output, "output", "o", "text", "output format: text or json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -86,12 +95,20 @@ node.env back and use --restore.`,
 		m.sayf("\nBack up these files from %s, now and whenever you change them. A backup of the cluster has "+
 			"neither the settings nor the keys, and cannot be restored without the keys:\n  %s",
 			m.dir, strings.Join(m.filesToSave(), " "))
-		m.sayf("\nTo add a node:\n  %s", m.command("invite NODE-ID"))
-		m.sayf("\nTo add a proxy, once ecpctl is set up:\n  ecpctl join-tokens create edge --fleet edge")
+		if m.withProxy {
+			defer m.proxy.printNextSteps()
+		} else {
+			m.sayf("\nTo add a node:\n  %s", m.command("invite NODE-ID"))
+			m.sayf("\nTo add a proxy, once ecpctl is set up:\n  ecpctl join-tokens create edge --fleet edge")
+		}
 		if output == "json" {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(a)
 		}
-		m.sayf("\nTo use ecpctl, run this line. The token is valid for %d days; repeat init for a new one.", adminTokenLife/(24*time.Hour))
+		use := "To use ecpctl"
+		if m.system {
+			use += " without sudo"
+		}
+		m.sayf("\n%s, run this line. The token is valid for %d days; repeat init for a new one.", use, adminTokenLife/(24*time.Hour))
 		return a.export(cmd.OutOrStdout())
 	}
 	return cmd
@@ -166,7 +183,11 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 		m.sayf("Warning: %s had no saved %s, so the node has the default settings, without scheduled backups or Postgres. "+
 			"Add your settings to that file, and restart the node before you invite others.", m.dir, configFileName)
 	}
-	if err := m.start(ctx, c); err != nil {
+	start := m.start
+	if m.withProxy {
+		start = m.proxy.setUp
+	}
+	if err := start(ctx, c); err != nil {
 		return nil, err
 	}
 	return m.access(ctx, c)

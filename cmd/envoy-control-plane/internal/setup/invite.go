@@ -79,6 +79,12 @@ func (m *machine) invite(nodeID string, now time.Time) (string, error) {
 	case rotation.Trusting(c.Identity.CAs.Current()):
 		return "", ErrTrusting
 	}
+	if advice := m.explainUnreachable(c); advice != "" && m.hasAutomaticBind() {
+		return "", fmt.Errorf("%s\nTo run several nodes on this machine instead, first run: %s",
+			advice, m.command("init --bind "+c.Bind))
+	} else if advice != "" {
+		m.sayf("Warning: the invitation works only on this machine: %s\n", advice)
+	}
 	_, ca, err := c.Identity.NodeChain()
 	if err != nil {
 		return "", err

@@ -40,14 +40,19 @@ var keyFiles = []string{nodeCAFile, nodeKeyFile, proxyCAFile, proxyKeyFile, jwtS
 // it created. If it fails later, repeating the command completes the setup.
 type machine struct {
 	// From the command line.
-	dir     string // configuration and keys
-	noStart bool
-	flags   *pflag.FlagSet // the settings of serve that the command accepts
-	out     io.Writer
+	dir       string // configuration and keys
+	noStart   bool
+	withProxy bool
+	flags     *pflag.FlagSet // the settings of serve that the command accepts
+	out       io.Writer
 
 	// root is the root of the file system, and systemctl runs that program. Tests replace both.
 	root      string
 	systemctl func(ctx context.Context, args ...string) (string, error)
+
+	// For init --proxy.
+	runNode NodeRunner
+	proxy   *localProxy
 
 	restoring bool // config.yaml may be a copy from another machine
 
@@ -101,6 +106,11 @@ func (m *machine) prepare(ctx context.Context) error {
 	}
 	if err := m.checkService(ctx); err != nil {
 		return err
+	}
+	if m.withProxy {
+		if err := m.checkProxy(ctx); err != nil {
+			return err
+		}
 	}
 	return m.acquire()
 }

@@ -109,6 +109,22 @@ func (f *machineConfig) set(name, value string) {
 	}
 }
 
+// comment returns the comment at the end of a setting's line.
+func (f *machineConfig) comment(name string) string {
+	if i := f.find(name); i >= 0 {
+		return f.document.Content[0].Content[i].LineComment
+	}
+	return ""
+}
+
+// setComment replaces the comment of a setting that the file has.
+func (f *machineConfig) setComment(name, comment string) {
+	if i := f.find(name); i >= 0 && f.comment(name) != comment {
+		f.document.Content[0].Content[i].LineComment = comment
+		f.changed = true
+	}
+}
+
 func (f *machineConfig) encode() ([]byte, error) {
 	if !f.changed {
 		return f.raw, nil
@@ -141,7 +157,8 @@ func (m *machine) configure() error {
 			"and move the directory away", m.dataDir(), stored, values["node-id"])
 	}
 	if cmp.Or(values["advertise"], m.setting("advertise")) == "" {
-		return config.UsageError{Err: errors.New("--advertise is required: the DNS name or IP address at which other machines reach this node")}
+		return config.UsageError{Err: errors.New("--advertise is required: the DNS name or IP address at which other " +
+			"machines reach this node, or localhost if there are none")}
 	}
 	if host, _, err := config.SplitHost(values["advertise"], 1); values["advertise"] != "" && (err != nil || host != values["advertise"]) {
 		return config.UsageError{Err: fmt.Errorf("--advertise: %q must be a DNS name or IP address that other machines can connect to, "+
@@ -149,6 +166,9 @@ func (m *machine) configure() error {
 	}
 	if err := config.CheckValues(values); err != nil {
 		return config.UsageError{Err: err}
+	}
+	if err := m.chooseBind(values); err != nil {
+		return err
 	}
 	if !m.file.existing {
 		maps.Copy(values, map[string]string{

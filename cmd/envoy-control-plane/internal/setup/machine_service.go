@@ -60,6 +60,9 @@ func (m *machine) checkService(ctx context.Context) error {
 // stopService stops the node, if systemd runs one, and checks that its ports are then free.
 func (m *machine) stopService(ctx context.Context) error {
 	if !m.startsService() {
+		if m.withProxy { // the node must run while the agent joins
+			return m.checkPorts(ctx)
+		}
 		return nil
 	}
 	if _, inactive := m.systemctl(ctx, "is-active", serviceName); inactive == nil {
@@ -68,6 +71,11 @@ func (m *machine) stopService(ctx context.Context) error {
 		}
 		m.stopped = true
 	}
+	return m.checkPorts(ctx)
+}
+
+// checkPorts verifies that the node's ports are free.
+func (m *machine) checkPorts(ctx context.Context) error {
 	defaults := config.ServeFlags(&config.Config{})
 	value := func(name string) string { return cmp.Or(m.setting(name), defaults.Lookup(name).DefValue) }
 	for _, name := range []string{"http-port", "metrics-port", "xds-port", "raft-port", "gossip-port"} {
@@ -135,21 +143,23 @@ func (m *machine) start(ctx context.Context, c *config.Config) error {
 			m.sayf("%s %s.service", step.done, serviceName)
 		}
 	}
-	if err := m.waitReady(ctx, c); err != nil {
+	// The service is "activating" while systemd waits to restart it after a failure.
+	exited := func() bool {
+		_, err := m.systemctl(ctx, "is-active", serviceName)
+		return err != nil
+	}
+	if err := waitReady(ctx, c, exited); err != nil {
 		return fmt.Errorf("the node is not ready: %w\nsee `journalctl -u %s`, fix the cause and repeat this command", err, serviceName)
 	}
 	m.sayf("Node %s is ready.", c.NodeID)
 	return nil
 }
 
-func (m *machine) waitReady(ctx context.Context, c *config.Config) error {
-	host := c.Bind
-	if net.ParseIP(host).IsUnspecified() {
-		host = "127.0.0.1"
-	}
+// waitReady waits until the node is ready. It calls exited while the node does not respond.
+func waitReady(ctx context.Context, c *config.Config, exited func() bool) error {
 	//nolint:gosec // the request carries no credentials
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
-	api, err := client.New(client.Options{Servers: []string{c.RESTURL(host)}, Transport: transport})
+	api, err := client.New(client.Options{Servers: []string{c.RESTURL(localHost(c))}, Transport: transport})
 	if err != nil {
 		return err
 	}
@@ -162,8 +172,7 @@ func (m *machine) waitReady(ctx context.Context, c *config.Config) error {
 			return cmp.Or(problem, ctx.Err())
 		case err != nil:
 			problem = err
-			// The service is "activating" while systemd waits to restart it after a failure.
-			if _, err := m.systemctl(ctx, "is-active", serviceName); err != nil && ctx.Err() == nil {
+			if exited() && ctx.Err() == nil {
 				return errors.New("it exited")
 			}
 		case ready.Ready:
