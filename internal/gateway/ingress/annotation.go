@@ -30,63 +30,76 @@ var hostWide = []string{"server-snippet", "auth-tls-secret", "auth-tls-verify-cl
 // annotations has every annotation of ingress-nginx. It also generates the manual's page.
 var annotations = []annotation{
 	{"use-regex rewrite-target", converted, "Every path of the host becomes a case-insensitive regular expression that matches a prefix. " +
-		"The target replaces the whole path, and a missing group is empty. A URL without variables is a 302 redirect. " +
-		"A query or another variable in the target blocks. Lookaround, back references and a top-level `|` block the whole host."},
-	{"ssl-redirect force-ssl-redirect", converted, "HTTP requests get 308."},
-	{"app-root", converted, "A request for `/` gets 302."},
+		"The target replaces the whole path; a reference to a missing capture group is empty. " +
+		"A target that is a URL without variables becomes a 302 redirect. A query or any other variable in the target blocks the Ingress. " +
+		"Lookaround, back references and a top-level `|` block the whole host."},
+	{"ssl-redirect force-ssl-redirect", converted, "HTTP requests are redirected to HTTPS with 308."},
+	{"app-root", converted, "A request for `/` is redirected to this path with 302."},
 	{
 		"permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code", converted,
-		"A redirect with the status 301, 302, 303, 307 or 308. Variables block, except `$request_uri` directly after the host.",
+		"A redirect with the status 301, 302, 303, 307 or 308. Variables block the Ingress, except `$request_uri` directly after the host.",
 	},
-	{"from-to-www-redirect", converted, "The host with or without `www.` redirects with 308, unless an Ingress has that name."},
-	{"server-alias", converted, "Further names for the host, unless an Ingress has them. A regular expression or a wildcard blocks."},
-	{"upstream-vhost", converted, "Replaces `Host`. A port is dropped, which is partial. Variables block, except those for the client's `Host`."},
-	{"x-forwarded-prefix", converted, "Sets `X-Forwarded-Prefix` on rewritten requests. A variable is partial."},
-	{"backend-protocol", converted, "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`; other protocols block. As in nginx, the Service's `appProtocol` " +
-		"is ignored, and its certificate is not verified. A BackendTLSPolicy for the Service turns on verified TLS."},
+	{"from-to-www-redirect", converted, "The host's other form, with or without `www.`, redirects to it with 308, " +
+		"unless an Ingress uses that form as its host."},
+	{"server-alias", converted, "Adds names for the host, except those that an Ingress uses as its host. " +
+		"A regular expression or a wildcard blocks the Ingress."},
+	{"upstream-vhost", converted, "Replaces `Host`. A port in the value is dropped, which makes the Ingress partial. " +
+		"Variables block the Ingress, except those that stand for the client's `Host`."},
+	{"x-forwarded-prefix", converted, "Sets `X-Forwarded-Prefix` on rewritten requests. A variable makes the Ingress partial."},
+	{"backend-protocol", converted, "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`; other protocols block the Ingress. As in nginx, the Service's " +
+		"`appProtocol` is ignored, and the backend's certificate is not verified. A BackendTLSPolicy for the Service turns on verified TLS."},
 	{"proxy-body-size", converted, "Larger bodies get 413. Bodies are streamed."},
 	{
 		"proxy-connect-timeout proxy-read-timeout proxy-send-timeout", converted,
-		"The connect timeout, and the larger of the other two as the idle timeout of a request.",
+		"The first sets the connect timeout. The larger of the other two sets how long a request may be idle.",
 	},
 	{
 		"allowlist-source-range whitelist-source-range denylist-source-range", converted,
-		"Other clients, or the listed ones, get 403. The deny list comes first. An invalid entry blocks.",
+		"Clients outside the allow list, or on the deny list, get 403. The deny list takes precedence. An invalid entry blocks the Ingress.",
 	},
 	{"auth-type auth-secret auth-secret-type auth-realm", converted, "Basic authentication with apr1 or `{SHA}` hashes. The backend " +
-		"does not get `Authorization`. Digest authentication, bcrypt, `auth-map` and a Secret in another namespace block."},
+		"does not get `Authorization`. Digest authentication, bcrypt, `auth-map` and a Secret in another namespace block the Ingress."},
 	{"auth-url auth-method auth-response-headers auth-request-redirect enable-global-auth", converted, "Forward authentication with GET. " +
-		"`$host` as the server means the Service of a matching path other than `/`. The rest of the URL, and `auth-request-redirect`, " +
-		"can also have `$scheme`, `$request_uri`, `$request_method` and `$remote_addr`. Other variables and methods block."},
-	{"auth-signin auth-signin-redirect-param", converted, "A 401 redirects there, with the whole requested URL in `rd`. " +
-		"Another parameter name is partial. Variables block, except for the scheme, the host and the value of `rd`."},
+		"If the URL's server is `$host`, the check goes to the Service of the host's matching Ingress path, which must not be `/`. " +
+		"The rest of the URL, and `auth-request-redirect`, can also have `$scheme`, `$request_uri`, `$request_method` and `$remote_addr`. " +
+		"Other variables and methods block the Ingress."},
+	{"auth-signin auth-signin-redirect-param", converted, "If the authentication server responds with 401, the client is redirected to " +
+		"this URL, with the requested URL in the parameter `rd`. Another parameter name makes the Ingress partial. " +
+		"Variables block the Ingress, except in the scheme, the host and the value of `rd`."},
 	{"auth-tls-secret auth-tls-verify-client auth-tls-pass-certificate-to-upstream", converted, "The whole host asks for client certificates " +
-		"(`on` or `optional`), and backends get the `ssl-client-*` headers. A refused client's handshake fails, instead of a response with 400. " +
-		"Over HTTP, the host only redirects and answers ACME challenges. It needs its own certificate in `spec.tls`. A CA in another namespace " +
+		"(`on` or `optional`), and backends get the `ssl-client-*` headers. A refused client gets a failed handshake, not a 400 response. " +
+		"Over HTTP, the host only redirects and answers ACME challenges. The host needs its own certificate in `spec.tls`. A CA in another namespace " +
 		"needs a ReferenceGrant from ClientTrafficPolicy to the ConfigMap with the Secret's name. `optional_no_ca`, `ca.crl` and a missing CA block the whole host."},
-	{"ssl-passthrough", converted, "TLS connections for the host go to the backend of `/`, under the address rules of its Ingress. Requests on " +
-		"other TLS connections get 421, and HTTP is served as usual. A wildcard, a login or other access control on the host blocks the whole host."},
+	{"ssl-passthrough", converted, "TLS connections for the host go to the backend of `/`, subject to that Ingress's allow and deny lists. " +
+		"Requests for the host on another host's TLS connection get 421, and plain HTTP is served as usual. " +
+		"The whole host is blocked if it is a wildcard, or has a login or other access control."},
 	{
 		"enable-cors cors-allow-origin cors-allow-methods cors-allow-headers cors-expose-headers cors-allow-credentials cors-max-age",
-		converted, "CORS with the defaults of ingress-nginx. The origin `*` is sent literally, and never allows credentials. A wildcard such as `*.example.com` is partial, because it covers several labels. " +
-			"An invalid origin is dropped, which is partial too.",
+		converted, "CORS with the defaults of ingress-nginx. The origin `*` is sent literally, and never allows credentials. " +
+			"A wildcard such as `*.example.com` makes the Ingress partial, because it matches several labels here. " +
+			"So does an invalid origin, which is dropped.",
 	},
 	{
 		"canary canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie canary-weight canary-weight-total",
 		converted, "The header decides first, then the cookie, then the weight. The annotations of the main Ingress apply. " +
-			"A canary is partial with session affinity, and blocked in another namespace.",
+			"A canary is partial if session affinity is on, and blocked if its main Ingress is in another namespace.",
 	},
 	{"affinity session-cookie-name session-cookie-max-age session-cookie-expires session-cookie-samesite session-cookie-secure " +
-		"session-cookie-domain", converted, "Consistent hashing of a cookie. Sessions move once at the cutover, and some when endpoints change."},
-	{"upstream-hash-by", converted, "Consistent hashing of the client's address. Other keys are partial."},
-	{"limit-rps limit-rpm limit-burst-multiplier", converted, "A limit for each client address, path, listener and proxy. " +
+		"session-cookie-domain", converted, "Consistent hashing of a cookie. Sessions move to other endpoints once, " +
+		"when you switch from ingress-nginx. Some also move when endpoints change."},
+	{"upstream-hash-by", converted, "Consistent hashing of the client's address. Any other key makes the Ingress partial."},
+	{"limit-rps limit-rpm limit-burst-multiplier", converted, "Requests are counted separately for each client address, path, listener and proxy. " +
 		"A client can send a burst of the limit times the multiplier, which is 5 by default."},
-	{"configuration-snippet", converted, "`add_header`, `more_set_headers` and `proxy_set_header` with literal values, or with those that " +
-		"the proxy sends anyway; `proxy_hide_header` and `more_clear_headers`. Changes of the Gateway's HSTS header, `expires`, `sub_filter*`, `server_tokens` and `chunked_transfer_encoding` are partial. Anything else blocks."},
-	{"server-snippet", converted, "A `location` with only `deny all`, `return 403` or `return 404`, which outranks all paths. " +
-		"The same directives as above are partial, as are response headers. Anything else blocks the whole host."},
-	{"auth-snippet", converted, "`proxy_set_header` with a value that each check has anyway. Anything else blocks."},
-	{"satisfy", converted, "`all` is the default. Other values block."},
+	{"configuration-snippet", converted, "Supports `proxy_hide_header` and `more_clear_headers`. Also supports `add_header`, " +
+		"`more_set_headers` and `proxy_set_header`, if the value is literal or is what the proxy sends anyway. " +
+		"Changes to the Gateway's HSTS header, `expires`, `sub_filter*`, `server_tokens` and `chunked_transfer_encoding` are dropped, " +
+		"which makes the Ingress partial. Anything else blocks it."},
+	{"server-snippet", converted, "Supports a `location` with only `deny all`, `return 403` or `return 404`, which takes precedence over all paths. " +
+		"Directives for response headers, and those that `configuration-snippet` drops, are dropped, which makes the Ingress partial. " +
+		"Anything else blocks the whole host."},
+	{"auth-snippet", converted, "Supports `proxy_set_header` for a header and value that the authentication server gets anyway, " +
+		"such as `X-Forwarded-Host $host`. Anything else blocks the Ingress."},
+	{"satisfy", converted, "Only `all`, the default, is supported. Other values block the Ingress."},
 
 	{"client-body-buffer-size proxy-buffer-size proxy-buffering proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size " +
 		"proxy-request-buffering", Note, "Envoy streams requests and responses, and needs no buffer settings."},
@@ -145,7 +158,7 @@ var annotations = []annotation{
 	{"auth-proxy-set-headers", Blocked, "The authentication server would not get these headers. Move their values to its configuration."},
 	{
 		"proxy-ssl-secret proxy-ssl-verify secure-verify-ca-secret", Blocked,
-		"The backend would not be verified, or get a client certificate. To verify it, replace this with a BackendTLSPolicy for its Service.",
+		"The proxy would neither verify the backend nor send it a client certificate. To verify it, replace this with a BackendTLSPolicy for its Service.",
 	},
 	{"enable-modsecurity enable-owasp-core-rules modsecurity-snippet", Blocked, "Envoy has no ModSecurity. Put a web application firewall in front of it."},
 	{"fastcgi-index fastcgi-params-configmap", Blocked, "Envoy has no FastCGI. Put a web server in front of the application."},

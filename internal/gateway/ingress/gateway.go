@@ -112,13 +112,14 @@ func Differences() []string {
 		"Request bodies have no limit unless proxy-body-size is set, and neither requests nor responses are buffered.",
 		"Repeated slashes are not merged, and %2F is not a separator. On a host whose paths differ in access control or rate limits, " +
 			"a spelling that a backend could read as a protected path, such as //admin or /admin;x, gets 400. " +
-			"So does a segment .. next to %2F or %5C, unless the host has only the path /, and a path in which a rewrite could create such a segment.",
+			"So does a path with the segment .. next to %2F or %5C, unless the host has only the path /. " +
+			"A path also gets 400 if a rewrite could create such a segment.",
 		"An ImplementationSpecific path is a prefix of characters: /api also matches /apix. ingress-nginx treats it as a Prefix, " +
 			"which matches only whole segments; use that type to keep this behavior.",
-		"Envoy resolves backslashes and dot segments, also ..; in recent versions, and then matches and forwards the resolved path. " +
+		"Envoy resolves backslashes and dot segments (recent versions also resolve the segment \"..;\"), and then matches and forwards the resolved path. " +
 			"Rewrites keep percent-encoding, and redirects keep the query.",
 		"A host with client certificates or passthrough needs its own name in SNI. Other hosts are also served without SNI, " +
-			"or with a name that has no certificate. Requests on the connection of another certificate get 421.",
+			"or with a name that has no certificate. A request gets 421 if its connection uses another host's certificate.",
 		"A rate limit responds with 429 instead of 503.",
 		"A failed connection to a backend is retried twice; other failures are not. A request may be idle for 5 minutes instead of 1.",
 		"Error responses have Envoy's bodies, and the command-line flags of ingress-nginx, such as --default-backend-service, are not read.",
