@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/loopback"
 )
 
 // JoinTokensCommand returns the command "ecpctl join-tokens".
@@ -76,6 +77,11 @@ the cluster stores only its hash. An existing token of the fleet with the same n
 		}
 		env.Note("join token %s admits %s to fleet %s until %s, through %s", k.Name, cli.Plural(int(k.Uses), "machine"),
 			k.Fleet, cli.FormatTime(k.Expires), cli.Clean(strings.Join(k.XDS, ", ")))
+		if len(in.XDS) == 0 && loopback.Only(k.XDS) {
+			env.Note("the token works only on the node's own machine, because the node has a loopback address")
+			env.Note("for other machines, run this on the node and create the token again: " +
+				"sudo envoy-control-plane init --advertise HOST --bind 0.0.0.0")
+		}
 		env.Note("next, on each machine: sudo ecp-agent join TOKEN")
 		return nil
 	})
