@@ -25,8 +25,9 @@ import (
 const (
 	// maxServerAnswer bounds how long a DNS server or a webhook may take.
 	maxServerAnswer = 30 * time.Second
-	// maxCleaning bounds how long it may take to remove records.
-	maxCleaning = 15 * time.Second
+	// maxCleaning bounds how long it may take to remove records. Each record adds cleaningPerRecord.
+	maxCleaning       = 15 * time.Second
+	cleaningPerRecord = time.Second
 	// maxAliases is how many CNAMEs lead from a name to its records. More are taken for a circle.
 	maxAliases = 10
 	// recordLife is the TTL of the records in seconds.
@@ -45,9 +46,10 @@ type record struct {
 type zone struct {
 	*fsmpb.DNSProof
 
-	secret  string // of the key, or the password
-	guard   *outbound.Guard
-	webhook *http.Client
+	secret     string // of the key, or the password, or the token
+	guard      *outbound.Guard
+	webhook    *http.Client
+	cloudflare *cloudflare // nil for the other providers
 }
 
 // zoneOf returns nil if the issuer proves names over HTTP.
@@ -56,7 +58,9 @@ func (j *job) zoneOf(issuer *fsmpb.Issuer) (*zone, error) {
 	if z.DNSProof == nil {
 		return nil, nil
 	}
-	if err := z.guard.Check(netip.AddrPort{}); errors.Is(err, outbound.ErrOff) {
+	// The guard is for addresses that a tenant chooses, and Cloudflare's is fixed.
+	guarded := !z.GetCloudflare() || z.GetResolver() != ""
+	if err := z.guard.Check(netip.AddrPort{}); guarded && errors.Is(err, outbound.ErrOff) {
 		return nil, err // before an order, of which authorities allow few
 	}
 	if len(z.GetSealed()) > 0 {
@@ -65,6 +69,10 @@ func (j *job) zoneOf(issuer *fsmpb.Issuer) (*zone, error) {
 			return nil, fmt.Errorf("DNS credential: %w", err)
 		}
 		z.secret = string(secret)
+	}
+	if z.GetCloudflare() {
+		z.cloudflare = newCloudflare(j.cloudflareTransport, z.secret, z.GetZone())
+		return z, nil
 	}
 	transport, err := z.guard.Transport("")
 	if err != nil {
@@ -76,6 +84,14 @@ func (j *job) zoneOf(issuer *fsmpb.Issuer) (*zone, error) {
 	return z, nil
 }
 
+// retryAfter returns the pause that the DNS provider has asked for, or 0. The zone may be nil.
+func (z *zone) retryAfter() time.Duration {
+	if z == nil || z.cloudflare == nil {
+		return 0
+	}
+	return z.cloudflare.api.retryAfter()
+}
+
 // publish writes what proves the names that are open, and waits until all servers of the zone have it. The caller must call remove,
 // also after an error. It removes the records of all names: a leader that is gone may have left some.
 func (z *zone) publish(ctx context.Context, names []acme.Authorization) (remove func() error, err error) {
@@ -84,7 +100,7 @@ func (z *zone) publish(ctx context.Context, names []acme.Authorization) (remove 
 		if errors.Is(ctx.Err(), context.Canceled) && !errors.Is(context.Cause(ctx), errStale) {
 			return nil // the next leader resumes the order, and needs them
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxCleaning)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxCleaning+time.Duration(len(all))*cleaningPerRecord)
 		defer cancel()
 		var errs []error
 		for i := range all {
@@ -122,9 +138,12 @@ func (z *zone) publish(ctx context.Context, names []acme.Authorization) (remove 
 // write adds or removes a record, and updates it if it had to use the fallback. Other records with
 // the same name are kept.
 func (z *zone) write(ctx context.Context, r *record, there bool) error {
-	send := z.update
-	if z.GetServer() == "" {
-		send = z.call
+	send := z.call
+	switch {
+	case z.cloudflare != nil:
+		send = z.cloudflare.write
+	case z.GetServer() != "":
+		send = z.update
 	}
 	err := send(ctx, *r, there)
 	if err != nil && r.fallback != "" {

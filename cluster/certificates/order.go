@@ -72,7 +72,8 @@ func (j *job) fail(ctx context.Context, err error) error {
 	p, now := j.progress, j.Now()
 	p.Failures++
 	p.Detail = detailOf(err)
-	p.Next = now.Add(retryIn(p.Failures, leafIn(j.secret()), retryAfter, now)).UnixNano()
+	pause := retryIn(p.Failures, leafIn(j.secret()), retryAfter, now)
+	p.Next = now.Add(max(pause, j.zone.retryAfter())).UnixNano()
 	j.Log.Warn("certificate order failed", "tenant", j.of.Tenant, "certificate", j.of.Name, "reason", p.Detail, "attempts", p.Failures)
 	return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -64,6 +65,8 @@ type Renewer struct {
 	Options
 
 	wake chan struct{} // capacity 1
+	// cloudflareTransport carries the requests to Cloudflare. Tests replace it.
+	cloudflareTransport http.RoundTripper
 
 	mu      sync.Mutex
 	running map[certificate]attempt
@@ -111,6 +114,7 @@ func New(o Options) *Renewer {
 	}
 	return &Renewer{
 		Options: o, wake: make(chan struct{}, 1), running: map[certificate]attempt{}, askAt: map[certificate]time.Time{},
+		cloudflareTransport: newCloudflareTransport(),
 	}
 }
 
