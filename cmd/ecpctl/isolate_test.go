@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"io"
 	"os"
 	"testing"
+
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
 // TestMain keeps the tests away from the user's contexts.
@@ -14,4 +18,10 @@ func TestMain(m *testing.M) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	m.Run()
+}
+
+// run runs one command line and returns the exit code. Unlike main, it ignores an installed node.
+func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	env := cli.NewEnv(stdin, stdout, stderr)
+	return env.Execute(ctx, rootCommand(env), args)
 }

@@ -171,7 +171,7 @@ func (env *Env) Remote(find Lookup) Completer {
 		ctx, cancel := context.WithTimeout(line.cmd.Context(), limit)
 		defer cancel()
 		env.timeout = time.Nanosecond // no retries
-		o, err := env.authenticatedOptions()
+		o, err := env.authenticatedOptions(ctx)
 		if err != nil {
 			return nil
 		}

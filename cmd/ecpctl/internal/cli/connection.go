@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/contexts"
+	"github.com/org/envoy-control-plane/cmd/internal/localnode"
 )
 
 const defaultServer = "http://127.0.0.1:8080"
@@ -25,7 +27,16 @@ type connection struct {
 	// ContextName is the context in use, or "" if there is none.
 	ContextName string
 
-	Store contexts.Store
+	Store   contexts.Store
+	Machine Machine
+	// setting names a connection flag, variable or context that is set, which rules out local.
+	setting string
+	// serverIsDefault is true if nothing has selected a server.
+	serverIsDefault bool
+	// local is the installed node, once the command has selected it.
+	local *localnode.Node
+	// lookedForLocal keeps a command with several clients on one cluster.
+	lookedForLocal bool
 	// login is the context's login, if no other token takes precedence.
 	login *contexts.Login
 	// explicitContext is true if --context selected the context.
@@ -68,6 +79,9 @@ func (env *Env) resolveConnection(cmd *cobra.Command) {
 	if env.Unresolved = err; selected == nil {
 		selected = &contexts.Context{}
 	}
+	env.setting = env.firstSetting(given)
+	env.local = nil
+	env.lookedForLocal = false
 	fallback := func(flag, variable, stored string) string {
 		if value := env.Getenv(variable); value != "" {
 			env.origins[flag] = variable
@@ -77,7 +91,9 @@ func (env *Env) resolveConnection(cmd *cobra.Command) {
 		return stored
 	}
 	if !given("server") {
-		env.Server = cmp.Or(fallback("server", "ECP_SERVER", selected.Server), defaultServer)
+		server := fallback("server", "ECP_SERVER", selected.Server)
+		env.serverIsDefault = server == ""
+		env.Server = cmp.Or(server, env.Machine.DefaultServer)
 		env.addOtherServers()
 	}
 	if env.impliedTenant = cmp.Or(env.Getenv("ECP_TENANT"), selected.Tenant); !given("tenant") {
@@ -195,7 +211,7 @@ func (env *Env) Client() (*client.Client, error) {
 		env.Note("warning: %s", Clean(text))
 	}
 	env.overrides = nil
-	o, err := env.authenticatedOptions()
+	o, err := env.authenticatedOptions(env.root.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -203,10 +219,15 @@ func (env *Env) Client() (*client.Client, error) {
 }
 
 // authenticatedOptions returns the options for a client with the user's credentials.
-func (env *Env) authenticatedOptions() (client.Options, error) {
+func (env *Env) authenticatedOptions(ctx context.Context) (client.Options, error) {
+	env.selectLocalNode(ctx)
 	o, err := env.clientOptions()
 	if err != nil {
 		return o, err
+	}
+	if env.local != nil {
+		o.Transport = env.local.Transport()
+		o.TokenFunc, o.TokenRejected = env.local.Token, env.local.Reload
 	}
 	if env.login != nil {
 		o.TokenFunc, o.TokenRejected = env.loginTokens()

@@ -48,7 +48,8 @@ type Env struct {
 
 // NewEnv returns the environment for one run, with the user's contexts.
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
-	return &Env{In: stdin, Out: stdout, err: stderr, connection: connection{Store: contexts.DefaultStore()}}
+	defaults := connection{Store: contexts.DefaultStore(), Machine: Machine{DefaultServer: defaultServer}}
+	return &Env{In: stdin, Out: stdout, err: stderr, connection: defaults}
 }
 
 // Execute runs one command line, prints its error if there is one, and returns the exit code. root
@@ -70,7 +71,7 @@ func (env *Env) Execute(ctx context.Context, root *cobra.Command, args []string)
 	if err != nil && !env.started {
 		err = &ExitError{Code: ExitUsage, Err: err} // cobra's own errors are about the command line
 	}
-	return env.report(cmd, err)
+	return env.report(cmd, env.explainLocalNode(cmd, err))
 }
 
 // AddGlobalFlags adds the flags that all commands share.

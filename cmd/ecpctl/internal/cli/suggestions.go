@@ -22,7 +22,7 @@ var (
 // text because many suggestions come from nodes, which know nothing about contexts.
 func (env *Env) keepContext(text string) string {
 	if !env.explicitContext || env.Unresolved != nil || strings.Contains(text, "--context") {
-		return text
+		return env.keepSudo(text)
 	}
 	flags := "--context " + Clean(wire.ShellWord(env.ContextName))
 	if !strings.Contains(text, "--tenant") {
