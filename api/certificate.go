@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -8,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"math/big"
 	"net/netip"
 	"regexp"
@@ -22,6 +24,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/site"
 )
 
 const (
@@ -131,11 +134,11 @@ func (s *Server) putCertificate(c *call) (*answer, error) {
 	}
 	tenant, name := c.param("tenant"), c.param("certificate")
 	if spec.Issuer == "" {
-		if spec.Issuer, err = onlyIssuer(st, tenant); err != nil {
+		if spec.Issuer, err = impliedIssuer(st, tenant, name, spec.Names); err != nil {
 			return nil, err
 		}
 	}
-	if err := checkWildcards(st, tenant, spec); err != nil {
+	if err := cmp.Or(checkLocalCertificate(st, tenant, spec), checkWildcards(st, tenant, spec)); err != nil {
 		return nil, err
 	}
 	if keepFleets {
@@ -181,24 +184,34 @@ func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertifi
 		return nil, err
 	}
 	out := wire.ManagedCertificateWritten{Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
+	notices := wildcardWarnings(command.Spec)
 	if fleets := command.Spec.Fleets; len(fleets) > 0 {
 		secret := &fsmpb.PutSecret{Tenant: command.Tenant, Name: command.Name, Fleets: fleets}
-		if barred, _ := c.barredBy(s.since(c, r), secret); barred != nil {
-			out.Notices = &barred
-		}
+		barred, _ := c.barredBy(s.since(c, r), secret)
+		notices = append(notices, barred...)
+	}
+	if len(notices) > 0 {
+		out.Notices = &notices
 	}
 	return &answer{status: statusOf(r), body: out}, nil
 }
 
-// onlyIssuer returns the issuer of a tenant that has one.
-func onlyIssuer(st *fsm.State, tenant string) (string, error) {
+// onlyIssuer returns the ACME issuer of a tenant that has one. Local CAs do not count, so that adding
+// one changes nothing for other names. host is a name of the certificate, for the error.
+func onlyIssuer(st *fsm.State, tenant, host string) (string, error) {
 	var names []string
-	for x := range st.Issuers(tenant, "") {
+	for _, x := range acmeIssuers(st, tenant) {
 		names = append(names, x.GetName())
 	}
 	switch len(names) {
 	case 0:
-		return "", refuse(wire.CodeIssuerNotFound, "tenant %q has no certificate issuer: create one first (ecpctl issuers put)", tenant)
+		local := slices.Collect(maps.Keys(localIssuers(st, tenant)))
+		missing := "certificate issuer"
+		if len(local) > 0 {
+			missing = "ACME issuer, and no local CA that covers all the names"
+		}
+		command := cmp.Or(site.LocalCommand(host, local), "ecpctl issuers put")
+		return "", refuse(wire.CodeIssuerNotFound, "tenant %q has no %s: create one first (%s)", tenant, missing, command)
 	case 1:
 		return names[0], nil
 	}
@@ -212,7 +225,8 @@ func onlyIssuer(st *fsm.State, tenant string) (string, error) {
 func checkWildcards(st *fsm.State, tenant string, spec *fsmpb.CertificateSpec) error {
 	issuer, ok := st.Issuer(tenant, spec.Issuer)
 	i := slices.IndexFunc(spec.Names, func(name string) bool { return strings.HasPrefix(name, "*.") })
-	if !ok || i < 0 || issuer.GetSpec().GetDns() != nil {
+	allowsWildcards := issuer.GetSpec().GetDns() != nil || issuer.GetSpec().GetLocal() != nil
+	if !ok || i < 0 || allowsWildcards {
 		return nil // Apply refuses an issuer that is unknown
 	}
 	return refuseAll([]wire.FieldError{{Path: decode.ItemPath("names", i), Code: wire.CodeInvalid, Detail: fmt.Sprintf(

@@ -16,7 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
-// listExpiries lists the certificates of connected proxies, and the secrets and documents that expire, soonest first.
+// listExpiries lists the certificates of connected proxies, and the secrets, local CAs and documents that expire, soonest first.
 func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
 	t, err := tenantOf(c, st)
 	if err != nil {
@@ -61,6 +61,16 @@ func (c *call) expiries(s *Server, st *fsm.State, tenant string, agents agentsta
 				Kind: wire.ExpirySecret, Name: x.GetName(), Fleets: x.GetFleets(),
 				Expires: instantJSON(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
 			}) {
+				return
+			}
+		}
+		for x := range st.Issuers(tenant, "") {
+			ca := x.GetSpec().GetLocal()
+			if ca == nil || !c.has("") { // issuers need a role for the whole tenant
+				continue
+			}
+			expires, soon := LocalCAExpiry(ca, now)
+			if !yield(wire.Expiry{Kind: wire.ExpiryIssuer, Name: x.GetName(), Expires: expires, Soon: soon}) {
 				return
 			}
 		}

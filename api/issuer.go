@@ -28,13 +28,15 @@ const (
 
 func issuerJSON(x *fsmpb.Issuer, thumbprint string) wire.Issuer {
 	out := wire.Issuer{
-		Name: x.GetName(), Tenant: x.GetTenant(), Directory: x.GetSpec().GetDirectory(), Email: x.GetSpec().GetEmail(), AcceptTerms: true,
+		Name: x.GetName(), Tenant: x.GetTenant(), Directory: x.GetSpec().GetDirectory(), Email: x.GetSpec().GetEmail(),
 		CA: x.GetSpec().GetCa(), Thumbprint: thumbprint, Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(),
 	}
 	if kid := x.GetSpec().GetEabKid(); kid != "" {
 		out.EAB = &wire.ExternalAccount{KID: kid}
 	}
 	out.DNS = dnsProofJSON(x.GetSpec().GetDns())
+	out.Local = localCAJSON(x.GetSpec().GetLocal())
+	out.AcceptTerms = out.Local == nil
 	return out
 }
 
@@ -64,7 +66,8 @@ func getIssuer(_ *Server, c *call, st *fsm.State) (any, error) {
 	return issuerJSON(row, account.GetThumbprint()), nil
 }
 
-// putIssuer also makes the tenant's account key, if there is none.
+// putIssuer also makes the tenant's account key, if there is none. It does so for a local CA too,
+// because clients read the thumbprint from any issuer.
 func (s *Server) putIssuer(c *call) (*answer, error) {
 	raw, err := c.body()
 	if err != nil {
@@ -85,7 +88,13 @@ func (s *Server) putIssuer(c *call) (*answer, error) {
 		return nil, err
 	}
 	old, _ := st.Issuer(tenant, name)
-	if err := s.sealPasswords(tenant, name, &in, old.GetSpec(), spec); err != nil {
+	put := &fsmpb.PutIssuer{Tenant: tenant, Name: name, Spec: spec}
+	if in.Local != nil {
+		err = s.generateLocalCA(c, put)
+	} else {
+		err = s.sealPasswords(tenant, name, &in, old.GetSpec(), spec)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if _, there := st.Account(tenant); !there {
@@ -97,7 +106,7 @@ func (s *Server) putIssuer(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.propose(c, sum, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: &fsmpb.PutIssuer{Tenant: tenant, Name: name, Spec: spec}}})
+	r, err := s.propose(c, sum, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}})
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +115,9 @@ func (s *Server) putIssuer(c *call) (*answer, error) {
 
 // issuer converts the body of a PUT, but for what is encrypted.
 func (d decoder) issuer(in *wire.IssuerPut, allowed []string) *fsmpb.IssuerSpec {
+	if in.Local != nil {
+		return d.localIssuer(in)
+	}
 	directory := in.Directory
 	if directory == "" && len(allowed) > 0 {
 		directory = allowed[0]

@@ -113,6 +113,9 @@ func (s *Server) rotationOf(c *call, st *fsm.State) (out rotation, err error) {
 	if !ok {
 		return out, refuse(wire.CodeIssuerNotFound, "tenant %q has no issuer %q", tenant, name)
 	}
+	if issuer.GetSpec().GetLocal() != nil {
+		return out, refuseParameter("issuer", "%q is a local CA, which has no external account binding", name)
+	}
 	out.rebound = proto.CloneOf(issuer)
 	spec := out.rebound.Spec
 	spec.EabKid = in.EAB.KID
@@ -125,7 +128,7 @@ func (s *Server) rotationOf(c *call, st *fsm.State) (out rotation, err error) {
 // need a binding come last, and the new binding last of all, so that another CA's failure does not
 // waste it.
 func issuersByCA(st *fsm.State, tenant string, rebound *fsmpb.Issuer) (groups [][]*fsmpb.Issuer) {
-	for x := range st.Issuers(tenant, "") {
+	for _, x := range acmeIssuers(st, tenant) {
 		sameCA := func(y *fsmpb.Issuer) bool { return x.GetSpec().GetDirectory() == y.GetSpec().GetDirectory() }
 		switch i := slices.IndexFunc(groups, func(g []*fsmpb.Issuer) bool { return sameCA(g[0]) }); {
 		case rebound != nil && sameCA(rebound):
@@ -226,7 +229,7 @@ func (s *Server) closeAccounts(ctx context.Context, st *fsm.State, old *fsmpb.Ac
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestLimit/2) // so that there is an answer
 	defer cancel()
 	closed := map[string]bool{}
-	for issuer := range st.Issuers(old.GetTenant(), "") {
+	for _, issuer := range acmeIssuers(st, old.GetTenant()) {
 		directory := issuer.GetSpec().GetDirectory()
 		if closed[directory] {
 			continue

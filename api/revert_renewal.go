@@ -60,6 +60,9 @@ func (c *call) findRenewal(st *fsm.State, source *fsm.Revision, host string) (_ 
 	case !hasIssuer:
 		x.obstacle = fmt.Sprintf("its issuer %s no longer exists", x.spec.GetIssuer())
 		x.spec = nil
+	case checkLocalCertificate(st, tenant, x.spec) != nil:
+		x.obstacle = fmt.Sprintf("its issuer %s is now a local CA that cannot issue it", x.spec.GetIssuer())
+		x.spec = nil
 	case !c.has(""):
 		x.obstacle = "ordering it needs the role operator for the whole tenant"
 	}
@@ -89,7 +92,7 @@ func (c *call) reportRenewals(st *fsm.State, body *wire.Changed, renewals []rene
 			body.RestoredCertificates = append(body.RestoredCertificates, x.host)
 			continue
 		}
-		usual, _ := onlyIssuer(st, tenant)
+		usual, _ := defaultIssuer(st, tenant, x.host)
 		issuer := cmp.Or(x.spec.GetIssuer(), usual, "ISSUER")
 		body.Notices = append(body.Notices, wire.FieldError{Detail: fmt.Sprintf(
 			"the certificate of %s is no longer renewed (%s); to renew it again, run: ecpctl expose %s --issuer %s --fleet %s --tenant %s",

@@ -111,16 +111,12 @@ func exportSites(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
 	states := s.siteStates(st, f.GetTenant(), rev)
-	_, err = onlyIssuer(st, f.GetTenant())
-	hasOneIssuer := err == nil
 	stored := storedDocuments(rev)
 	out := wire.SiteExport{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: f.GetRevision()}
 	lookup := func(id string) []byte { return stored[id] }
 	out.Set, out.Warnings = site.Export(f.GetName(), maps.Keys(stored), lookup, func(host string) site.State {
 		state := states(host)
-		if hasOneIssuer {
-			state.Issuer = ""
-		}
+		state.Issuer = issuerToName(st, f.GetTenant(), host)
 		return state
 	})
 	return out, nil

@@ -20,13 +20,13 @@ func siteSpec(st *fsm.State, rev *fsm.Revision, list *sitelist.List, host string
 		return nil
 	}
 	tenant := rev.Info.GetTenant()
-	certificate, managed := st.Certificate(tenant, host)
+	_, managed := st.Certificate(tenant, host)
 	spec := list.Spec(host, documents, managed)
 	if spec != nil && spec.TLS != nil && spec.TLS.Mode == wire.TLSAuto {
-		if _, err := onlyIssuer(st, tenant); err != nil {
+		if issuer := issuerToName(st, tenant, host); issuer != "" {
 			spec = new(*spec)
 			spec.TLS = new(*spec.TLS)
-			spec.TLS.Issuer = certificate.GetSpec().GetIssuer()
+			spec.TLS.Issuer = issuer
 		}
 	}
 	return spec

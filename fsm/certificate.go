@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -74,6 +75,10 @@ func (t *transition) putIssuer(c *fsmpb.PutIssuer) (*fsmpb.Result, *Error) {
 	if exists && sameBytes(old.Spec, c.Spec) {
 		return unchanged(), nil
 	}
+	involvesLocalCA := old.GetSpec().GetLocal() != nil || c.GetSpec().GetLocal() != nil
+	if exists && involvesLocalCA && t.level >= LevelIssuers {
+		return keepIssuer(old, c.GetSpec().GetLocal())
+	}
 	if err := t.writable(); err != nil {
 		return nil, err
 	}
@@ -87,6 +92,23 @@ func (t *transition) putIssuer(c *fsmpb.PutIssuer) (*fsmpb.Result, *Error) {
 		t.reschedule(old, row)
 	}
 	return &fsmpb.Result{Created: !exists}, nil
+}
+
+// keepIssuer responds to a write that would replace a local CA, or replace an ACME issuer with one.
+// Either would give sites certificates that their clients do not trust. wanted is nil for ACME.
+func keepIssuer(old *fsmpb.Issuer, wanted *fsmpb.LocalCA) (*fsmpb.Result, *Error) {
+	ca := old.GetSpec().GetLocal()
+	domains := strings.Join(ca.GetDomains(), ", ")
+	switch {
+	case ca == nil:
+		return nil, Refusal(CodeInvalid, "issuer %q uses ACME, and cannot become a local CA; choose another name", old.Name)
+	case wanted == nil:
+		return nil, Refusal(CodeInvalid, "issuer %q is the local CA for %s, and cannot use ACME; choose another name", old.Name, domains)
+	case !slices.Equal(ca.Domains, wanted.Domains):
+		return nil, Refusal(CodeInvalid, "issuer %q is the local CA for %s, and its root certificate fixes those domains; "+
+			"for other domains, create another issuer", old.Name, domains)
+	}
+	return unchanged(), nil
 }
 
 // reschedule makes certificates due after their issuer has changed: all of them if it is now

@@ -66,7 +66,8 @@ const (
 	// LevelSiteOptions allows the options of sites that older nodes would overwrite or serve differently,
 	// such as headers, aliases and trusted proxies. Apply is unchanged.
 	LevelSiteOptions = 23
-	// LevelIssuers allows local CAs, and DNS-01 challenges through Cloudflare. Apply is unchanged.
+	// LevelIssuers allows local CAs, and DNS-01 challenges through Cloudflare. Apply never replaces a
+	// local CA.
 	LevelIssuers = 24
 	// SupportedLevel is the highest that this binary knows.
 	SupportedLevel = 24

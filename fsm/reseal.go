@@ -57,7 +57,11 @@ func (s *State) ciphertextsOf(tenant string, yield func(Ciphertext) bool) bool {
 		}
 	}
 	for i := range s.Issuers(tenant, "") {
-		if !next("external account key", SealedIssuer(i.Name), i.Spec) || !next("DNS password", SealedDNS(i.Name), i.Spec.GetDns()) {
+		kind := "external account key"
+		if i.Spec.GetLocal() != nil {
+			kind = "key of a local CA"
+		}
+		if !next(kind, SealedIssuer(i.Name), i.Spec) || !next("DNS password", SealedDNS(i.Name), i.Spec.GetDns()) {
 			return false
 		}
 	}

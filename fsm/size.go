@@ -208,7 +208,11 @@ func issuerBytes(row *fsmpb.Issuer) uint64 {
 	if row == nil {
 		return 0
 	}
-	return rowSize(&fsmpb.Issuer{Name: row.Name, Spec: row.Spec}, messageItems, len(row.Tenant)+len(row.Name))
+	items := messageItems
+	if ca := row.Spec.GetLocal(); ca != nil {
+		items += messageItems + len(ca.Domains)
+	}
+	return rowSize(&fsmpb.Issuer{Name: row.Name, Spec: row.Spec}, items, len(row.Tenant)+len(row.Name))
 }
 
 func certificateBytes(row *fsmpb.ManagedCertificate) uint64 {

@@ -1378,6 +1378,9 @@ paths:
         (`--acme-directories`). Creating a tenant's first issuer also generates the account key, which all its issuers share.
 
         Changing the directory reissues the issuer's certificates. Any other change retries those that are failing.
+
+        With `local`, the issuer is instead a CA that the cluster runs itself. Repeating the request keeps that CA. A request that
+        would change its domains, or convert an issuer between local and ACME, returns `invalid_argument`.
       parameters: [*key]
       requestBody:
         required: true
@@ -1395,7 +1398,7 @@ paths:
       operationId: deleteIssuer
       tags: [certificates]
       summary: Delete an issuer
-      description: Returns 409 `in_use` while a certificate uses the issuer. The account key is kept.
+      description: Returns 409 `in_use` while a certificate uses the issuer. The account key is kept, but a local CA's key is lost.
       parameters: [*key]
       responses:
         '200': *deleted
@@ -1527,7 +1530,7 @@ paths:
     get:
       operationId: listExpiries
       tags: [proxies]
-      summary: List the certificates of connected proxies, secrets and documents, earliest expiry first
+      summary: List the certificates of connected proxies, secrets, local CAs and documents, earliest expiry first
       parameters: [*limit, *cursor, *min_index, *epoch, *consistency]
       responses:
         '200':
@@ -3198,7 +3201,7 @@ components:
       properties:
         mode: {type: string, enum: [auto, secret, none], description: '`auto` orders and renews a certificate. In a request, `secret` and `issuer` each imply their mode'}
         secret: {type: string, description: The secret that holds the certificate}
-        issuer: {type: string, description: 'The issuer of a new certificate; absent if the tenant has only one'}
+        issuer: {type: string, description: 'The issuer of a new certificate; absent for the default, which is the local CA that covers the host, or else the only ACME issuer'}
     SitePatch:
       type: object
       description: Omitted fields keep their values, and `null` resets a field to its default
@@ -4307,12 +4310,13 @@ components:
       properties:
         name: {type: string}
         tenant: {$ref: '#/components/schemas/OwnName'}
-        directory: {type: string}
+        directory: {type: string, description: Empty for a local CA}
         email: {type: string}
         accept_terms: {type: boolean}
         ca: {type: string}
         eab: {$ref: '#/components/schemas/ExternalAccount'}
         dns: {$ref: '#/components/schemas/DNSProof'}
+        local: {$ref: '#/components/schemas/LocalCA'}
         thumbprint: {type: string, description: 'Thumbprint of the tenant''s account key (RFC 7638), which proxies use in HTTP-01 responses'}
         index: {$ref: '#/components/schemas/Index'}
         at: {type: string, format: date-time}
@@ -4335,23 +4339,40 @@ components:
     IssuerPut:
       type: object
       additionalProperties: false
-      required: [accept_terms]
       properties:
         directory: {type: string, maxLength: 2048, description: 'ACME directory URL; defaults to the first one that the nodes allow, usually Let''s Encrypt'}
         email: {type: string, maxLength: 254, description: Contact address for the CA}
-        accept_terms: {type: boolean, description: 'Must be true, to accept the CA''s terms of service'}
+        accept_terms: {type: boolean, description: 'Must be true, to accept the CA''s terms of service. A local CA does not need it'}
         ca: {type: string, description: PEM CA certificates for verifying the ACME server; defaults to the system roots}
         eab: {$ref: '#/components/schemas/ExternalAccount'}
         dns: {$ref: '#/components/schemas/DNSProof'}
+        local: {$ref: '#/components/schemas/LocalCAPut'}
+    LocalCA:
+      type: object
+      description: A CA that the cluster runs itself
+      additionalProperties: false
+      required: [domains, root, expires]
+      properties:
+        domains: {type: array, items: {type: string}, description: 'The only domains, with their subdomains, for which clients accept the CA'}
+        root: {type: string, description: 'The certificate that clients must trust, in PEM'}
+        expires: {type: string, format: date-time}
+    LocalCAPut:
+      type: object
+      description: Creates a local CA, and excludes the ACME settings. Requires feature level 24.
+      additionalProperties: false
+      required: [domains]
+      properties:
+        domains: {type: array, minItems: 1, maxItems: 100, items: {type: string}, description: 'Each includes its subdomains. Order and case do not matter'}
     DNSProof:
       type: object
       description: |
-        Configures DNS-01 challenges, which wildcards require. Set either `rfc2136` or `webhook`. If omitted, HTTP-01 is used. The
-        leader connects only to servers within `--source-networks`.
+        Configures DNS-01 challenges, which wildcards require. Set one of `rfc2136`, `webhook` and `cloudflare`. If omitted, HTTP-01
+        is used. Except for Cloudflare, the leader connects only to servers within `--source-networks`.
       additionalProperties: false
       properties:
         rfc2136: {$ref: '#/components/schemas/DNSUpdates'}
         webhook: {$ref: '#/components/schemas/DNSWebhook'}
+        cloudflare: {$ref: '#/components/schemas/DNSCloudflare'}
         wait: {type: string, default: 1m, description: 'Time for a record to propagate to all servers of the zone, `0s` to `3m`'}
         resolver: {type: string, maxLength: 260, description: Host and port of the DNS server that resolves `_acme-challenge` CNAMEs; defaults to the nodes' resolver}
     DNSUpdates:
@@ -4376,6 +4397,13 @@ components:
         url: {type: string, maxLength: 2048}
         user: {type: string, maxLength: 1024, description: For basic authentication}
         password: {type: string, maxLength: 1024, description: Required in a PUT with `user` unless already stored for this URL and user; never returned}
+    DNSCloudflare:
+      type: object
+      description: Writes the records through Cloudflare's API. Requires feature level 24.
+      additionalProperties: false
+      properties:
+        token: {type: string, maxLength: 1024, description: An API token. Required in a PUT unless the issuer already has one; never returned}
+        zone: {type: string, maxLength: 254, description: Defaults to the zone that SOA queries find}
     IssuerWritten:
       type: object
       additionalProperties: false
@@ -4448,8 +4476,8 @@ components:
       additionalProperties: false
       required: [names]
       properties:
-        names: {type: array, minItems: 1, maxItems: 100, description: Lower-case DNS names. Wildcards (`*.`) require an issuer with `dns`, items: {type: string}}
-        issuer: {type: string, description: Defaults to the tenant's only issuer}
+        names: {type: array, minItems: 1, maxItems: 100, description: Lower-case DNS names. Wildcards (`*.`) require an issuer with `dns` or `local`, items: {type: string}}
+        issuer: {type: string, description: 'Defaults to the local CA that covers the names of a new certificate, or else to the tenant''s only ACME issuer. A certificate from a local CA keeps its issuer'}
         profile: {type: string, maxLength: 64, description: 'A certificate profile of the CA, such as `shortlived`'}
         fleets:
           type: array
@@ -5019,11 +5047,11 @@ components:
       additionalProperties: false
       required: [kind, name, expires, soon]
       properties:
-        kind: {type: string, enum: [proxy, secret, document]}
+        kind: {type: string, enum: [proxy, secret, document, issuer]}
         name: {type: string, description: 'For a document, the ID of a ConfigMap with CA certificates'}
         fleets: {type: array, items: {type: string}, description: 'The fleet of the proxy or document, or the fleets that may use the secret; if absent, all fleets'}
         expires: {type: string, format: date-time}
-        soon: {type: boolean, description: 'At most a week remains, or a fifth of the lifetime if that is shorter'}
+        soon: {type: boolean, description: 'At most a week remains, or a fifth of the lifetime if that is shorter. For a local CA, 90 days'}
     ExpiryList:
       type: object
       additionalProperties: false

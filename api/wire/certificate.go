@@ -56,7 +56,7 @@ type IssuerPut struct {
 	// Directory is the first one that the nodes allow if it is absent: LetsEncrypt, unless they have --acme-directories.
 	Directory string `json:"directory,omitempty"`
 	Email     string `json:"email,omitempty"`
-	// AcceptTerms must be true: the authority's terms of service hold for its certificates.
+	// AcceptTerms must be true, except for a local CA: the authority's terms of service hold for its certificates.
 	AcceptTerms bool             `json:"accept_terms"`
 	CA          string           `json:"ca,omitempty"`
 	EAB         *ExternalAccount `json:"eab,omitempty"`
@@ -178,7 +178,8 @@ type CertificateStatus struct {
 // ManagedCertificatePut is the body of a PUT of a certificate.
 type ManagedCertificatePut struct {
 	Names []string `json:"names"`
-	// Issuer may be absent if the tenant has only one.
+	// Issuer defaults to the local CA that covers the names of a new certificate, or else to the
+	// tenant's only ACME issuer.
 	Issuer string `json:"issuer,omitempty"`
 	// Profile is one of the authority's, such as "shortlived".
 	Profile string `json:"profile,omitempty"`

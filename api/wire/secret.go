@@ -65,18 +65,19 @@ const (
 	ExpiryProxy    = "proxy"
 	ExpirySecret   = "secret"
 	ExpiryDocument = "document"
+	ExpiryIssuer   = "issuer"
 )
 
 // Expiry is when a certificate expires.
 type Expiry struct {
-	// Kind says who has it: ExpiryProxy, ExpirySecret or ExpiryDocument.
+	// Kind says who has it: ExpiryProxy, ExpirySecret, ExpiryDocument or ExpiryIssuer.
 	Kind string `json:"kind"`
-	// Name is that of the proxy or the secret, or the ID of a ConfigMap with CA certificates.
+	// Name is that of the proxy, the secret or the local CA, or the ID of a ConfigMap with CA certificates.
 	Name string `json:"name"`
 	// Fleets are that of the proxy or document, or those that may use the secret; absent: all.
 	Fleets  []string  `json:"fleets,omitempty"`
 	Expires time.Time `json:"expires"`
-	// Soon: a week is left or less, or a fifth of its life if that is shorter.
+	// Soon: a week is left or less, or a fifth of its life if that is shorter. For a local CA, 90 days.
 	Soon bool `json:"soon"`
 }
 

@@ -106,7 +106,7 @@ type SiteTLS struct {
 	// Mode is TLSAuto, TLSSecret or TLSNone. In a patch, Secret and Issuer each imply their mode.
 	Mode   string `json:"mode,omitempty"`
 	Secret string `json:"secret,omitempty"`
-	// Issuer is empty for the tenant's only issuer.
+	// Issuer is empty for the default: the local CA that covers the host, or else the only ACME issuer.
 	Issuer string `json:"issuer,omitempty"`
 }
 

@@ -1,5 +1,5 @@
 // Package certificates orders and renews tenants' certificates from ACME certificate authorities
-// (RFC 8555). It is active only on the leader.
+// (RFC 8555). It signs those of local CAs itself, without a challenge. It is active only on the leader.
 //
 // HTTP-01 challenges are stateless, so none has to be pushed to a proxy. The CA requests TOKEN from
 // a domain and expects TOKEN.THUMBPRINT in response. The thumbprint belongs to the tenant's ACME

@@ -111,10 +111,13 @@ func (j *job) secret() *fsmpb.Secret {
 	return secret
 }
 
-// step asks when to renew, or orders a certificate.
+// step asks when to renew, or orders or signs a certificate.
 func (j *job) step(ctx context.Context) (err error) {
 	if j.issuer == nil {
 		return fmt.Errorf("the issuer %q does not exist", j.of.Spec.GetIssuer())
+	}
+	if j.isLocal() {
+		return j.sign(ctx)
 	}
 	if j.client, err = j.clientFor(j.issuer.Spec); err != nil {
 		return err

@@ -158,7 +158,7 @@ func (r *Renewer) Applied(_ *fsm.State, events []*fsmpb.Event) {
 			r.wakeUp()
 			return
 		case *fsmpb.Event_CertificatePut, *fsmpb.Event_CertificateDeleted, *fsmpb.Event_IssuerPut, *fsmpb.Event_AccountPut,
-			*fsmpb.Event_SecretDeleted, *fsmpb.Event_ReadOnlySet:
+			*fsmpb.Event_SecretDeleted, *fsmpb.Event_ReadOnlySet, *fsmpb.Event_TimeRewound:
 			r.wakeUp()
 		}
 	}
@@ -206,9 +206,11 @@ func (r *Renewer) due(ctx context.Context, st *fsm.State) (due []inputs, pause t
 			in, order, question := inputsOf(st, c), nextOrder(st, c), r.nextQuestion(st, c)
 			switch {
 			case r.isRunning(c): // its end triggers another pass
+			case in.isPostdated(st, now):
+				due = append(due, in)
 			case now.Before(order) && now.Before(question):
 				pause = min(pause, order.Sub(now), question.Sub(now))
-			case now.Before(order) || in.issuer.GetSpec().GetDns() != nil || in.reusable:
+			case now.Before(order) || in.issuer.GetSpec().GetDns() != nil || in.reusable || in.isLocal():
 				due = append(due, in)
 			default:
 				if o := routes().check(ctx, c, now); o != nil {

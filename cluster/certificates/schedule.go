@@ -91,6 +91,9 @@ func retryIn(failures uint32, leaf *fsmpb.Certificate, retryAfter time.Duration,
 // nextQuestion returns when to request renewal information. After a change of leader or a restore,
 // that is immediately.
 func (r *Renewer) nextQuestion(st *fsm.State, c *fsmpb.ManagedCertificate) time.Time {
+	if issuer, _ := st.Issuer(c.GetTenant(), c.GetSpec().GetIssuer()); issuer.GetSpec().GetLocal() != nil {
+		return r.Now().Add(askAgain) // there is nobody to ask
+	}
 	secret, _ := st.Secret(c.GetTenant(), c.GetName())
 	if p := c.GetProgress(); p.GetFailures() > 0 || p.GetOrder() != "" || !isIssued(secret, p) {
 		return r.Now().Add(askAgain) // an attempt is pending, or the CA does not know the certificate

@@ -36,7 +36,7 @@ var limitSections = []struct {
 	}},
 	{"Names, labels and messages", []string{
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
-		"api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
+		"api.maxCertificateNames", "api.maxLocalDomains", "internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes", "internal/site.maxAliases", "cmd/ecpctl/internal/sitefile.maxFileBytes",
 		"internal/site.maxUpgrades", "internal/gateway/kinds.maxTrustedProxies",
 	}},

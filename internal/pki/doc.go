@@ -8,4 +8,6 @@
 // takes its place. [Files] loads and reloads a running node's certificate, whichever CA issued it.
 // [Directory] holds the CAs of a node that signs certificates: those of enrolled proxies, and its own
 // ([SelfIssued]).
+//
+// [LocalCA] is separate from all of these. It certifies a tenant's sites with internal names.
 package pki

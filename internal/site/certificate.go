@@ -12,9 +12,6 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
-// firstIssuer is the name of the issuer that accept_terms creates. The nodes decide which CA it is.
-const firstIssuer = "default"
-
 // Tenant gives access to what a site needs outside its fleet, with the caller's permissions. Secret
 // and Certificate return nil for a missing object.
 type Tenant interface {
@@ -121,7 +118,19 @@ func (p *Plan) OrderedSecrets() (secrets []string) {
 // OrderCertificate ensures that the site and its aliases have managed certificates that the fleet may
 // use. It reads the current state first, so another run completes an interrupted one.
 func (p *Plan) OrderCertificate(ctx context.Context, t Tenant) error {
-	c := p.change
+	if len(p.OrderedSecrets()) > 1 && !p.change.DryRun {
+		// An alias may need another issuer. Its refusal must not leave the other certificates behind.
+		trial := *p.change
+		trial.DryRun = true
+		trial.Result = wire.SiteChanged{}
+		if err := p.orderAll(ctx, t, &trial); err != nil {
+			return err
+		}
+	}
+	return p.orderAll(ctx, t, p.change)
+}
+
+func (p *Plan) orderAll(ctx context.Context, t Tenant, c *Change) error {
 	o := &order{Change: c, tenant: t, named: cmp.Or(p.tls, &wire.SiteTLS{}).Issuer}
 	main, err := t.Certificate(ctx, c.Host)
 	if err != nil {
@@ -145,6 +154,8 @@ type order struct {
 	tenant Tenant
 	// named is the issuer in the patch, and issuer that of the main name. Both may be "".
 	named, issuer string
+	// planned is the issuer that a dry run would have created, or "".
+	planned string
 }
 
 func (o *order) ensure(ctx context.Context, name string) error {
@@ -196,10 +207,9 @@ func (o *order) create(ctx context.Context, host string) error {
 	if in.Issuer, err = o.chooseIssuer(ctx, host); err != nil {
 		return err
 	}
-	o.issuer = in.Issuer
-	if isPrivateName(host) {
-		o.notice("tls", "%s is not a public name, so Let's Encrypt and other public CAs will not issue its certificate; "+
-			"unless issuer %s is a private CA, use a secret or no TLS", host, in.Issuer)
+	o.issuer = cmp.Or(o.issuer, in.Issuer)
+	if warning := WildcardWarning(host); warning != "" {
+		o.notice("tls", "%s", warning)
 	}
 	return o.put(ctx, host, in, "ordered from issuer "+in.Issuer+unless)
 }
@@ -214,56 +224,6 @@ func (o *order) put(ctx context.Context, host string, in wire.ManagedCertificate
 	}
 	o.record("certificate %s %s", host, outcome)
 	return nil
-}
-
-// chooseIssuer returns the issuer for a new certificate, and creates the tenant's first one.
-func (o *order) chooseIssuer(ctx context.Context, host string) (string, error) {
-	name := cmp.Or(o.named, o.issuer)
-	all, err := o.tenant.Issuers(ctx)
-	if err != nil {
-		return "", err
-	}
-	var names []string
-	usesDNS := map[string]bool{}
-	for _, x := range all {
-		names, usesDNS[x.Name] = append(names, x.Name), x.DNS != nil
-	}
-	if name == "" && len(names) == 1 {
-		name = names[0]
-	}
-	email := o.Patch.Email
-	switch {
-	case len(names) > 0 && name == "":
-		return "", invalid("tls.issuer", "an issuer is required, because the tenant has several issuers: %s", strings.Join(names, ", "))
-	case len(names) > 0 && !slices.Contains(names, name):
-		return "", invalid("tls.issuer", "there is no issuer %q; use one of: %s", name, strings.Join(names, ", "))
-	case strings.HasPrefix(host, "*.") && !usesDNS[name]:
-		return "", refuse(wire.CodeIssuerNotFound, "tls.issuer", "a certificate for the wildcard %s needs an issuer with DNS-01 settings", host)
-	case len(names) > 0:
-		if email != "" && !slices.ContainsFunc(all, func(x wire.Issuer) bool { return x.Email == email }) {
-			o.notice("email", "the email address has no effect on the existing issuer; run: ecpctl issuers put %s --accept-terms --email %s",
-				wire.ShellWord(name), wire.ShellWord(email))
-		}
-		return name, nil
-	case o.issuer != "": // a dry run has not created it
-		return name, nil
-	case !o.Patch.AcceptTerms:
-		return "", invalid("accept_terms", "the tenant has no certificate issuer yet, and creating one requires that you accept "+
-			"the terms of service of its CA (usually Let's Encrypt)")
-	}
-	name = cmp.Or(name, firstIssuer)
-	if o.DryRun {
-		if o.plansIssuer() {
-			o.record("issuer %s would be created", name)
-		}
-		return name, nil
-	}
-	if err := o.tenant.PutIssuer(ctx, name, wire.IssuerPut{Email: email, AcceptTerms: true}); err != nil {
-		return "", err
-	}
-	o.Result.IssuerCreated = name
-	o.record("issuer %s created", name)
-	return name, nil
 }
 
 // ReleaseCertificate stops renewing the certificates that the site no longer uses, unless something
@@ -368,10 +328,4 @@ func (c *Change) record(format string, args ...any) {
 
 func (c *Change) notice(field, format string, args ...any) {
 	c.Result.Notices = append(c.Result.Notices, wire.FieldError{Path: field, Detail: fmt.Sprintf(format, args...)})
-}
-
-// isPrivateName reports whether a host is in a domain that does not exist in the public DNS.
-func isPrivateName(host string) bool {
-	i := strings.LastIndexByte(host, '.')
-	return i < 0 || slices.Contains([]string{"localhost", "local", "internal", "lan", "arpa", "test", "example", "invalid"}, host[i+1:])
 }

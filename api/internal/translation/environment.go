@@ -105,7 +105,9 @@ func (e *environment) ChallengeNames(secret string) []string {
 	if fleets := e.st.CertificateFleets(e.tenant, secret); len(fleets) > 0 && !slices.Contains(fleets, e.fleet) {
 		return nil // do not reveal the names of another fleet's certificate
 	}
-	if issuer, ok := e.st.Issuer(e.tenant, certificate.GetSpec().GetIssuer()); !ok || issuer.GetSpec().GetDns() != nil {
+	issuer, ok := e.st.Issuer(e.tenant, certificate.GetSpec().GetIssuer())
+	usesHTTP := issuer.GetSpec().GetDns() == nil && issuer.GetSpec().GetLocal() == nil
+	if !ok || !usesHTTP {
 		return nil
 	}
 	return slices.Clone(certificate.GetSpec().GetNames())

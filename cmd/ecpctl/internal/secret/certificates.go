@@ -22,12 +22,12 @@ func CertificatesCommand(env *cli.Env, others ...*cobra.Command) *cobra.Command 
 	return cli.Group(&cobra.Command{
 		Use:     "certificates",
 		Aliases: []string{"certificate"},
-		Short:   "Order ACME certificates, list expiry dates and revoke proxy certificates",
-		Long: `Order certificates from an ACME certificate authority (CA), configured with "ecpctl issuers", and
+		Short:   "Order certificates, list expiry dates and revoke proxy certificates",
+		Long: `Order certificates from an ACME or local certificate authority (CA), configured with "ecpctl issuers", and
 renew them automatically. A certificate named shop is stored as the secret shop, which listeners use
 like any other secret.
 
-The CA validates each domain with an HTTP-01 challenge on port 80. The proxies respond with a static
+An ACME CA validates each domain with an HTTP-01 challenge on port 80. The proxies respond with a static
 route. Gateway API documents, such as those of "ecpctl expose", get that route automatically, and
 "ecpctl certificates route" adds it to raw Envoy resources. If the issuer is configured for DNS-01,
 the control plane solves the challenge instead, which also allows wildcards such as *.example.com.
@@ -62,7 +62,7 @@ certificate is issued. An existing secret is kept until the certificate is issue
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&in.Names, "names", nil, "DNS names to include in the certificate")
-	flags.StringVar(&in.Issuer, "issuer", "", "issuer to order from (default: the tenant's only issuer)")
+	flags.StringVar(&in.Issuer, "issuer", "", "issuer to order from (default: the local CA that covers the names, or else the tenant's only ACME issuer)")
 	flags.StringVar(&in.Profile, "profile", "", "ACME profile offered by the CA, such as shortlived")
 	flags.StringSliceVar(&in.Fleets, "fleets", nil, "restrict the secret to these fleets immediately, or '*' for all (default: unchanged, or all fleets for a new secret)")
 	wait.AddTimed(cmd, "the certificate is issued", DefaultCertificateWait)
@@ -200,7 +200,7 @@ func certificatesList(env *cli.Env) *cobra.Command {
 			if err := cli.ShowAll(env, all, err, certificateRows); err != nil {
 				return err
 			}
-			env.NoteExpiries(cmd.Context(), c, "ACME certificates")
+			env.NoteExpiries(cmd.Context(), c, "automatically renewed certificates")
 			return nil
 		}),
 	}

@@ -130,18 +130,18 @@ func challengeRouteOf(ctx context.Context, c *client.Client, route string) ([]by
 
 // namesOverHTTP returns the names of the tenant's certificates that use HTTP-01, by certificate.
 func namesOverHTTP(ctx context.Context, c *client.Client) (map[string][]string, error) {
-	names, inDNS := map[string][]string{}, map[string]bool{}
+	names, needsNoRoute := map[string][]string{}, map[string]bool{}
 	for issuer, err := range c.Issuers(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		inDNS[issuer.Name] = issuer.DNS != nil
+		needsNoRoute[issuer.Name] = issuer.DNS != nil || issuer.Local != nil
 	}
 	for x, err := range c.Certificates(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		if !inDNS[x.Issuer] {
+		if !needsNoRoute[x.Issuer] {
 			names[x.Name] = x.Names
 		}
 	}

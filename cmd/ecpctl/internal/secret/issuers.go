@@ -21,16 +21,17 @@ func IssuersCommand(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:     "issuers",
 		Aliases: []string{"issuer"},
-		Short:   "Manage ACME certificate authorities, such as Let's Encrypt",
-		Long: `An issuer is an ACME certificate authority (CA) from which "ecpctl certificates" orders and renews
-certificates. The CA must be allowed by the control plane's --acme-directories setting.
+		Short:   "Manage certificate authorities: Let's Encrypt, other ACME CAs and local CAs",
+		Long: `An issuer is a certificate authority (CA) from which "ecpctl expose" and "ecpctl certificates" order
+and renew certificates. It is either an ACME CA, which the control plane's --acme-directories setting
+must allow, or a local CA for internal names, which the control plane runs itself.
 
-All issuers in a tenant share one ACME account key, which is stored encrypted and never leaves the
+All ACME issuers in a tenant share one ACME account key, which is stored encrypted and never leaves the
 control plane.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
+  ecpctl issuers put home --local home.arpa,lab
   ecpctl issuers list`,
-	}, issuersPut(env), list, issuersDelete(env), issuersRotate(env),
-		cli.GetOne(list, "Show an issuer", "ecpctl issuers get letsencrypt", env.Remote(cli.IssuerNames)))
+	}, issuersPut(env), list, issuersDelete(env), issuersRotate(env), issuersGet(env, list))
 }
 
 func issuersPut(env *cli.Env) *cobra.Command {
@@ -38,8 +39,9 @@ func issuersPut(env *cli.Env) *cobra.Command {
 	var binding bindingFlags
 	var ca string
 	var proof dnsFlags
+	var domains []string
 	cmd := &cobra.Command{
-		Use:   "put NAME --accept-terms",
+		Use:   "put NAME {--accept-terms | --local DOMAIN,...}",
 		Short: "Create or update an issuer",
 		Long: `Create or update an issuer. Settings that you omit keep their current values. Changing the ACME
 directory reissues the issuer's certificates; any other change retries those that are failing.
@@ -47,8 +49,13 @@ directory reissues the issuer's certificates; any other change retries those tha
 The CA validates each domain with a challenge. By default, the proxies solve HTTP-01 challenges.
 With --dns-server or --dns-webhook, the control plane solves DNS-01 challenges, which wildcard
 certificates require. The DNS server or webhook must be in a network allowed by the control plane's
---source-networks setting. Passing any --dns-* flag replaces all of the issuer's DNS settings.`,
+--source-networks setting. Passing any --dns-* flag replaces all of the issuer's DNS settings.
+
+With --local, the control plane creates its own CA, which needs no challenge and no internet access.
+Clients accept it only for the given domains and their subdomains, and new certificates for those
+names use it by default. Repeating the command keeps the CA; other domains need another issuer.`,
 		Example: `  ecpctl issuers put letsencrypt --email ops@example.com --accept-terms
+  ecpctl issuers put home --local home.arpa,lab
   ecpctl issuers put trial --directory https://acme-staging-v02.api.letsencrypt.org/directory --accept-terms
   ecpctl issuers put own --directory https://ca.example.com/acme/acme/directory --directory-ca root.pem --accept-terms
   ecpctl issuers put dns --accept-terms --dns-server ns1.example.com --dns-key-file acme.key
@@ -59,13 +66,18 @@ certificates require. The DNS server or webhook must be in a network allowed by 
 	flags := cmd.Flags()
 	flags.StringVar(&in.Directory, "directory", "", "ACME directory `URL` (default: the first one that the control plane allows, usually Let's Encrypt)")
 	flags.StringVar(&in.Email, "email", "", "contact email address for the ACME account")
-	flags.BoolVar(&in.AcceptTerms, "accept-terms", false, "accept the CA's terms of service (required)")
+	flags.BoolVar(&in.AcceptTerms, "accept-terms", false, "accept the CA's terms of service (required, except with --local)")
+	flags.StringSliceVar(&domains, "local", nil, "create a local CA that can certify only these `DOMAINS` and their subdomains")
 	flags.StringVar(&ca, "directory-ca", "", "PEM `FILE` with the CA certificates that verify the ACME server (default: the control plane's system trust store)")
 	binding.add(flags)
 	proof.add(flags)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+		if cmd.Flags().Changed("local") {
+			return putLocalIssuer(env, cmd, c, args[0], domains)
+		}
 		if !in.AcceptTerms {
-			return cli.Misuse("--accept-terms is required: the CA only issues certificates if you accept its terms of service")
+			return cli.Misuse("--accept-terms is required: the CA only issues certificates if you accept its terms of service; " +
+				"for a local CA, use --local instead")
 		}
 		external, err := binding.read()
 		if err != nil {
@@ -138,7 +150,7 @@ func issuersList(env *cli.Env) *cobra.Command {
 			rows := func(t *cli.Table, items ...wire.Issuer) {
 				t.Row("NAME", "DIRECTORY", "EMAIL", "AT", "BY")
 				for _, x := range items {
-					t.Row(x.Name, x.Directory, x.Email, x.At, x.By)
+					t.Row(x.Name, directoryOf(x), x.Email, x.At, x.By)
 				}
 			}
 			if len(args) == 1 {
@@ -153,12 +165,18 @@ func issuersList(env *cli.Env) *cobra.Command {
 
 func issuersDelete(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:               "delete NAME",
-		Short:             "Delete an issuer that no certificate uses",
+		Use:   "delete NAME",
+		Short: "Delete an issuer that no certificate uses",
+		Long: `Delete an issuer that no certificate uses. Deleting a local CA destroys its key, so on a terminal
+the command asks first. A new CA with the same name has another root, which clients must install.`,
 		Example:           `  ecpctl issuers delete trial`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.IssuerNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			x, err := c.GetIssuer(cmd.Context(), args[0])
+			if err == nil && x.Local != nil {
+				return deleteLocalIssuer(cmd.Context(), env, c, x)
+			}
 			d, err := c.DeleteIssuer(cmd.Context(), args[0])
 			return env.ShowDeleted("issuer "+args[0], d, err)
 		}),
@@ -173,7 +191,8 @@ func issuersRotate(env *cli.Env) *cobra.Command {
 		Short: "Rotate the tenant's ACME account key",
 		Long: `Generate a new ACME account key, register it with each CA, and deactivate the old account, so that
 the old key can no longer pass challenges. The HTTP-01 challenge route depends on the key, so every
-fleet with that route gets a new revision that updates it. Existing certificates are not affected.
+fleet with that route gets a new revision that updates it. Existing certificates and local CAs
+are not affected.
 
 If a CA does not register the new key, nothing changes, unless you use --force. If a CA accepts each
 external account binding only once, pass a new one with --eab-kid and --eab-key-file. If several CAs
@@ -216,12 +235,13 @@ need a new binding, first store one in each issuer with "ecpctl issuers put".`,
 	return cmd
 }
 
-// issuerToRebind returns the tenant's only issuer, or else the only one with a binding.
+// issuerToRebind returns the tenant's only ACME issuer, or else the only one with a binding.
 func issuerToRebind(ctx context.Context, c *client.Client) (string, error) {
 	all, err := client.Collect(c.Issuers(ctx))
 	if err != nil {
 		return "", err
 	}
+	all = slices.DeleteFunc(all, func(x wire.Issuer) bool { return x.Local != nil })
 	if len(all) > 1 {
 		all = slices.DeleteFunc(all, func(x wire.Issuer) bool { return x.EAB == nil })
 	}

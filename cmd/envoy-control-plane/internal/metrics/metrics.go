@@ -97,7 +97,8 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 		expiring: d("ecp_expiring_certificates",
 			"Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. "+
 				"A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. "+
-				"Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.",
+				"Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter. "+
+				"The kind issuer counts local CAs that have at most 90 days left.",
 			"tenant", "kind"),
 		bytes: d("ecp_state_bytes", "Memory used by the data that Raft replicates, by kind: content (current configuration), "+
 			"history (old revisions), proxies (proxy records) or answers (responses stored for idempotency keys).", "kind"),
@@ -187,6 +188,11 @@ func (f *fleetCollector) countExpiring(st *fsm.State, gauge func(*prometheus.Des
 		for x := range st.SecretsOf(t.Name, "") {
 			if fsm.ExpiresSoon(api.Validity(f.keys, x), now) {
 				expiring[key{t.Name, wire.ExpirySecret}]++
+			}
+		}
+		for x := range st.Issuers(t.Name, "") {
+			if _, soon := api.LocalCAExpiry(x.GetSpec().GetLocal(), now); soon {
+				expiring[key{t.Name, wire.ExpiryIssuer}]++
 			}
 		}
 	}
