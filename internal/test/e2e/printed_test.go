@@ -180,6 +180,8 @@ var exceptions = []struct {
 			"ecpctl sites export --fleet edge > sites.yaml",
 		after: "ecpctl expose file.localhost --fleet edge --delete",
 	},
+	{is: regexp.MustCompile(`issuers get home`), before: "ecpctl issuers put home --local home.arpa,lab"},
+	{is: regexp.MustCompile(`expose nas\.home\.arpa 10\.`), elsewhere: "it needs its target, see TestLocalCA"},
 	{is: regexp.MustCompile(`issuers delete trial`), before: "ecpctl issuers put trial --accept-terms"},
 	{is: regexp.MustCompile(`delete tenant acme|tenants delete acme`), before: "ecpctl --tenant acme delete fleet edge"},
 	{

@@ -43,6 +43,7 @@ func certsExpiries(env *cli.Env) *cobra.Command {
 		Long: `List the certificates of connected proxies, those in secrets, and the CAs in the fleets' ConfigMaps.
 For a chain or bundle, the earliest date counts. A certificate is marked SOON if it is overdue for
 renewal: it expires within a week, or within a fifth of its lifetime if that is shorter.
+Local CAs are listed as issuers, and marked 90 days before they expire.
 For node certificates, see "ecpctl cluster".`,
 		Example: `  ecpctl certificates expiries`,
 		Args:    cli.NoArguments,

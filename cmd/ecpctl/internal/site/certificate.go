@@ -87,3 +87,15 @@ func certificateWait(w cli.Wait, started time.Time) time.Duration {
 	wait, _ := time.ParseDuration(secret.DefaultCertificateWait)
 	return wait
 }
+
+// localIssuer returns the local CA of the site's certificate, or "" if it has none or that is unknown.
+func (e *exposure) localIssuer(ctx context.Context) string {
+	if e.Result.Certificate == nil {
+		return ""
+	}
+	issuer, err := e.c.GetIssuer(ctx, e.Result.Certificate.Issuer)
+	if err != nil || issuer.Local == nil {
+		return ""
+	}
+	return issuer.Name
+}

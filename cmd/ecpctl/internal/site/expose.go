@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -68,9 +69,9 @@ attach to the Gateway that has their ports, or else to default/expose, which is 
 missing. Without --fleet, the tenant's only fleet is used; if there is none, edge is created.
 To keep all sites in one file, see "ecpctl sites apply".
 
-The certificate authority (CA) must be able to reach HOST on port 80. A wildcard such as
-*.example.com needs an issuer with DNS-01 settings, or --secret. With --wait, the command also waits
-for the certificate.`
+The certificate authority (CA) must be able to reach HOST on port 80, unless it is a local CA (see
+"ecpctl issuers put --help"). A wildcard such as *.example.com needs an issuer with DNS-01 settings,
+a local CA or --secret. With --wait, the command also waits for the certificate.`
 
 // ExposeCommand returns the command "ecpctl expose".
 func ExposeCommand(env *cli.Env) *cobra.Command {
@@ -309,7 +310,9 @@ func (e *exposure) sayNextSteps(ctx context.Context) {
 	} else {
 		e.Say("  Point the DNS record for %s at the proxies, and open %s.", e.Host, ports)
 	}
-	if x := e.Result.Certificate; x != nil && x.Status.State != wire.CertificateValid {
+	if issuer := e.localIssuer(ctx); issuer != "" {
+		e.Say("  Install the local CA's root on the clients, unless they have it: %s", secret.RootCommand(e.Env, issuer))
+	} else if x := e.Result.Certificate; x != nil && x.Status.State != wire.CertificateValid {
 		if spec.HTTPPort != 0 && httpPort != 80 {
 			e.Say("  Forward port 80 to port %d, unless the issuer uses DNS-01: the CA sends its challenge to port 80.", httpPort)
 		}

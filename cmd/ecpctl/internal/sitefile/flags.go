@@ -29,7 +29,7 @@ type Flags struct {
 
 // AddTo defines the flags.
 func (f *Flags) AddTo(flags *pflag.FlagSet) {
-	flags.StringVar(&f.Issuer, keyIssuer, "", "issuer to order the certificate from (default: the tenant's only issuer)")
+	flags.StringVar(&f.Issuer, keyIssuer, "", "issuer to order the certificate from (default: the local CA that covers the host, or else the tenant's only ACME issuer)")
 	flags.StringVar(&f.Secret, keySecret, "", "use the certificate in the secret `NAME` instead of ordering one")
 	flags.BoolVar(&f.NoTLS, keyNoTLS, false, "serve plain HTTP only")
 	for _, field := range site.Fields() {

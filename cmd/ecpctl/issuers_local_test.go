@@ -1,0 +1,23 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+)
+
+func TestLocalIssuer(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	issuers := func(args ...string) *result { return ecpctl(t, s, "", append([]string{"issuers"}, args...)...) }
+	issuers("put", "home", "--local", "").exits(cli.ExitUsage).complains("at least one domain")
+	issuers("put", "home", "--local", "lab", "--email", "ops@example.com").exits(cli.ExitUsage).complains("--email is an ACME setting")
+	issuers("put", "home", "--local", "lab,home.arpa").exits(cli.ExitDone).prints("issuer home put").complains("issuers get home --root > home.pem")
+	issuers("put", "home", "--local", "home.arpa", "--local", "lab").exits(cli.ExitDone).prints("no difference")
+	issuers("put", "home", "--accept-terms").exits(cli.ExitFailed).complains("is the local CA for home.arpa, lab")
+	issuers("list").exits(cli.ExitDone).prints("local:home.arpa,lab")
+	issuers("get", "home", "--root").exits(cli.ExitDone).prints("-----BEGIN CERTIFICATE-----\n")
+	issuers("put", "le", "--accept-terms").exits(cli.ExitDone)
+	issuers("get", "le", "--root").exits(cli.ExitUsage).complains("uses ACME")
+	issuers("delete", "home").exits(cli.ExitDone).prints("issuer home deleted").complains("trust stores")
+}
