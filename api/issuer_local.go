@@ -101,9 +101,11 @@ func acmeIssuers(st *fsm.State, tenant string) []*fsmpb.Issuer {
 
 // defaultIssuer returns the issuer of a new certificate whose request names none.
 func defaultIssuer(st *fsm.State, tenant string, dnsNames ...string) (string, error) {
-	switch covering := localIssuers(st, tenant).Covering(dnsNames...); len(covering) {
+	local := localIssuers(st, tenant)
+	switch covering := local.Covering(dnsNames...); len(covering) {
 	case 0:
-		return onlyIssuer(st, tenant, dnsNames[0])
+		uncovered := slices.IndexFunc(dnsNames, func(name string) bool { return local.Covering(name) == nil })
+		return onlyIssuer(st, tenant, dnsNames[max(uncovered, 0)])
 	case 1:
 		return covering[0], nil
 	default:

@@ -135,7 +135,8 @@ func TestSitesChooseALocalCA(t *testing.T) {
 	// Later CAs take no existing certificate, so the export must name the issuers.
 	r.putLocal("corp", "internal", "dev.lab").is(201)
 	r.putLocal("second", "home.arpa").is(201)
-	r.exposeHost("old.internal").is(200)
+	contains(t, r.exposeHost("old.internal", `"tls":{"mode":"auto"}`).is(200).raw, "certificates put old.internal --issuer corp")
+	contains(t, r.exposeHost("old.internal", `"tls":{"issuer":"default"}`).refused(wire.CodeInvalid, "tls.issuer"), "home.arpa, lab")
 	r.exposeHost("app.dev.lab").is(200)
 	r.exposeHost("nas.home.arpa", `"alias":["files.home.arpa"]`).is(200)
 	contains(t, r.exposeHost("new.home.arpa").refused(wire.CodeInvalid, "tls.issuer"), "default, second")

@@ -168,9 +168,9 @@ func (o *order) ensure(ctx context.Context, name string) error {
 	case !names.CertificateCovers(old.Names, name):
 		return refuse(wire.CodeSecretTaken, "tls", "the certificate %s exists, but does not include that name; add the name first: "+
 			"ecpctl certificates put %s --names %s", name, wire.ShellWord(name), wire.ShellWord(strings.Join(append(old.Names, name), ",")))
-	case o.named != "" && o.named != old.Issuer:
-		o.notice("tls.issuer", "certificate %s keeps its issuer %s; to change it, run: ecpctl certificates put %s --issuer %s",
-			name, old.Issuer, wire.ShellWord(name), wire.ShellWord(o.named))
+	}
+	if err := o.keepIssuer(ctx, name, old); err != nil {
+		return err
 	}
 	if fleets := includingFleet(old.Fleets, o.Fleet); len(fleets) > len(old.Fleets) {
 		in := wire.ManagedCertificatePut{Names: old.Names, Issuer: old.Issuer, Profile: old.Profile, Fleets: fleets}

@@ -51,13 +51,37 @@ func (o *order) chooseIssuer(ctx context.Context, host string) (string, error) {
 	return name, err
 }
 
+// keepIssuer reports that an existing certificate stays with its issuer, if the user may expect otherwise.
+func (o *order) keepIssuer(ctx context.Context, name string, old *wire.ManagedCertificate) error {
+	all, _ := o.issuers(ctx) // a fleet's operator cannot list them, and needs none here
+	wanted := o.named
+	_, isLocal := all.local[old.Issuer]
+	awaitsACME := !isLocal && old.Status.State != wire.CertificateValid
+	if covering := all.local.Covering(old.Names...); wanted == "" && awaitsACME && len(covering) > 0 {
+		wanted = covering[0]
+	}
+	if wanted == "" || wanted == old.Issuer {
+		return nil
+	}
+	switch refusal := all.local.Refusal(wanted, name); {
+	case refusal == "":
+		o.notice("tls.issuer", "certificate %s keeps its issuer %s; to change it, run: %s", name, old.Issuer, moveCommand(name, wanted))
+	case name == o.Host: // an alias may well have another issuer than the main name
+		return invalid("tls.issuer", "%s, and another issuer is needed", refusal)
+	}
+	return nil
+}
+
+func moveCommand(certificate, issuer string) string {
+	return "ecpctl certificates put " + wire.ShellWord(certificate) + " --issuer " + wire.ShellWord(issuer)
+}
+
 // moveCommands returns the commands that move the certificate of a private name to a local CA.
 func moveCommands(all issuers, host string) string {
-	move := "ecpctl certificates put " + wire.ShellWord(host) + " --issuer "
 	if covering := all.local.Covering(host); len(covering) > 0 {
-		return move + wire.ShellWord(covering[0])
+		return moveCommand(host, covering[0])
 	}
-	return LocalCommand(host, all.names) + " && " + move + unusedName(suggestedIssuer, all.names)
+	return LocalCommand(host, all.names) + " && " + moveCommand(host, unusedName(suggestedIssuer, all.names))
 }
 
 // chooseLocal returns the local CA for a host, or "" if the host needs an ACME issuer.
@@ -67,7 +91,7 @@ func (o *order) chooseLocal(local LocalIssuers, host string) (string, error) {
 			return "", nil
 		}
 		if refusal := local.Refusal(o.named, host); refusal != "" {
-			return "", invalid("tls.issuer", "%s, so the name needs another issuer", refusal)
+			return "", invalid("tls.issuer", "%s, and another issuer is needed", refusal)
 		}
 		return o.named, nil
 	}
@@ -98,19 +122,19 @@ func (o *order) chooseACME(ctx context.Context, all issuers, host string) (strin
 	if name == "" && len(names) == 1 {
 		name = names[0]
 	}
-	advice := ""
+	advice := "" // it precedes a refusal, because ecpctl appends the flags that resolve the refusal itself
 	if command := LocalCommand(host, all.names); command != "" {
-		advice = " (for an internal name such as " + host + `, first create a local CA with "` + command + `")`
+		advice = host + ` is an internal name, so it probably needs a local CA: run "` + command + `" first. At present, `
 	}
 	isUnknown := name != "" && !slices.Contains(names, name)
 	mayCreate := len(names) == 0 && (o.Patch.AcceptTerms || len(all.local) == 0)
 	switch {
 	case len(names) > 0 && name == "":
-		return "", invalid("tls.issuer", "an issuer is required, because the tenant has several issuers: %s%s", strings.Join(names, ", "), advice)
+		return "", invalid("tls.issuer", "%san issuer is required, because the tenant has several issuers: %s", advice, strings.Join(names, ", "))
 	case isUnknown && !mayCreate:
 		return "", invalid("tls.issuer", "there is no issuer %q; use one of: %s", name, strings.Join(all.names, ", "))
 	case strings.HasPrefix(host, "*.") && !usesDNS[name]:
-		return "", refuse(wire.CodeIssuerNotFound, "tls.issuer", "a certificate for the wildcard %s needs an issuer with DNS-01 settings%s", host, advice)
+		return "", refuse(wire.CodeIssuerNotFound, "tls.issuer", "%sa certificate for the wildcard %s needs an issuer with DNS-01 settings", advice, host)
 	case len(names) == 0:
 		return o.createIssuer(ctx, all, host, advice)
 	}
@@ -122,7 +146,7 @@ func (o *order) chooseACME(ctx context.Context, all issuers, host string) (strin
 	return name, nil
 }
 
-// createIssuer creates the tenant's first ACME issuer. advice is added to a refusal.
+// createIssuer creates the tenant's first ACME issuer. advice precedes a refusal.
 func (o *order) createIssuer(ctx context.Context, all issuers, host, advice string) (string, error) {
 	if o.planned != "" {
 		return o.planned, nil
@@ -130,10 +154,10 @@ func (o *order) createIssuer(ctx context.Context, all issuers, host, advice stri
 	if !o.Patch.AcceptTerms {
 		missing := "the tenant has no certificate issuer yet"
 		if len(all.local) > 0 {
-			missing = "no local CA covers " + host + ", the tenant has no ACME issuer yet"
+			missing = "the tenant has no local CA for " + host + " and no ACME issuer yet"
 		}
-		return "", invalid("accept_terms", "%s, and creating one requires that you accept "+
-			"the terms of service of its CA (usually Let's Encrypt)%s", missing, advice)
+		return "", invalid("accept_terms", "%s%s, and creating one requires that you accept "+
+			"the terms of service of its CA (usually Let's Encrypt)", advice, missing)
 	}
 	name := cmp.Or(o.named, unusedName(firstIssuer, all.names))
 	if o.DryRun {

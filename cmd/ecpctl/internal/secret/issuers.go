@@ -174,10 +174,19 @@ the command asks first. A new CA with the same name has another root, which clie
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.IssuerNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			x, err := c.GetIssuer(cmd.Context(), args[0])
-			if err == nil && x.Local != nil {
-				return deleteLocalIssuer(cmd.Context(), env, c, x)
+			isLocal := err == nil && x.Local != nil
+			if isLocal {
+				if err := confirmDeletion(cmd.Context(), env, x); err != nil {
+					return err
+				}
 			}
 			d, err := c.DeleteIssuer(cmd.Context(), args[0])
+			if client.CodeOf(err) == wire.CodeInUse { // the usual hint, --force, does not apply
+				return cli.WithHint(err, "Delete its site or certificate first, or move the certificate to another issuer.")
+			}
+			if err == nil && isLocal {
+				env.Note("notice: the local CA's key is gone; remove its root from the clients' trust stores")
+			}
 			return env.ShowDeleted("issuer "+args[0], d, err)
 		}),
 	}

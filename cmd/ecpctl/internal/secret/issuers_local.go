@@ -49,24 +49,17 @@ func RootCommand(env *cli.Env, issuer string) string {
 // confirmTimeout is how long a person has to confirm the deletion of a local CA.
 const confirmTimeout = 2 * time.Minute
 
-// deleteLocalIssuer deletes a local CA. A person must confirm that, since it cannot be undone.
-func deleteLocalIssuer(ctx context.Context, env *cli.Env, c *client.Client, x *wire.Issuer) error {
-	if env.IsInteractive() {
-		env.Note("This destroys the key of the local CA for %s. Only a backup can bring it back.", cli.Clean(strings.Join(x.Local.Domains, ", ")))
-		answer, err := env.Confirm(ctx, "Delete it?", confirmTimeout)
-		if err != nil {
-			return err
-		}
-		if answer != cli.Yes {
-			return fmt.Errorf("issuer %s was not deleted, because you did not confirm it", x.Name)
-		}
+// confirmDeletion asks a person, but not a script, before a local CA is deleted.
+func confirmDeletion(ctx context.Context, env *cli.Env, x *wire.Issuer) error {
+	if !env.IsInteractive() {
+		return nil
 	}
-	d, err := c.DeleteIssuer(ctx, x.Name)
-	if err := env.ShowDeleted("issuer "+x.Name, d, err); err != nil {
-		return err
+	env.Note("This destroys the key of the local CA for %s. Only a backup can bring it back.", cli.Clean(strings.Join(x.Local.Domains, ", ")))
+	answer, err := env.Confirm(ctx, "Delete it?", confirmTimeout)
+	if err == nil && answer != cli.Yes {
+		return fmt.Errorf("issuer %s was not deleted, because you did not confirm it", x.Name)
 	}
-	env.Note("notice: the local CA's key is gone; remove its root from the clients' trust stores")
-	return nil
+	return err
 }
 
 func issuersGet(env *cli.Env, list *cobra.Command) *cobra.Command {
