@@ -1,19 +1,20 @@
 // When certificates expire: those of the nodes, of connected proxies, and in secrets and documents. And how far those are that renew themselves.
 import { collect, hasRole, mayChange, path, query, send } from "./api";
+import { LocalCAs } from "./issuers";
 import { useData } from "./live";
 import { Badge, Button, Command, few, Pager, TimeLeft, Trouble, usePages, useTitle } from "./parts";
 import { link } from "./route";
 import { Rows } from "./rows";
 import { namesOf, readSecrets } from "./secrets";
 import { UploadButton } from "./upload";
-import type { Cluster, ExpiryList, ManagedCertificate, ManagedCertificateList, SecretList } from "./wire";
+import type { Cluster, Expiry, ExpiryList, ManagedCertificate, ManagedCertificateList, SecretList } from "./wire";
 
 const read = collect((c: ManagedCertificate) => c);
 
 export function Expiries({ tenant }: { tenant: string }) {
   useTitle("Certificates");
   const pages = usePages("");
-  const { data, error } = useData<ExpiryList>(query(path("tenants", tenant, "expiries"), { limit: 100, cursor: pages.cursor }), { kinds: /^(secret|proxy|revision)_/ });
+  const { data, error } = useData<ExpiryList>(query(path("tenants", tenant, "expiries"), { limit: 100, cursor: pages.cursor }), { kinds: /^(secret|proxy|revision|issuer)_/ });
   const { data: cluster } = useData<Cluster>(path("cluster"));
   const { data: secrets } = useData<SecretList>(path("tenants", tenant, "secrets") + "?limit=1000", { kinds: /^secret_/, read: readSecrets });
   const names = new Map(secrets?.items.map((s) => [s.name, s.certificates.slice(0, 1).flatMap(namesOf)]));
@@ -22,6 +23,7 @@ export function Expiries({ tenant }: { tenant: string }) {
     <main>
       <div class="row"><h1>Certificates</h1>{hasRole("operator", tenant) && <UploadButton tenant={tenant} />}</div>
       <Renewed tenant={tenant} />
+      {hasRole("operator", tenant) && <LocalCAs tenant={tenant} />}
       <Trouble error={error} />
       {data && !data.items.length && !nodes.length && <p>No proxy, secret or node has a certificate yet.</p>}
       {(data?.items.length || nodes.length) ? (
@@ -31,7 +33,7 @@ export function Expiries({ tenant }: { tenant: string }) {
             {data?.items.map((x) => (
               <tr key={x.kind + x.name + x.fleets}>
                 <td>{x.kind}</td>
-                <td><a href={x.kind === "document" ? link(tenant, "fleets", x.fleets![0]!) : link(tenant, x.kind === "proxy" ? "proxies" : "secrets", x.name)}>{x.name}</a></td>
+                <td>{x.kind === "issuer" ? x.name : <a href={linkOf(tenant, x)}>{x.name}</a>}</td>
                 <td class="medium">{few(x.kind === "secret" && names.get(x.name) || [])}</td>
                 <td class="wide">{x.fleets ? few(x.fleets) : "all"}</td>
                 <td><Until date={x.expires} soon={x.soon} /></td>
@@ -52,6 +54,11 @@ export function Expiries({ tenant }: { tenant: string }) {
   );
 }
 
+function linkOf(tenant: string, x: Expiry): string {
+  if (x.kind === "document") return link(tenant, "fleets", x.fleets![0]!);
+  return link(tenant, x.kind === "proxy" ? "proxies" : "secrets", x.name);
+}
+
 /** Nothing where there are none, or where a node of an earlier version answers. */
 function Renewed({ tenant }: { tenant: string }) {
   // That an order has ended is no event.
@@ -60,8 +67,8 @@ function Renewed({ tenant }: { tenant: string }) {
   if (!data?.items.length) return null;
   const renew = (name: string) => send("POST", path("tenants", tenant, "certificates", name, "renew")).then(reload), operator = mayChange(tenant);
   return (
-    <section aria-label="ACME certificates">
-      <h2>ACME certificates</h2>
+    <section aria-label="Automatic certificates">
+      <h2>Automatic certificates</h2>
       <Rows all={data.items} more={!!data.next} head={<><th>Certificate</th><th class="wide">Names</th><th>Expires</th><th class="wide">Next renewal</th><th>State</th>{operator && <th>Action</th>}</>}>
         {({ name, names, status: { state, expires, renews, detail } }) => (
           <tr key={name}>

@@ -6,6 +6,7 @@ import { allChanges, Changes } from "./diff";
 import { draftOf, hasBackend, isPortOnly, patchOf, type Draft } from "./draft";
 import { useProbedWrite } from "./findings";
 import { Field, useDraft, useSubmit } from "./form";
+import { needsTerms } from "./issuers";
 import { useData } from "./live";
 import { optionSections } from "./options";
 import { Badge, Button, Command, count, Panel, Trouble, useTitle, word } from "./parts";
@@ -50,6 +51,7 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
   const host = draft.host.trim().toLowerCase(), fleet = draft.fleet.trim(), patch = patchOf(draft, stored, !!fleets);
   const mode = isPortOnly(draft) ? "none" : draft["tls.mode"];
   const { data: issuers } = useData<IssuerList>(mode === "auto" ? path("tenants", tenant, "issuers") : "", { once: true });
+  const asksTerms = !!issuers && needsTerms(issuers.items, [host, ...draft.alias.split(/[\s,]+/).filter(Boolean)]);
   const { data: secrets } = useData<SecretList>(mode === "secret" ? path("tenants", tenant, "secrets") + "?limit=1000" : "", { kinds: /^secret_/ });
   const lacksBackend = !hasBackend(draft) && (!!fleets || draft.backend !== stored.backend);
   const lacksCertificate = mode === "secret" && !draft["tls.secret"].trim();
@@ -80,14 +82,14 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
         : draft.backend === "redirect" ? input("redirect", "Redirect to", { placeholder: "https://example.com" }, "The request's path and query are kept.")
         : input("targets", "Addresses", { placeholder: fleets ? "10.0.0.5:8080, 10.0.0.6:8080" : "as set in the documents" }, "HOST:PORT or https://HOST:PORT, separated by commas.")}
       {!isPortOnly(draft) && select("tls.mode", "HTTPS", [
-        ...stored["tls.mode"] ? [] : [["", "As set in the documents"]], ["auto", "Automatic certificate (ACME)"], ["secret", "Uploaded certificate"], ["none", "Off: HTTP only"],
+        ...stored["tls.mode"] ? [] : [["", "As set in the documents"]], ["auto", "Automatic certificate"], ["secret", "Uploaded certificate"], ["none", "Off: HTTP only"],
       ])}
       {mode === "secret" && input("tls.secret", "Certificate", { list: "secrets" }, "The name of a secret. Upload one on the Certificates page.")}
       <datalist id="secrets">{secrets?.items.filter((s) => s.kind === "tls_certificate").map((s) => <option key={s.name} value={s.name} />)}</datalist>
       {!!issuers?.items.length && select("tls.issuer", "Issuer", [["", "Default"], ...issuers.items.map((i) => [i.name])])}
-      {issuers?.items.length === 0 && check("accept_terms", "Accept the CA's terms of service",
-        <>The tenant has no issuer yet, so this creates one, by default for <a href="https://letsencrypt.org/repository/" target="_blank" rel="noreferrer">Let's Encrypt</a>.</>)}
-      {issuers?.items.length === 0 && draft.accept_terms && input("email", "Contact email (optional)", { type: "email" })}
+      {asksTerms && check("accept_terms", "Accept the CA's terms of service",
+        <>The tenant has no ACME issuer yet, so this creates one, by default for <a href="https://letsencrypt.org/repository/" target="_blank" rel="noreferrer">Let's Encrypt</a>.</>)}
+      {asksTerms && draft.accept_terms && input("email", "Contact email (optional)", { type: "email" })}
       {optionSections(controls, draft, stored)}
     </div>
   );

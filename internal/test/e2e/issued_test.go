@@ -149,7 +149,7 @@ func TestIssuedCertificates(t *testing.T) {
 	console.press("Certificates")
 	console.sees("Renew now")
 	authority.Kill()
-	console.does("renew shop", `document.querySelector("[aria-label='ACME certificates'] tr:last-child button").click(), ""`)
+	console.does("renew shop", `document.querySelector("[aria-label='Automatic certificates'] tr:last-child button").click(), ""`)
 	listed("connection refused")
 	console.sees("www.example.com", "policy", "connection refused")
 	console.accessible()

@@ -187,6 +187,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	must(c.ecpctl("issuers", "put", "test", "--directory", authority.Directory, "--directory-ca", authority.CA, "--accept-terms",
 		"--eab-kid", "company", "--eab-key-file", file("eab", accountKey)))
+	must(c.ecpctl("issuers", "put", "home", "--local", "lab"))
 	must(c.ecpctl("certificates", "put", "shop", "--names", "shop.example.com"))
 	site := strings.NewReplacer("10080", strconv.Itoa(ports[0]), "10443", strconv.Itoa(ports[1])).Replace(siteYAML)
 	must(c.ecpctl("apply", "-f", file("site.yaml", site), "--fleet", "edge"))
@@ -381,6 +382,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	must(c.ecpctl("certificates", "renew", "shop"))
 	issued(leaf)
+	must(c.ecpctl("certificates", "put", "nas", "--names", "nas.lab", "--wait")) // the local CA's key is still readable
 	stopLoad()
 
 	t.Log("both backups restore, the old one only with the retired key")

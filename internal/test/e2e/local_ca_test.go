@@ -55,4 +55,17 @@ func TestLocalCA(t *testing.T) {
 	if err := says("issuer")(c.ecpctl(0, "", "certificates", "expiries")); err != nil {
 		t.Error(err)
 	}
+
+	console := openConsole(t, c.nodes[0].URL())
+	console.press("Certificates")
+	console.sees("Local CAs")
+	console.does("offer the root", fmt.Sprintf(
+		`decodeURIComponent(document.querySelector("a[download='home.pem']").href).endsWith(%q) ? "" : "another file"`, root))
+	console.accessible()
+	console.press("Sites")
+	console.press("Add site")
+	console.paste("[name=host]", "shop.example.com")
+	console.sees("terms of service")
+	console.paste("[name=host]", "wiki.home.arpa")
+	console.lacks("terms of service")
 }
