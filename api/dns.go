@@ -27,9 +27,12 @@ func dnsProofJSON(p *fsmpb.DNSProof) *wire.DNSProof {
 		return nil
 	}
 	out := &wire.DNSProof{Wait: millisJSON(p.GetWaitMs()), Resolver: p.GetResolver()}
-	if p.GetServer() == "" {
+	switch {
+	case p.GetCloudflare():
+		out.Cloudflare = &wire.DNSCloudflare{Zone: p.GetZone()}
+	case p.GetServer() == "":
 		out.Webhook = &wire.DNSWebhook{URL: p.GetUrl(), User: p.GetUser()}
-	} else {
+	default:
 		out.RFC2136 = &wire.DNSUpdates{Server: p.GetServer(), Key: p.GetKey(), Algorithm: p.GetAlgorithm(), Zone: p.GetZone()}
 	}
 	return out
@@ -48,14 +51,27 @@ func (d decoder) dnsProof(in *wire.DNSProof) *fsmpb.DNSProof {
 		spec.Resolver = d.dnsServer("dns.resolver", in.Resolver)
 	}
 	switch {
-	case (in.RFC2136 == nil) == (in.Webhook == nil):
-		d.Fail(wire.CodeInvalid, "dns", `exactly one of "rfc2136" and "webhook" is required`)
+	case dnsProviders(in) != 1:
+		d.Fail(wire.CodeInvalid, "dns", `exactly one of "rfc2136", "webhook" and "cloudflare" is required`)
+	case in.Cloudflare != nil:
+		d.dnsCloudflare(in.Cloudflare, spec)
 	case in.RFC2136 != nil:
 		d.dnsUpdates(in.RFC2136, spec)
 	default:
 		d.dnsWebhook(in.Webhook, spec)
 	}
 	return spec
+}
+
+// dnsProviders returns the number of providers that the settings name.
+func dnsProviders(in *wire.DNSProof) int {
+	count := 0
+	for _, named := range []bool{in.RFC2136 != nil, in.Webhook != nil, in.Cloudflare != nil} {
+		if named {
+			count++
+		}
+	}
+	return count
 }
 
 func (d decoder) dnsUpdates(in *wire.DNSUpdates, spec *fsmpb.DNSProof) {
@@ -115,6 +131,8 @@ func dnsPassword(in *wire.DNSProof) (path, password string) {
 		return "", ""
 	case in.RFC2136 != nil:
 		return "dns.rfc2136.secret", in.RFC2136.Secret
+	case in.Cloudflare != nil:
+		return "dns.cloudflare.token", in.Cloudflare.Token
 	case in.Webhook.User != "":
 		return "dns.webhook.password", in.Webhook.Password
 	}
@@ -123,5 +141,8 @@ func dnsPassword(in *wire.DNSProof) (path, password string) {
 
 // sameDNSLogin reports whether the old password is for the server that is named now. Another server must not get it.
 func sameDNSLogin(old, now *fsmpb.DNSProof) bool {
+	if old.GetCloudflare() != now.GetCloudflare() {
+		return false
+	}
 	return old.GetServer() == now.GetServer() && old.GetKey() == now.GetKey() && old.GetUrl() == now.GetUrl() && old.GetUser() == now.GetUser()
 }

@@ -75,6 +75,9 @@ func (s *Server) putIssuer(c *call) (*answer, error) {
 	}
 	var in wire.IssuerPut
 	d := decodeBody(raw, &in)
+	if err := s.keepCloudflare(c, in.DNS); err != nil {
+		return nil, err
+	}
 	spec := d.issuer(&in, s.deps.Directories)
 	if err := d.Err(); err != nil {
 		return nil, err

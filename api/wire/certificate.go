@@ -104,7 +104,7 @@ type DNSWebhook struct {
 type DNSCloudflare struct {
 	// Token is an API token. No response contains it. A PUT may omit it if the issuer already has one.
 	Token string `json:"token,omitempty"`
-	// Zone is found with SOA queries if it is absent.
+	// Zone is the zone's name. If it is absent, Cloudflare is asked for the zone of each record.
 	Zone string `json:"zone,omitempty"`
 }
 
