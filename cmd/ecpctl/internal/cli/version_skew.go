@@ -34,6 +34,7 @@ const (
 	partCheck    = "settings.site_check"
 	partProbing  = "settings.probe"
 
+	partCloudflare = "dns.cloudflare"
 	partScheme     = "scheme"
 	partDatacenter = "consul.datacenter"
 	partNamespace  = "consul.namespace"
@@ -66,7 +67,7 @@ func Unsupported(err error, parts ...string) bool {
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
 	if Unsupported(err, PartCreate, partDryRun, partContent, PartForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
 		Unsupported(err, partIssuer, partScheme, PartServerName, partDatacenter, partNamespace, partEmail, partCheck, partProbing) ||
-		Unsupported(err, partDocuments, partDeleteDocuments, partRetranslate, partEnable, partFleetSecrets, partOIDCProviders) {
+		Unsupported(err, partDocuments, partDeleteDocuments, partRetranslate, partEnable, partFleetSecrets, partOIDCProviders, partCloudflare) {
 		return olderError{err}
 	}
 	if client.CodeOf(err) != wire.CodeUnknownPath || slices.Contains(args, "") { // an empty name gives such a path too

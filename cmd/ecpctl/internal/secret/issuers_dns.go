@@ -11,18 +11,23 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// dnsFlags say how an issuer's names are proved in the DNS. Together they replace what the issuer had.
+// dnsFlags say how an issuer's names are proved in the DNS. Together they replace what the issuer had,
+// unless it stays with Cloudflare.
 type dnsFlags struct {
 	updates               wire.DNSUpdates
 	webhook               wire.DNSWebhook
 	keyFile, passwordFile string
+	tokenFile             string
 	wait, resolver        string
+	flags                 *pflag.FlagSet
 }
 
 func (f *dnsFlags) add(flags *pflag.FlagSet) {
+	f.flags = flags
+	flags.StringVar(&f.tokenFile, cloudflareFlag, "", "solve DNS-01 challenges through Cloudflare, with the API token in this `FILE`")
 	flags.StringVar(&f.updates.Server, "dns-server", "", "solve DNS-01 challenges by sending RFC 2136 updates to this `HOST` (default port: 53)")
 	flags.StringVar(&f.keyFile, "dns-key-file", "", "`FILE` with the TSIG key that signs the updates, in tsig-keygen format")
-	flags.StringVar(&f.updates.Zone, "dns-zone", "", "DNS zone to update (default: the zone reported by the server)")
+	flags.StringVar(&f.updates.Zone, "dns-zone", "", "DNS zone to update (default: the zone reported by the server or by Cloudflare)")
 	flags.StringVar(&f.webhook.URL, "dns-webhook", "", "solve DNS-01 challenges with the webhook at this `URL` (compatible with lego's httpreq provider)")
 	flags.StringVar(&f.webhook.User, "dns-user", "", "user name for the webhook")
 	flags.StringVar(&f.passwordFile, "dns-password-file", "", "`FILE` with the password for --dns-user")
@@ -33,17 +38,27 @@ func (f *dnsFlags) add(flags *pflag.FlagSet) {
 // proof returns what the flags say, or the old one if there are none.
 func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 	out := &wire.DNSProof{Wait: f.wait, Resolver: f.resolver}
-	switch server, webhook := f.updates.Server != "", f.webhook.URL != ""; {
+	server := f.updates.Server != ""
+	webhook := f.webhook.URL != ""
+	otherProvider := server || webhook
+	token := f.flags.Changed(cloudflareFlag)
+	hadCloudflare := old != nil && old.Cloudflare != nil
+	cloudflare := token || hadCloudflare && !otherProvider
+	switch {
+	case token && otherProvider:
+		return nil, cli.Misuse("--%s cannot be used with --dns-server or --dns-webhook", cloudflareFlag)
 	case server && webhook:
 		return nil, cli.Misuse("specify either --dns-server or --dns-webhook, not both")
 	case server != (f.keyFile != ""):
 		return nil, cli.Misuse("--dns-server and --dns-key-file must be used together")
 	case (f.webhook.User != "") != (f.passwordFile != ""):
 		return nil, cli.Misuse("--dns-user and --dns-password-file must be used together")
-	case f.updates.Zone != "" && !server:
-		return nil, cli.Misuse("--dns-zone requires --dns-server")
+	case f.updates.Zone != "" && !server && !cloudflare:
+		return nil, cli.Misuse("--dns-zone requires --dns-server or --%s", cloudflareFlag)
 	case f.webhook.User != "" && !webhook:
 		return nil, cli.Misuse("--dns-user requires --dns-webhook")
+	case cloudflare:
+		return f.cloudflare(old)
 	case server:
 		text, err := os.ReadFile(f.keyFile)
 		if err != nil {
@@ -65,7 +80,7 @@ func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 		}
 		out.Webhook = &f.webhook
 	case f.wait != "" || f.resolver != "":
-		return nil, cli.Misuse("--dns-wait and --dns-resolver require --dns-server or --dns-webhook")
+		return nil, cli.Misuse("--dns-wait and --dns-resolver require --dns-server, --dns-webhook or --%s", cloudflareFlag)
 	default:
 		return old, nil
 	}
