@@ -43,7 +43,7 @@ func TestCloudflareIssuer(t *testing.T) {
 	}
 	r.putDNS(`{"cloudflare":{"zone":"Example.com."},"wait":"5s"}`).is(200)
 	r.putDNS(`{"wait":"5s"}`).is(200) // from a client that does not know the field
-	r.post(issuersPath+"/rotate", `{}`)
+	r.post(issuersPath+"/rotate", "").is(200)
 	check(wire.DNSProof{Wait: "5s", Cloudflare: &wire.DNSCloudflare{Zone: "example.com"}})
 	r.put(certificatesPath+"/all", `{"names":["example.com","*.example.com"]}`).is(201)
 

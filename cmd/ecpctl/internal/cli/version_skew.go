@@ -59,8 +59,11 @@ func NeedsUpgrade(err error) error { return olderError{err} }
 // Unsupported reports whether a node rejected a request because it does not know one of the parts.
 func Unsupported(err error, parts ...string) bool {
 	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Code == wire.CodeInvalidParameter || e.Code == wire.CodeUnknownField) &&
-		slices.ContainsFunc(e.Errors, func(f wire.FieldError) bool { return slices.Contains(parts, f.Path) })
+	return ok && slices.ContainsFunc(e.Errors, func(f wire.FieldError) bool {
+		// Without the unknown field, the rest of a body may be invalid too, which changes the code.
+		unknown := e.Code == wire.CodeInvalidParameter || e.Code == wire.CodeUnknownField || f.Code == wire.CodeUnknownField
+		return unknown && slices.Contains(parts, f.Path)
+	})
 }
 
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
