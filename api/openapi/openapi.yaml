@@ -4399,11 +4399,13 @@ components:
         password: {type: string, maxLength: 1024, description: Required in a PUT with `user` unless already stored for this URL and user; never returned}
     DNSCloudflare:
       type: object
-      description: Writes the records through Cloudflare's API. Requires feature level 24.
+      description: |
+        Writes the records through Cloudflare's API. Requires feature level 24. An issuer keeps these settings if a PUT has `dns`
+        without a provider, as older clients send it.
       additionalProperties: false
       properties:
         token: {type: string, maxLength: 1024, description: An API token. Required in a PUT unless the issuer already has one; never returned}
-        zone: {type: string, maxLength: 254, description: Defaults to the zone that SOA queries find}
+        zone: {type: string, maxLength: 254, description: Name of the zone; defaults to the closest active zone that the token can see}
     IssuerWritten:
       type: object
       additionalProperties: false

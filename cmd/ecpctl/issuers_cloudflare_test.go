@@ -48,11 +48,25 @@ func TestIssuerWithCloudflare(t *testing.T) {
 	put("--dns-wait", "5s").exits(cli.ExitDone)
 	put(flag, files+"/new").exits(cli.ExitDone).prints("issuer dns put")
 	check(wire.DNSProof{Wait: "5s", Cloudflare: &wire.DNSCloudflare{Zone: "example.com"}})
+	run("issuers", "get", "dns").exits(cli.ExitDone).prints("cloudflare:example.com\n")
 	put("--dns-zone", "").exits(cli.ExitDone)
 	check(wire.DNSProof{Wait: "5s", Cloudflare: &wire.DNSCloudflare{}})
-	run("issuers", "list").exits(cli.ExitDone)
+	run("issuers", "list").exits(cli.ExitDone).prints("cloudflare\n")
 	run("events", "-o", "json").exits(cli.ExitDone).prints("issuer_put")
 
 	put("--dns-webhook", "https://dns.example.com").exits(cli.ExitDone)
 	check(wire.DNSProof{Wait: "1m0s", Webhook: &wire.DNSWebhook{URL: "https://dns.example.com"}})
+	run("issuers", "list").exits(cli.ExitDone).prints("BY\n")
+}
+
+func TestCloudflareOnOlderNodes(t *testing.T) {
+	t.Parallel()
+	c := newCanned(t)
+	c.on("GET /tenants/default/issuers/dns", 200, wire.Issuer{Name: "dns"})
+	c.on("PUT /tenants/default/issuers/dns", wire.CodeInvalid.Status(), wire.Problem{Code: wire.CodeInvalid, Errors: []wire.FieldError{
+		{Path: "dns.cloudflare", Code: wire.CodeUnknownField},
+		{Path: "dns", Code: wire.CodeInvalid},
+	}})
+	file := write(t, map[string]string{"token": "abc"}) + "/token"
+	ecpctl(t, c.url, "", "issuers", "put", "dns", "--accept-terms", "--dns-cloudflare-token-file", file).complains("older")
 }

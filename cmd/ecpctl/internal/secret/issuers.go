@@ -49,7 +49,11 @@ directory reissues the issuer's certificates; any other change retries those tha
 The CA validates each domain with a challenge. By default, the proxies solve HTTP-01 challenges.
 With --dns-server or --dns-webhook, the control plane solves DNS-01 challenges, which wildcard
 certificates require. The DNS server or webhook must be in a network allowed by the control plane's
---source-networks setting. Passing any --dns-* flag replaces all of the issuer's DNS settings.
+--source-networks setting. Passing either flag replaces all of the issuer's DNS settings.
+
+With --dns-cloudflare-token-file, it solves them through Cloudflare. The API token needs the
+permissions Zone > Zone > Read and Zone > DNS > Edit. Later, you can change the token, --dns-zone,
+--dns-wait or --dns-resolver without repeating the others.
 
 With --local, the control plane creates its own CA, which needs no challenge and no internet access.
 Clients accept it only for the given domains and their subdomains, and new certificates for those
@@ -58,6 +62,7 @@ names use it by default. Repeating the command keeps the CA; other domains need 
   ecpctl issuers put home --local home.arpa,lab
   ecpctl issuers put trial --directory https://acme-staging-v02.api.letsencrypt.org/directory --accept-terms
   ecpctl issuers put own --directory https://ca.example.com/acme/acme/directory --directory-ca root.pem --accept-terms
+  ecpctl issuers put dns --accept-terms --dns-cloudflare-token-file cloudflare.token
   ecpctl issuers put dns --accept-terms --dns-server ns1.example.com --dns-key-file acme.key
   ecpctl issuers put dns --accept-terms --dns-webhook https://dns.example.com --dns-user acme --dns-password-file password`,
 		Args:              cobra.ExactArgs(1),
@@ -147,19 +152,27 @@ func issuersList(env *cli.Env) *cobra.Command {
 		Example: `  ecpctl issuers list`,
 		Args:    cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			rows := func(t *cli.Table, items ...wire.Issuer) {
-				t.Row("NAME", "DIRECTORY", "EMAIL", "AT", "BY")
-				for _, x := range items {
-					t.Row(x.Name, directoryOf(x), x.Email, x.At, x.By)
-				}
-			}
 			if len(args) == 1 {
 				one, err := c.GetIssuer(cmd.Context(), args[0])
-				return cli.ShowOne(env, one, err, rows)
+				return cli.ShowOne(env, one, err, issuerRows)
 			}
 			all, err := client.Collect(c.Issuers(cmd.Context()))
-			return cli.ShowAll(env, all, err, rows)
+			return cli.ShowAll(env, all, err, issuerRows)
 		}),
+	}
+}
+
+// issuerRows writes a table of issuers. Scripts may rely on the first five columns being the only
+// ones, so the column DNS appears only if an issuer uses Cloudflare.
+func issuerRows(t *cli.Table, items ...wire.Issuer) {
+	header := []any{"NAME", "DIRECTORY", "EMAIL", "AT", "BY"}
+	if slices.ContainsFunc(items, func(x wire.Issuer) bool { return usesCloudflare(x.DNS) }) {
+		header = append(header, "DNS")
+	}
+	t.Row(header...)
+	for _, x := range items {
+		cells := []any{x.Name, directoryOf(x), x.Email, x.At, x.By, dnsProviderOf(x.DNS)}
+		t.Row(cells[:len(header)]...)
 	}
 }
 

@@ -13,11 +13,13 @@ import (
 
 const cloudflareFlag = "dns-cloudflare-token-file"
 
+func usesCloudflare(proof *wire.DNSProof) bool { return proof != nil && proof.Cloudflare != nil }
+
 // cloudflare returns the settings of an issuer that uses Cloudflare. If it already does, each flag
 // changes only its own setting, so a new token keeps the zone, and a new zone keeps the token.
 func (f *dnsFlags) cloudflare(old *wire.DNSProof) (*wire.DNSProof, error) {
 	out := &wire.DNSProof{Cloudflare: &wire.DNSCloudflare{}}
-	if old != nil && old.Cloudflare != nil {
+	if usesCloudflare(old) {
 		out = old
 	}
 	if f.flags.Changed("dns-zone") {

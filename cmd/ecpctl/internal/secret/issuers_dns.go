@@ -42,8 +42,7 @@ func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 	webhook := f.webhook.URL != ""
 	otherProvider := server || webhook
 	token := f.flags.Changed(cloudflareFlag)
-	hadCloudflare := old != nil && old.Cloudflare != nil
-	cloudflare := token || hadCloudflare && !otherProvider
+	cloudflare := token || usesCloudflare(old) && !otherProvider
 	switch {
 	case token && otherProvider:
 		return nil, cli.Misuse("--%s cannot be used with --dns-server or --dns-webhook", cloudflareFlag)
@@ -85,6 +84,21 @@ func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 		return old, nil
 	}
 	return out, nil
+}
+
+// dnsProviderOf returns an issuer's cell in the column DNS.
+func dnsProviderOf(proof *wire.DNSProof) string {
+	switch {
+	case proof == nil:
+		return ""
+	case proof.RFC2136 != nil:
+		return "rfc2136"
+	case proof.Webhook != nil:
+		return "webhook"
+	case proof.Cloudflare != nil:
+		return strings.TrimSuffix("cloudflare:"+proof.Cloudflare.Zone, ":")
+	}
+	return ""
 }
 
 // tsigKey matches a key in the configuration of a DNS server.
