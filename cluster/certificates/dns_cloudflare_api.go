@@ -186,8 +186,11 @@ func (a *cloudflareAPI) send(ctx context.Context, method, path string, in, out a
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "envoy-control-plane")
 	resp, err := a.http.Do(req)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // a long URL would leave no room for the cause
+	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot reach Cloudflare: %s", a.redact(err.Error()))
+		return nil, fmt.Errorf("cannot reach Cloudflare at %s: %s", req.URL.Host, a.redact(err.Error()))
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)

@@ -347,8 +347,8 @@ networkPolicy:
   jwks:
     port: 443
     to: []
-  # Egress to the CAs in acme.directories, if secretsKey is set. An empty "to" allows any
-  # destination on the port.
+  # Egress to the CAs in acme.directories and to Cloudflare's API, if secretsKey is set. An empty
+  # "to" allows any destination on the port.
   acme:
     enabled: true
     port: 443
