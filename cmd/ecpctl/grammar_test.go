@@ -13,7 +13,7 @@ import (
 )
 
 // actions are the top-level commands that are not nouns.
-const actions = `apply backup bootstrap completion create delete diff explain expose get import login logout logs
+const actions = `apply backup bootstrap completion console create delete diff explain expose get import login logout logs
 	restore retranslate revert rollback top version whoami`
 
 // missingVerbs lists the operations that do not exist. Every other noun must have list, get and delete.

@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/auth"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/console"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/fleet"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/proxy"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
@@ -53,6 +54,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 			site.LogsCommand(env),
 			proxy.ExplainCommand(env),
 			proxy.TopCommand(env),
+			console.Command(env),
 		),
 		section(root, "Configuration Commands:",
 			change.ApplyCommand(env),

@@ -1,7 +1,7 @@
 // Requests to the REST API of the node that has served the page.
 import { signal } from "@preact/signals";
 import { Problem } from "./rest";
-import { bearer, locked, rejected } from "./session";
+import { bearer, locked, rejected, token, viaEcpctl } from "./session";
 import type { Whoami } from "./wire";
 
 export { path, Problem, query } from "./rest";
@@ -9,12 +9,16 @@ export { path, Problem, query } from "./rest";
 /** Whether the node has answered the last request. */
 export const reachable = signal(true);
 
+/** Why `ecpctl console` could not forward the last request, or "". */
+export const relayFailure = signal("");
+
 /** Whether the node has marked its last response as possibly out of date. */
 export const stale = signal(false);
 
 /** Updates `stale` on an idle page, which reads nothing while a cut-off node sends it no events. */
 export function checkStale() {
-  if (!document.hidden) fetch("/health", { cache: "no-store" }).then((r) => { stale.value = r.headers.has("Ecp-Stale"); }, () => {});
+  const headers = viaEcpctl ? { Authorization: "Bearer " + token.value } : undefined;
+  if (!document.hidden) fetch("/health", { cache: "no-store", headers }).then((r) => { stale.value = r.headers.has("Ecp-Stale"); }, () => {});
 }
 
 /** Who uses the page. */
@@ -92,12 +96,13 @@ async function request<T>(url: string, init: RequestInit): Promise<T> {
     text = await answer.text();
   } catch {
     if (!init.signal?.aborted) reachable.value = false;
-    throw new Problem(0, "unreachable", "The node is not responding.");
+    throw new Problem(0, "unreachable", viaEcpctl ? "ecpctl console is not responding." : "The node is not responding.");
   }
   reachable.value = true;
   stale.value = answer.headers.has("Ecp-Stale");
   let body: any;
   try { body = JSON.parse(text); } catch { /* a proxy in between has answered */ }
+  relayFailure.value = body?.code === "unreachable" ? body.detail : "";
   if (answer.ok) {
     if (init.method) saw(Number(answer.headers.get("Ecp-Index")));
     return body;

@@ -3,7 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { path, type Problem } from "./api";
 import { Button, Command, useTitle, word } from "./parts";
-import { expired, failure, locked, logoutURL, type Settings, signIn, signInBeside, signOut, switchToken, token, warning } from "./session";
+import { expired, failure, locked, logoutURL, type Settings, signIn, signInBeside, signOut, switchToken, token, viaEcpctl, warning } from "./session";
 import type { Whoami } from "./wire";
 
 /** Returns the single sign-on settings, or undefined while they load. */
@@ -33,7 +33,7 @@ export function Login() {
       )}
       {settings && <TokenForm only={!issuer} />}
       {token.value && <p class="trouble" role="alert">{locked.value}</p>}
-      <p class="hint">An administrator can create a token with <code>ecpctl token create</code>. A token is forgotten when you close the tab.</p>
+      <p class="hint">An administrator can create a token with <code>ecpctl token create</code>. A token is forgotten when you close the tab. <code>ecpctl console</code> opens the console without one.</p>
     </main>
   );
 }
@@ -78,7 +78,7 @@ export function NoAccount({ error }: { error: Problem }) {
           the groups that this cluster uses.
         </p>
       ) : <p class="hint">This page retries automatically.</p>}
-      {token.value && <button type="button" onClick={signOut}>Sign out</button>}
+      {token.value && !viaEcpctl && <button type="button" onClick={signOut}>Sign out</button>}
     </main>
   );
 }
@@ -98,7 +98,7 @@ export function NoRole({ user }: { user: Whoami }) {
         {user.groups ? <>A binding can also name one of your groups: {user.groups.join(", ")}.</> : "Your token has no groups, so bindings for groups do not apply to you."}
         {" "}This page updates automatically.
       </p>
-      <button type="button" onClick={signOut}>Sign out</button>
+      {!viaEcpctl && <button type="button" onClick={signOut}>Sign out</button>}
     </main>
   );
 }

@@ -2,10 +2,11 @@
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 import { Agents } from "./agents";
-import { checkStale, hasRole, me, path, reachable, stale } from "./api";
+import { checkStale, hasRole, me, path } from "./api";
 import { AuditPage } from "./audit";
 import { ChangePage } from "./change";
 import { ClusterPage } from "./cluster";
+import { ConnectionBanner, NotAdmitted } from "./connection";
 import { Events } from "./events";
 import { Expiries } from "./expiries";
 import { EditSite, NewSite } from "./expose";
@@ -20,7 +21,7 @@ import { go, link, parameters, route } from "./route";
 import { SecretPage, Secrets } from "./secrets";
 import { ServicePage } from "./service";
 import { Services } from "./services";
-import { expired, locked, resume, sessionToken, signOut, token } from "./session";
+import { expired, locked, resume, sessionToken, signOut, token, viaEcpctl } from "./session";
 import { SitePage } from "./site";
 import { Sites } from "./sites";
 import { SourcePage, Sources } from "./sources";
@@ -43,7 +44,7 @@ function App() {
   useEffect(() => (seesAll && tenant ? follow(tenant) : undefined), [seesAll, tenant, token.value]);
   // In a narrow window, the list of pages scrolls sideways.
   useEffect(() => { document.querySelector("header [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }); }, [page, !user]);
-  if (locked.value) return <Login />;
+  if (locked.value) return viaEcpctl ? <NotAdmitted /> : <Login />;
   if (!user && error && error.status !== 401) return <NoAccount error={error} />;
   if (user && !user.grants.length) return <NoRole user={user} />;
   if (!tenant || !user) return null;
@@ -68,11 +69,11 @@ function App() {
         <Tenants now={tenant} />
         <div class="account">
           {user.cluster_id && <small class="identity">cluster {user.trust_domain ? <><b>{user.trust_domain}</b> ({user.cluster_id})</> : user.cluster_id}</small>}
-          {token.value && <button type="button" class="quiet" onClick={signOut}>Sign out {user.name || user.subject}</button>}
+          {viaEcpctl && <small class="identity">{user.name || user.subject}, through ecpctl</small>}
+          {token.value && !viaEcpctl && <button type="button" class="quiet" onClick={signOut}>Sign out {user.name || user.subject}</button>}
         </div>
       </header>
-      {!reachable.value && <p class="banner" role="status">This node is not responding, so the data may be out of date. The page will update when the node is back.</p>}
-      {reachable.value && stale.value && <p class="banner" role="status">This node has no leader or is catching up, so the data may be out of date. Try the console of another node.</p>}
+      <ConnectionBanner />
       <WrittenFindings key={tenant} />
       <Page key={page + "/" + name} tenant={tenant} page={page} name={name} part={part} action={action} />
     </>

@@ -28,6 +28,15 @@ const storedToken = "ecp-token";
 /** The token with which the user signed in, "" for none. It lasts as long as the tab. Requests use `bearer`. */
 export const token = signal(sessionStorage.getItem(storedToken) ?? "");
 
+/** Set by the script that `ecpctl console` adds to the page: where localStorage has the token for that program. */
+const ecpctlKey = document.documentElement.dataset.ecpctlKey;
+
+/** Whether `ecpctl console` serves the page. It has the user's credentials, so there is no signing in or out. */
+export const viaEcpctl = !!ecpctlKey;
+
+// After a restart of ecpctl on the same port, opening its new URL revives the older tabs.
+addEventListener("storage", ({ key, newValue }) => { if (key === ecpctlKey && newValue) useToken(newValue); });
+
 /** Why the API wants a token, or another one; "" while it is content. */
 export const locked = signal("");
 
@@ -254,6 +263,7 @@ export async function signInBeside(issuer: string) {
 
 /** Completes a sign-in if the identity provider has redirected here, or starts one in a new tab. Call it before rendering. */
 export async function resume() {
+  if (viaEcpctl) return;
   endIfSignedOut();
   if (location.pathname !== callback) return signInNewTab().catch(giveUp);
   const result = new URLSearchParams(location.search), attempt = read<Attempt>(attemptKey);

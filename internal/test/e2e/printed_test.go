@@ -535,6 +535,8 @@ func (r *reader) tryOnAnotherHost(p printed, text string) {
 // returns a function that checks whether the command works.
 func (r *reader) endless(text string) (works func(said string) error) {
 	switch {
+	case strings.HasPrefix(text, "ecpctl console"):
+		return says("Ctrl-C to stop")
 	case strings.Contains(text, "envoy -c"):
 		return func(string) error { return r.synced("edge-7", r.revision()) }
 	case strings.Contains(text, "events") && (strings.Contains(text, "--follow") || strings.Contains(text, "curl -N")):

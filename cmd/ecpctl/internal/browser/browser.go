@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -38,6 +39,21 @@ func Open(page string) error {
 	if err := CheckURL(page); err != nil {
 		return err
 	}
+	return start(page)
+}
+
+// OpenFile is like Open, for a page that ecpctl itself has written.
+func OpenFile(path string) error {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	// On Windows, the path begins with a drive letter.
+	page := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
+	return start(page.String())
+}
+
+func start(page string) error {
 	args := []string{os.Getenv("BROWSER")}
 	if _, err := exec.LookPath(args[0]); err != nil { // it may have arguments
 		args = strings.Fields(args[0])

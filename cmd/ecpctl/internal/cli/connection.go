@@ -37,6 +37,8 @@ type connection struct {
 	local *localnode.Node
 	// lookedForLocal keeps a command with several clients on one cluster.
 	lookedForLocal bool
+	// options are those of the latest client with the user's credentials.
+	options client.Options
 	// login is the context's login, if no other token takes precedence.
 	login *contexts.Login
 	// explicitContext is true if --context selected the context.
@@ -215,8 +217,12 @@ func (env *Env) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	env.options = o
 	return env.newClient(o)
 }
+
+// ClientOptions returns the servers and the credentials of the latest result of Client.
+func (env *Env) ClientOptions() client.Options { return env.options }
 
 // authenticatedOptions returns the options for a client with the user's credentials.
 func (env *Env) authenticatedOptions(ctx context.Context) (client.Options, error) {

@@ -43,7 +43,7 @@ func readNewLine(ctx context.Context, tty *os.File, prompt func()) (string, erro
 		if err != nil {
 			return "", err
 		}
-		if n > pending {
+		if n > pending && isForeground(tty) { // after Ctrl-Z and bg, the input is for the shell
 			input := make([]byte, n)
 			_, err := io.ReadFull(tty, input)
 			line, _, _ := strings.Cut(string(input[pending:]), "\n")
