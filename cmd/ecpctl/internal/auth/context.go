@@ -51,7 +51,8 @@ The first of these that is set selects the cluster:
   3. ECP_CONTEXT, which cannot be combined with ECP_SERVER
   4. the current context
 
-Other flags and variables override the individual settings of a context.`,
+Other flags and variables override the individual settings of a context. Without any of these
+settings, root uses the node that init or join has installed on this machine.`,
 		Example: `  ecpctl context set local --server http://127.0.0.1:8080
   ecpctl context list`,
 	}, contextSet(env), contextUse(env), list, contextDelete(env),
