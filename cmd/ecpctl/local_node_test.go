@@ -169,6 +169,7 @@ func TestAnySettingRulesOutRootsToken(t *testing.T) {
 	}
 	ca := "--ca=" + i.path("nodes.crt")
 	i.ecpctl("whoami", ca).exits(cli.ExitFailed).complains("without --ca")
+	i.ecpctl("fleets", "delete", "edge", "--token=any").exits(cli.ExitFailed).complains("requires HTTPS", "without --token")
 	i.ecpctl("whoami", ca, "--server", i.server.URL).exits(cli.ExitFailed).complains("unauthenticated")
 	i.ecpctl("login").exits(cli.ExitFailed).complains("ecpctl login --server " + i.server.URL)
 	i.ecpctl("context", "set", "here", ca, "--server", i.server.URL).exits(cli.ExitDone)

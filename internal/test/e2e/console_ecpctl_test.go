@@ -90,7 +90,7 @@ func TestConsoleThroughEcpctl(t *testing.T) {
 	if held, err := b.eval("JSON.stringify([localStorage, sessionStorage, document.cookie])"); err != nil || strings.Contains(held, token) {
 		t.Errorf("the browser holds %s, %v", held, err)
 	}
-	b.visit("http://127.0.0.1:" + port + "/?reloaded")
+	b.does("reload", `document.body.innerText = "", location.reload(), ""`)
 	b.sees("ann, through ecpctl")
 	tab := b.newTab("http://127.0.0.1:" + port + "/#/default/fleets")
 	tab.sees("ann, through ecpctl", "edge")

@@ -35,6 +35,8 @@ type connection struct {
 	serverIsDefault bool
 	// local is the installed node, once the command has selected it.
 	local *localnode.Node
+	// defaultHasTLS is true if the default server is known to reject requests without TLS.
+	defaultHasTLS bool
 	// lookedForLocal keeps a command with several clients on one cluster.
 	lookedForLocal bool
 	// options are those of the latest client with the user's credentials.
@@ -231,10 +233,7 @@ func (env *Env) authenticatedOptions(ctx context.Context) (client.Options, error
 	if err != nil {
 		return o, err
 	}
-	if env.local != nil {
-		o.Transport = env.local.Transport()
-		o.TokenFunc, o.TokenRejected = env.local.Token, env.local.Reload
-	}
+	env.useLocalNode(&o)
 	if env.login != nil {
 		o.TokenFunc, o.TokenRejected = env.loginTokens()
 	}

@@ -59,19 +59,23 @@ func (env *Env) firstSetting(given func(flag string) bool) string {
 // selectLocalNode switches to the installed node, if the user has set nothing and may read its keys.
 // A node without TLS at the default address takes precedence, because scripts rely on reaching it.
 func (env *Env) selectLocalNode(ctx context.Context) {
-	if env.setting != "" || env.Unresolved != nil || env.lookedForLocal {
+	if !env.serverIsDefault || env.Unresolved != nil || env.lookedForLocal {
 		return
 	}
 	env.lookedForLocal = true
 	node, err := localnode.Open(env.Machine.NodeDir)
-	if err != nil {
-		return // explainLocalNode reports it, unless the default server works
+	if errors.Is(err, localnode.ErrNotInstalled) {
+		return
+	}
+	if err != nil || env.setting != "" { // explainLocalNode reports it, unless the default server works
+		env.defaultHasTLS = identify(ctx, env.Server) == tlsServer
+		return
 	}
 	giveUp := time.Now().Add(env.timeout)
 	for {
 		running := isRunning(ctx, node)
 		hasDefaultAddress := running && "http://"+node.Address() == env.Server // a probe would fill its log
-		if !hasDefaultAddress && mayBeNode(ctx, env.Server) {
+		if !hasDefaultAddress && identify(ctx, env.Server) == plainNode {
 			return
 		}
 		keepWaiting := env.waitForReady && time.Now().Before(giveUp)
@@ -96,21 +100,54 @@ func isRunning(ctx context.Context, node *localnode.Node) bool {
 	return true
 }
 
-// mayBeNode reports whether a server responds like a node. One that hangs counts too: the commands
-// for a suspended development cluster must not change the installed one.
-func mayBeNode(ctx context.Context, server string) bool {
+// listener is the kind of program at an address.
+type listener int
+
+const (
+	noNode listener = iota
+	// plainNode includes a program that hangs: the commands for a suspended development cluster must
+	// not change the installed one.
+	plainNode
+	tlsServer
+)
+
+// identify sends a request without TLS or credentials.
+func identify(ctx context.Context, server string) listener {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, server+"/health", http.NoBody)
 	if err != nil {
-		return false
+		return noNode
 	}
 	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
-		return ctx.Err() != nil
+		if ctx.Err() != nil {
+			return plainNode
+		}
+		return noNode
 	}
 	defer response.Body.Close()
-	return response.Header.Get(wire.HeaderIndex) != ""
+	switch {
+	case response.Header.Get(wire.HeaderIndex) != "":
+		return plainNode
+	case response.StatusCode == http.StatusBadRequest:
+		return tlsServer
+	}
+	return noNode
+}
+
+// useLocalNode adapts a client's options to a node's machine.
+func (env *Env) useLocalNode(o *client.Options) {
+	if env.local != nil {
+		o.Transport = env.local.Transport()
+		o.TokenFunc = env.local.Token
+		o.TokenRejected = env.local.Reload
+	} else if env.defaultHasTLS {
+		// A TLS server responds to PATCH and DELETE by closing the connection, which would look like a
+		// write with an unknown outcome. This fails each request before it is sent, as GET would fail.
+		rejection := &client.Error{Status: http.StatusBadRequest, Server: env.Server, Detail: "the server requires HTTPS"}
+		o.TokenFunc = func(context.Context) (string, error) { return "", rejection }
+	}
 }
 
 // explainLocalNode replaces the errors and the advice that would mislead on a node's machine.
