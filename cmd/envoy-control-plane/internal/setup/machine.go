@@ -18,6 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/internal/localnode"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
@@ -122,7 +123,7 @@ func (m *machine) locate() (err error) {
 			return errors.New("this command needs root: run it with sudo, or use --dir")
 		}
 		m.dir = filepath.Join(m.root, "etc", serviceName)
-		m.env = readEnvironment(m.path("node.env"))
+		m.env = localnode.ReadEnvironment(m.path("node.env"))
 	} else if m.dir, err = filepath.Abs(m.dir); err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}

@@ -18,12 +18,13 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/internal/localnode"
 )
 
 const (
 	configFileName = "config.yaml"
 	// configMarker identifies a configuration that init and join may change.
-	configMarker = `# Written by "envoy-control-plane init" or "join".`
+	configMarker = localnode.Marker
 	configHeader = configMarker + ` Keep this line.
 # You can add any flag of "envoy-control-plane serve" without the leading dashes; then restart the
 # node. Keep bootstrap-expect at 0, so that a node that loses its data never creates a new cluster.
@@ -233,16 +234,4 @@ func (m *machine) load() (*config.Config, error) {
 	}
 	c.DataDir = m.dataDir()
 	return c, nil
-}
-
-// readEnvironment reads the simple assignments in a systemd EnvironmentFile, which may be missing.
-func readEnvironment(path string) map[string]string {
-	raw, _ := os.ReadFile(path)
-	env := map[string]string{}
-	for line := range strings.Lines(string(raw)) {
-		if name, value, ok := strings.Cut(line, "="); ok {
-			env[strings.TrimSpace(name)] = strings.Trim(strings.TrimSpace(value), `"'`)
-		}
-	}
-	return env
 }
