@@ -15,7 +15,7 @@
       localStorage.setItem(storedKey, result.key);
       location.replace(result.page);
     } catch (e) {
-      document.getElementById("failure").hidden = false;
+      document.getElementById("result").replaceChildren(document.getElementById("failure").content.cloneNode(true));
       document.getElementById("reason").textContent = e.message.replace(/^./, (first) => first.toUpperCase()) + ".";
     }
   }
