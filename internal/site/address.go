@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -82,6 +83,19 @@ func isSocket(target string) bool {
 	return strings.HasPrefix(target, "/") || strings.HasPrefix(target, "unix:/") || strings.HasPrefix(target, "unix//")
 }
 
+// isDirectory reports whether a target is written like the path of a directory. The name of a socket
+// may be anything, so it is recognised only by its usual extensions and places.
+func isDirectory(target string) bool {
+	isPath := target == "." || target == ".." || slices.ContainsFunc([]string{"/", "./", "../", "~/", "file://"},
+		func(prefix string) bool { return strings.HasPrefix(target, prefix) })
+	isUsualSocket := strings.Contains(target, ".sock") || strings.HasPrefix(strings.TrimPrefix(target, "/var"), "/run/")
+	return isPath && !isUsualSocket
+}
+
+// servesNoFiles is the error for a target that is a directory.
+const servesNoFiles = "the target %q looks like a directory, but proxies do not serve files; " +
+	"run a web server for it, and specify that server's address, such as 127.0.0.1:8080"
+
 // IsServiceName reports whether a sole target names a service rather than an address.
 func IsServiceName(target string) bool {
 	return target != "" && !strings.ContainsAny(target, ":,") && !isNumeric(target) && !isSocket(target)
@@ -107,6 +121,8 @@ func ParseTarget(target string) (string, error) {
 	port, badPort := strconv.ParseUint(portText, 10, 16)
 	_, notNumber := strconv.Atoi(strings.TrimPrefix(authority, ":"))
 	switch {
+	case isDirectory(target):
+		return "", fmt.Errorf(servesNoFiles, target)
 	case isSocket(target):
 		return "", fmt.Errorf("the target %q is a Unix socket, but expose needs a TCP address such as 127.0.0.1:8080", target)
 	case scheme == "h2c" || scheme == "grpc":

@@ -93,6 +93,9 @@ func (p *Plan) checkServices(ctx context.Context, t Tenant) error {
 	check := func(field, name string) error {
 		if IsServiceName(name) && looksLikeHost(name) && p.after.find(wire.DocumentID("Service", "", name)) == nil {
 			if exists, err := t.HasEndpoints(ctx, name); err == nil && !exists {
+				if isDirectory(name) {
+					return invalid(field, servesNoFiles, name)
+				}
 				return invalid(field, "the target %s has no port, and no service has that name; add the port, as in %[1]s:8080", name)
 			}
 		}
