@@ -26,6 +26,8 @@ type Input struct {
 	Paths     []string
 	Stdin     io.Reader
 	Recursive bool
+	// Texts, if not nil, keeps the content of each path for another Load, since a pipe can be read only once.
+	Texts map[string][]byte
 	// Gateway, as NAMESPACE/NAME, limits the Kubernetes objects to those that this Gateway needs.
 	Gateway string
 	// SkipKinds are kinds of Kubernetes objects to ignore.
@@ -45,7 +47,7 @@ type Input struct {
 // the input, and warnings and notices that may explain the error.
 func (in Input) Load() (*Plan, error) {
 	l := &loader{Input: in, skipped: map[string]int{}}
-	reader := Reader{Stdin: in.Stdin, Recursive: in.Recursive, Expand: l.expand, isKubernetes: isKubernetes}
+	reader := Reader{Stdin: in.Stdin, Recursive: in.Recursive, Expand: l.expand, isKubernetes: isKubernetes, texts: in.Texts}
 	all, err := reader.Read(in.Paths)
 	l.ok(err)
 	l.resources = slices.DeleteFunc(all, func(d Document) bool { return d.Raw == nil })

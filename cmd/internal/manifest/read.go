@@ -40,6 +40,8 @@ type Reader struct {
 	isKubernetes func(raw []byte) bool
 	// anySize lifts the API's limit from YAML documents that are never sent. Aliases remain limited.
 	anySize bool
+	// texts is [Input.Texts].
+	texts map[string][]byte
 }
 
 // Read reads files, directories and standard input. Finding no document at all is an error.
@@ -51,6 +53,9 @@ func (r Reader) Read(paths []string) ([]Document, error) {
 		errs = append(errs, err)
 		for _, file := range files {
 			found, err := r.ReadFile(file)
+			if foreign, ok := errors.AsType[foreignError](err); ok && file != path && foreign.cause != nil {
+				err = foreign.cause // the user has not chosen this file, which only has to be moved away
+			}
 			docs, errs = append(docs, found...), append(errs, err)
 		}
 	}
@@ -112,23 +117,38 @@ func (r Reader) ReadFile(path string) ([]Document, error) {
 	if path == "-" {
 		name, read = stdinName, func() ([]byte, error) { return io.ReadAll(r.Stdin) }
 	}
+	if text, ok := r.texts[path]; ok {
+		return r.Parse(name, text)
+	}
 	text, err := read()
 	if err != nil {
 		return nil, err
+	}
+	if r.texts != nil {
+		r.texts[path] = text
 	}
 	return r.Parse(name, text)
 }
 
 // Parse reads the text of a file.
 func (r Reader) Parse(name string, text []byte) ([]Document, error) {
-	values, err := r.parse(name, bytes.TrimPrefix(text, []byte("\ufeff")))
+	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	values, err := r.parse(name, text)
 	var docs []Document
 	errs := []error{err}
 	for _, v := range values {
 		items, err := r.Expand(v)
 		docs, errs = append(docs, items...), append(errs, err)
 	}
-	return docs, errors.Join(errs...)
+	err = errors.Join(errs...)
+	// YAML reads many foreign files as one long string, which only the caller would refuse.
+	isText := len(values) == 1 && bytes.HasPrefix(values[0].Raw, []byte(`"`))
+	if err != nil || isText {
+		if problem := ForeignFormat(name, text); problem != "" {
+			return nil, foreignError{fmt.Errorf("%s:1: %s", name, problem), err}
+		}
+	}
+	return docs, err
 }
 
 // jsonStart matches text whose first key and value are written as in JSON.
