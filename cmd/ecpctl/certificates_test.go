@@ -139,7 +139,7 @@ func TestRouteForAuthorities(t *testing.T) {
 	apply := []string{"certificates", "route", "--fleet", "edge", "--apply"}
 	ecpctl(t, s, "", apply...).exits(cli.ExitFailed).complains("ecpctl certificates put")
 	ecpctl(t, s, "", "certificates", "put", "shop", "--names", "shop.example.com").exits(cli.ExitDone)
-	ecpctl(t, s, "", "certificates", "route", "--apply").exits(cli.ExitUsage).complains("--fleet")
+	ecpctl(t, s, "", "certificates", "route", "--apply", "--fleet=").exits(cli.ExitUsage).complains("--fleet")
 	ecpctl(t, s, "", "certificates", "route", "--fleet", "edge").exits(cli.ExitUsage).complains("--apply")
 	printed := ecpctl(t, s, "", "certificates", "route").exits(cli.ExitDone).prints("regex: '/[.]well-known/acme-challenge/[A-Za-z0-9_-]+'")
 

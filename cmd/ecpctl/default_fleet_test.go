@@ -25,7 +25,7 @@ func TestReadsDefaultToTheOnlyFleet(t *testing.T) {
 		}
 	}
 	ecpctl(t, x.server, quickstart(t), "diff", "-f", "-").exits(cli.ExitDone).prints("fleet shop")
-	ecpctl(t, x.server, quickstart(t), "apply", "-f", "-").exits(cli.ExitUsage).complains("--fleet is required")
+	ecpctl(t, x.server, quickstart(t), "apply", "-f", "-", "--dry-run").exits(cli.ExitDone).prints("fleet shop")
 
 	x.run("create fleet other").exits(cli.ExitDone)
 	for _, line := range fleetReads {

@@ -28,7 +28,7 @@ func AuditCommand(env *cli.Env) *cobra.Command {
 		Args: cli.NoArguments,
 	}
 	flags := cmd.Flags()
-	cli.AddFleetFlag(cmd, &q.Fleet, "show only entries for this fleet")
+	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only entries for this fleet")
 	flags.StringVar(&q.By, "by", "", byUsage("entries"))
 	flags.BoolVar(&refused, "refused", false, "show only denied requests")
 	flags.StringVar(&since, "since", "", sinceUsage)
@@ -66,6 +66,7 @@ func showAudit(ctx context.Context, env *cli.Env, c *client.Client, q wire.Audit
 	}
 	noteOlder(env, len(all), next)
 	return env.Show(cli.AsList(all), func(t *cli.Table) {
+		t.Optional("FLEET", "TENANT", "ADDRESS")
 		t.Row("AT", "OUTCOME", "WHAT", "TENANT", "FLEET", "BY", "ADDRESS", "CREDENTIAL", "DETAIL")
 		for _, e := range all {
 			t.Row(e.At, e.Outcome, e.What, e.Tenant, e.Fleet, e.By, e.Address, e.Credential, e.Detail)

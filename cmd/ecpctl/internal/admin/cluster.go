@@ -82,6 +82,7 @@ func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 }
 
 func nodeRows(t *cli.Table, nodes ...wire.Node) {
+	t.Optional("STREAMS", "BUILD", "EXPIRES", "ZONE", "APPLIED", "SUPPORTS")
 	t.Row("NODE", "ROLE", "LEADER", "HEALTH", "APPLIED", "STREAMS", "ADDRESS", "ZONE", "BUILD", "SUPPORTS", "EXPIRES")
 	for _, n := range nodes {
 		t.Row(n.ID, n.Role, leaderMark(n.Leader), nodeHealth(n), n.Applied, n.Streams, n.Address, n.Zone, n.Build, n.SupportedLevel, n.CertificateExpiry)

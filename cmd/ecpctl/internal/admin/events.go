@@ -62,6 +62,7 @@ exit. JSON output has one object per line; YAML output has one document per even
 		if q.Cluster && q.Fleet != "" {
 			return cli.Misuse("specify either --cluster or --fleet, not both: cluster-level events do not belong to a fleet")
 		}
+		env.NoteUnknownFleet(cmd.Context(), c, q.Fleet) // with --follow, the command never ends
 		q.Once = !follow
 		return showEvents(cmd.Context(), env, c, q)
 	})
@@ -90,26 +91,37 @@ func showEvents(ctx context.Context, env *cli.Env, c *client.Client, q client.Ev
 
 func printEvents(env *cli.Env, events iter.Seq2[wire.Event, error]) error {
 	const columns = "%-20s  %8v  %-16s  %-16s  %-20s  %s\n"
+	// The widths of later events are unknown, so a narrow terminal gets two lines for each.
+	const narrowColumns, usualWidth = "%-20s  %8v  %-16s  %s\n", 130
+	width := env.TableWidth()
+	isNarrow := width > 0 && width < usualWidth
 	head := env.WantsTable()
 	for e, err := range events {
 		if err != nil {
 			return err
 		}
-		if head {
+		if head && isNarrow {
+			_, _ = fmt.Fprintf(env.Out, narrowColumns, "AT", "SEQ", "FLEET", "KIND")
+		} else if head {
 			_, _ = fmt.Fprintf(env.Out, columns, "AT", "SEQ", "FLEET", "BY", "KIND", "WHAT")
-			head = false
 		}
+		head = false
 		number := e.TenantSeq
 		if e.Tenant == "" {
 			number = e.Seq
 		}
-		switch env.Output {
-		case "json":
+		switch {
+		case env.Output == "json":
 			err = printable.NewEncoder(env.Out).Encode(e)
-		case "yaml":
+		case env.Output == "yaml":
 			var raw []byte
 			if raw, err = printable.YAML(e); err == nil {
 				_, err = fmt.Fprintf(env.Out, "---\n%s", raw)
+			}
+		case isNarrow:
+			_, err = fmt.Fprintf(env.Out, narrowColumns, cli.FormatTime(e.At), number, cmp.Or(cli.Clean(e.Fleet), "-"), cli.Clean(e.Kind))
+			for _, line := range cli.Fold(cli.Clean(describeEvent(e))+cli.Prefixed(" by ", e.By), width) {
+				env.Say("%s", line)
 			}
 		default:
 			_, err = fmt.Fprintf(env.Out, columns, cli.FormatTime(e.At), number, cmp.Or(cli.Clean(e.Fleet), "-"), cmp.Or(cli.Clean(e.By), "-"), cli.Clean(e.Kind), cmp.Or(cli.Clean(describeEvent(e)), "-"))

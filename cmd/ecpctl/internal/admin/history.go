@@ -32,7 +32,7 @@ back that history is complete.`,
 		Args: cli.NoArguments,
 	}
 	flags := cmd.Flags()
-	cli.AddFleetFlag(cmd, &q.Fleet, "show only events for this fleet")
+	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only events for this fleet")
 	flags.StringVar(&q.Kind, "kind", "", "show only this kind of event, such as revision_created or proxy_rejected")
 	flags.StringVar(&q.By, "by", "", byUsage("events"))
 	flags.StringVar(&since, "since", "", sinceUsage)
@@ -81,6 +81,7 @@ func showHistory(ctx context.Context, env *cli.Env, c *client.Client, q client.H
 	out.Items, out.Next = events, next
 	noteOlder(env, len(events), next)
 	return env.Show(out, func(t *cli.Table) {
+		t.Optional("BY", "SEQ")
 		t.Row("AT", "SEQ", "FLEET", "BY", "KIND", "WHAT")
 		for _, e := range events {
 			t.Row(e.At, e.Seq, e.Fleet, e.By, e.Kind, describeEvent(e))

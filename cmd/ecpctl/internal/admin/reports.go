@@ -39,7 +39,7 @@ type reportFlags struct {
 
 func (f *reportFlags) add(cmd *cobra.Command, rows int) *pflag.FlagSet {
 	flags := cmd.Flags()
-	cli.AddFleetFlag(cmd, &f.q.Fleet, "report only on this fleet")
+	cli.AddCheckedFleetFlag(cmd, &f.q.Fleet, "report only on this fleet")
 	flags.StringVar(&f.since, "since", "", sinceUsage)
 	flags.StringVar(&f.until, "until", "", untilUsage)
 	flags.IntVar(&f.q.Limit, "limit", rows, "maximum number of rows to show; 0 shows all")
@@ -140,6 +140,7 @@ the last 30 days by default, and at most 366 days.`,
 	}
 	f.add(cmd, 20)
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportConvergence, func(t *cli.Table, items []wire.ReportedConvergence) {
+		t.Optional("PENDING", "ALL", "BY", "P99", "SLOWEST", "DEPARTED", "P50")
 		t.Row("AT", "FLEET", "REVISION", "BY", "SYNCED", "REJECTED", "DEPARTED", "PENDING", "P50", "P99", "ALL", "SLOWEST", "MESSAGE")
 		for _, c := range items {
 			if c.Expected == 0 { // no proxy was connected, or no node has reported yet
@@ -186,6 +187,7 @@ the last 30 days by default, and at most 366 days.`,
 	}
 	f.add(cmd, 20)
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportRejections, func(t *cli.Table, items []wire.ReportedRejections) {
+		t.Optional("REVISIONS", "PROXY")
 		t.Row("COUNT", "PROXIES", "FLEET", "TYPE", "REVISIONS", "LAST", "PROXY", "DETAIL")
 		for _, r := range items {
 			t.Row(r.Count, r.Proxies, r.Fleet, r.Type, revisions(r.FirstRevision, r.LastRevision), r.LastAt, r.Proxy, r.Detail)
@@ -273,6 +275,7 @@ control plane stores the metrics selected by its --proxy-metrics setting.`,
 	cli.CompleteFlag(cmd, "group", cli.OneOf("fleet proxy"))
 	cli.CompleteFlag(cmd, "interval", cli.OneOf("minute hour day"))
 	report := runReport(env, &f, (*client.Client).ReportMetrics, func(t *cli.Table, items []wire.ReportedMetric) {
+		t.Optional("PROXIES", "COUNT", "P99", "P50", "MAX", "MIN", "P90")
 		t.Row("FROM", "FLEET", "PROXY", "LABELS", "PROXIES", "COUNT", "VALUE", "PER SECOND", "MIN", "MAX", "P50", "P90", "P99")
 		for _, m := range items {
 			rate := ""

@@ -59,6 +59,7 @@ func bindingsTable(t *cli.Table, items ...wire.Binding) {
 		}
 		t.Row(append(cells, rest...)...)
 	}
+	t.Optional("BY", "AT")
 	row("NAME", "SUBJECT", "EMAIL", "GROUP", "ROLE", "TENANT", "FLEET", "AT", "BY")
 	for _, b := range items {
 		row(b.Name, b.Subject, b.Email, b.Group, b.Role, cmp.Or(b.Tenant, "*"), cmp.Or(b.Fleet, "*"), b.At, b.By)
@@ -86,7 +87,7 @@ other users, pass --subject with the value that "ecpctl whoami" shows them.`,
 	flags.StringVar(&b.Subject, "subject", "", "`NAME` of the user, as it appears in the sub claim of tokens")
 	flags.StringVar(&b.Group, "group", "", "`NAME` of the group, as it appears in the groups claim of tokens")
 	flags.StringVar(&b.Role, "role", "", "role to grant: viewer, operator or admin")
-	cli.AddFleetFlag(cmd, &b.Fleet, "grant the role only for this fleet")
+	cli.AddCheckedFleetFlag(cmd, &b.Fleet, "grant the role only for this fleet")
 	flags.BoolVar(&all, "all-tenants", false, "grant the role for the whole cluster")
 	cli.CompleteFlag(cmd, "role", cli.OneOf(roles))
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {

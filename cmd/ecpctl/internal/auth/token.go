@@ -146,6 +146,7 @@ func orderToken(ctx context.Context, env *cli.Env, g *grant, tenant string, expi
 	if err != nil {
 		return "", err
 	}
+	env.NoteUnknownFleet(ctx, c, g.fleet)
 	return made.Token, nil
 }
 
@@ -201,6 +202,7 @@ func tokenList(env *cli.Env) *cobra.Command {
 			all, err := client.Collect(c.Tokens(cmd.Context()))
 			name := func(k wire.Token) string { return k.Name }
 			return cli.ShowNamed(env, "token", args, all, err, name, func(t *cli.Table, items ...wire.Token) {
+				t.Optional("BY", "AT")
 				t.Row("NAME", "ROLE", "TENANT", "FLEET", "EXPIRES", "AT", "BY")
 				for _, k := range items {
 					var expires time.Time

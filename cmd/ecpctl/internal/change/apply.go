@@ -40,6 +40,8 @@ is created if it does not exist. ClusterLoadAssignments and Secrets are not part
 are shared within the tenant and reach the proxies immediately. If any part is rejected, nothing is
 written.
 
+Without --fleet, the tenant's only fleet is used, except with --prune.
+
 A directory written for Kubernetes can be applied as it is. Services, Namespaces, ConfigMaps with
 ca.crt or response.body, and Envoy Gateway's SecurityPolicy, BackendTrafficPolicy,
 ClientTrafficPolicy, HTTPRouteFilter and Backend are stored as documents too. A Secret of type
@@ -187,6 +189,7 @@ func writeBundle(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, 
 func SayApplied(env *cli.Env, fleet string, w *wire.Applied) {
 	if w.FleetCreated {
 		env.Say("fleet %s created", fleet)
+		env.NewFleet = cli.NewFleet{Name: fleet}
 	}
 	for i := range w.Secrets {
 		saySecret(env, &w.Secrets[i])

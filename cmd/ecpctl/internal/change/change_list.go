@@ -49,7 +49,7 @@ func SayChanges(env *cli.Env, l List) {
 	if !env.WantsTable() {
 		return
 	}
-	t := cli.NewTable(env.Out)
+	t := env.NewTable(env.Out)
 	for _, ch := range l.Direct[:min(len(l.Direct), maxListed)] {
 		t.Row("  "+ch.Op, ch.Type, ch.Name)
 	}
@@ -149,7 +149,7 @@ func sayRevisionDiff(env *cli.Env, fleet string, c *wire.Changed) {
 func SayImpact(env *cli.Env, c *wire.Changed) {
 	if len(c.Impact) > 0 {
 		var text strings.Builder
-		table := cli.NewTable(&text)
+		table := env.NewTable(&text)
 		table.Row("SITE", "RULE", "TRAFFIC", "EFFECT")
 		for _, x := range c.Impact {
 			rate := ""

@@ -46,7 +46,7 @@ type Flags struct {
 // AddFlags adds the flags of all commands that make a revision.
 func AddFlags(cmd *cobra.Command, f *Flags) (expect *uint64) {
 	flags := cmd.Flags()
-	cli.AddFleetFlag(cmd, &f.Fleet, "fleet to change")
+	cli.AddFleetFlag(cmd, &f.Fleet, "fleet to change"+cli.OnlyFleetDefault)
 	flags.BoolVar(&f.DryRun, "dry-run", false, "show the diff without changing anything")
 	flags.BoolVar(&f.Force, "force", false, "allow a change that fails the safety checks or that a proxy has already rejected")
 	flags.StringVar(&f.Strategy, "strategy", "", "rollout strategy: \"prove\" (one proxy per Envoy build first), \"canary\", \"zones\" or \"now\" (default: the fleet's strategy)")

@@ -38,10 +38,7 @@ func readPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags) (p 
 		return nil, err
 	}
 	if why := f.whyFleet(p); f.Fleet == "" && why != "" {
-		if !f.diff {
-			return nil, cli.Misuse("%w: %s", cli.ErrNoFleet, why)
-		}
-		if err := env.DefaultFleet(ctx, c, &f.Fleet); err != nil {
+		if err := f.defaultFleet(ctx, env, c, why); err != nil {
 			return nil, err
 		}
 	}
@@ -60,21 +57,53 @@ func readImport(f *Flags) (*Plan, error) {
 	return makePlan(docs)
 }
 
+// defaultFleet chooses the fleet for an input that needs one. why is the reason for that need.
+func (f *Flags) defaultFleet(ctx context.Context, env *cli.Env, c *client.Client, why string) error {
+	switch {
+	case f.diff:
+		return env.DefaultFleet(ctx, c, &f.Fleet)
+	case f.Load != nil: // an import is meant for a new fleet
+		return cli.Misuse("%w: %s", cli.ErrNoFleet, why)
+	case f.prune: // files that were meant for a new fleet would empty the existing one
+		return cli.Misuse("%w: --prune deletes resources from a fleet, so it never chooses one", cli.ErrNoFleet)
+	}
+	fleet, obstacle := env.ChooseFleet(ctx, c)
+	if obstacle != "" {
+		return cli.Misuse("%w: %s, and %s", cli.ErrNoFleet, why, obstacle)
+	}
+	f.Fleet = fleet
+	return nil
+}
+
 // readManifests prints its warnings and notices immediately, because they often explain why the
 // input is then rejected.
 func readManifests(ctx context.Context, env *cli.Env, c *client.Client, f *Flags) (*Plan, error) {
-	fleet := sync.OnceValue(func() string {
-		if f.diff {
-			_ = env.DefaultFleet(ctx, c, &f.Fleet) // readPlan reports the error if the input needs a fleet
-		}
-		return f.Fleet
+	lacksFleet := false
+	defaultForDiff := sync.OnceFunc(func() {
+		_ = env.DefaultFleet(ctx, c, &f.Fleet) // readPlan reports the error if the input needs a fleet
 	})
-	loaded, err := manifest.Input{
+	fleet := func() string {
+		if f.diff {
+			defaultForDiff()
+		}
+		lacksFleet = f.Fleet == "" && !f.diff
+		return f.Fleet
+	}
+	input := manifest.Input{
 		Paths: f.Files, Stdin: env.In, Recursive: f.recursive, Gateway: f.gateway, SkipKinds: f.skipKinds,
 		FleetUses:      func(secret string) (bool, error) { return fleetUsesSecret(ctx, c, fleet(), secret) },
 		FleetDocuments: func() ([]json.RawMessage, error) { return f.remainingDocuments(ctx, c, fleet()) },
 		FleetKind:      func(kind string) ([]json.RawMessage, error) { return documentsOfKind(ctx, c, fleet(), kind) },
-	}.Load()
+	}
+	if f.Fleet == "" && !f.diff {
+		input.Texts = map[string][]byte{}
+	}
+	loaded, err := input.Load()
+	// An input that is valid without a fleet never gets the default one, which could select more of it.
+	needsFleet := err != nil || f.whyFleet(planFrom(loaded)) != ""
+	if lacksFleet && needsFleet && f.defaultFleet(ctx, env, c, "") == nil { // readPlan reports a failure
+		loaded, err = input.Load()
+	}
 	env.Warn(loaded.Warnings)
 	env.Advise(loaded.Notices)
 	f.Warned += len(loaded.Warnings)

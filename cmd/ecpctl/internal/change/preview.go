@@ -160,6 +160,7 @@ func ShowPreview(env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.
 	out.Differs = sayLiveDryRun(env, tried) || tried.FleetCreated
 	if tried.FleetCreated {
 		env.Say("fleet %s would be created", f.Fleet)
+		env.NewFleet = cli.NewFleet{Name: f.Fleet, DryRun: true}
 	}
 	// The node's notice explains such a difference, for which the files are not responsible.
 	translatorOnly := !out.Differs && tried.Change != nil && tried.Change.TranslatorOnly

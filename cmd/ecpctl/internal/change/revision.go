@@ -17,7 +17,7 @@ func RunChangeSet(env *cli.Env, cmd *cobra.Command, fill func(set *wire.ChangeSe
 	expect := AddFlags(cmd, f)
 	AddProbeFlag(cmd, f)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		if err := cli.RequireFleet(f.Fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &f.Fleet); err != nil {
 			return err
 		}
 		if f.DryRun && f.Wait.On {

@@ -37,7 +37,6 @@ not part of a revision, so they stay as they are.`,
 	}
 	expect := AddFlags(cmd, f)
 	AddProbeFlag(cmd, f)
-	cmd.Flags().Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	cmd.Flags().BoolVar(&f.Strict, "strict", false, "treat warnings as errors and write nothing")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
 		if f.revertOf, err = strconv.ParseUint(args[0], 10, 64); err != nil || f.revertOf == 0 {
@@ -52,6 +51,9 @@ not part of a revision, so they stay as they are.`,
 		if f.Fleet == "" {
 			if f.Fleet, err = env.OnlyFleet(cmd.Context(), c); err != nil {
 				return err
+			}
+			if f.Fleet != "" && env.WantsTable() {
+				env.NoteOnlyFleet(f.Fleet)
 			}
 		}
 		if err := cli.RequireFleet(f.Fleet); err != nil {

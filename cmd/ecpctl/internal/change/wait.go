@@ -278,7 +278,7 @@ func sayUnsynced(env *cli.Env, s *wire.FleetStatus) {
 	if !env.WantsTable() || len(s.Rejections)+len(s.Pending)+len(s.Missing) == 0 {
 		return
 	}
-	t := cli.NewTable(env.Out)
+	t := env.NewTable(env.Out)
 	t.Row("PROXY", "STATE", "TYPE", "DETAIL")
 	for _, r := range s.Rejections {
 		t.Row(r.Proxy, wire.SyncRejected, r.Type, r.Detail)

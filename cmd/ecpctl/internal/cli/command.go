@@ -84,6 +84,10 @@ func surplusArgument(cmd *cobra.Command, args []string, n int) error {
 		return Misuse("%s takes at most %s; got %q", cmd.CommandPath(), Plural(n, "argument"), strings.Join(args, " "))
 	}
 	hint := ""
+	isNumber := func(arg string) bool { return arg != "" && arg[0] >= '0' && arg[0] <= '9' }
+	if i := slices.IndexFunc(args, isNumber); i >= 0 && cmd.Flag("to") != nil && !cmd.Flags().Changed("to") {
+		hint = "; did you mean --to " + args[i] + "?"
+	}
 	for _, name := range []string{"filename", "fleet"} { // other tools take these without a flag
 		if hint == "" && cmd.Flag(name) != nil && !cmd.Flags().Changed(name) {
 			hint = "; did you mean --" + name + "?"

@@ -21,6 +21,8 @@ type Env struct {
 	Output string
 	// MustExist makes a missing object an error, even for a command that would show an empty result.
 	MustExist bool
+	// NewFleet is set by a command that creates a fleet as a side effect.
+	NewFleet NewFleet
 
 	err  io.Writer
 	args []string
@@ -37,6 +39,10 @@ type Env struct {
 	strong  bool
 	// waitForReady is true if --timeout was given, which then also covers refused connections.
 	waitForReady bool
+	// wide is true for -o wide, which is a table that ignores the terminal's width.
+	wide bool
+	// hasEmptyFleet is true for --fleet "".
+	hasEmptyFleet bool
 
 	// started is true once the command line is known to be valid.
 	started bool
@@ -71,6 +77,7 @@ func (env *Env) Execute(ctx context.Context, root *cobra.Command, args []string)
 	if err != nil && !env.started {
 		err = &ExitError{Code: ExitUsage, Err: err} // cobra's own errors are about the command line
 	}
+	err = env.explainLine(cmd, err)
 	return env.report(cmd, env.explainLocalNode(cmd, err))
 }
 
@@ -78,7 +85,7 @@ func (env *Env) Execute(ctx context.Context, root *cobra.Command, args []string)
 func (env *Env) AddGlobalFlags(root *cobra.Command) {
 	env.addConnectionFlags(root)
 	flags := root.PersistentFlags()
-	flags.StringVarP(&env.Output, "output", "o", "table", "output format: table, json or yaml")
+	flags.StringVarP(&env.Output, "output", "o", "table", "output format: table, json, yaml, or wide for a table that ignores the terminal's width")
 	flags.DurationVar(&env.timeout, "timeout", client.DefaultRetryFor, "how long to keep retrying if no control plane node responds")
 	flags.BoolVar(&env.strong, "strong", false, "confirm reads with a quorum, so that they include all acknowledged writes")
 }
@@ -87,13 +94,17 @@ func (env *Env) AddGlobalFlags(root *cobra.Command) {
 func (env *Env) start(cmd *cobra.Command) error {
 	switch env.Output {
 	case "table", "json", "yaml":
+	case "wide":
+		env.Output = "table"
+		env.wide = true
 	default:
-		return Misuse("--output must be table, json or yaml, got %q", env.Output)
+		return Misuse("--output must be table, json or yaml (or wide), got %q", env.Output)
 	}
 	if env.timeout <= 0 {
 		return Misuse("--timeout must be positive")
 	}
 	env.waitForReady = cmd.Flags().Changed("timeout")
+	env.hasEmptyFleet = isGivenEmpty(cmd, "fleet")
 	env.resolveConnection(cmd)
 	env.started = true
 	return nil
@@ -107,6 +118,12 @@ func (env *Env) WithClient(do func(*cobra.Command, *client.Client, []string) err
 			return err
 		}
 		defer c.Close()
-		return recogniseOlder(cmd.Context(), c, args, env.explainDenial(cmd.Context(), c, do(cmd, c, args)))
+		err = do(cmd, c, args)
+		if err == nil {
+			env.checkFleetFlags(cmd, c)
+		}
+		env.noteNewFleet(cmd.Context(), c)
+		err = suggestName(cmd, c, args, err)
+		return recogniseOlder(cmd.Context(), c, args, env.explainDenial(cmd.Context(), c, err))
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,6 +45,9 @@ func translateError(cmd *cobra.Command, e *client.Error) *client.Error {
 	case wire.CodeOutcomeUnknown:
 		out.Detail = strings.TrimSuffix(e.Detail, "; repeat it with the same Idempotency-Key") // ecpctl has done so
 	}
+	if detail := describeInput(cmd, e); detail != "" {
+		out.Detail = detail
+	}
 	out.Errors = slices.Clone(e.Errors)
 	for i, f := range out.Errors {
 		for _, part := range []string{"query.", "path."} {
@@ -54,6 +58,40 @@ func translateError(cmd *cobra.Command, e *client.Error) *client.Error {
 	}
 	return &out
 }
+
+// describeInput returns the summary for errors in files or arguments, which the API calls a request
+// body. It returns "" for other errors.
+func describeInput(cmd *cobra.Command, e *client.Error) string {
+	if e.Code == wire.CodeBodyTooLarge && e.Server == "" { // the client has refused it
+		return fmt.Sprintf("the input exceeds the limit of %d MiB for one change; nothing was sent", wire.MaxBodyBytes>>20)
+	}
+	isValidation := slices.Contains([]wire.Code{
+		wire.CodeInvalid, wire.CodeInvalidName, wire.CodeInvalidResource, wire.CodeUnknownField, wire.CodeUnknownType,
+		wire.CodeDuplicateName, wire.CodeInlineSecret, wire.CodeNotStaged, wire.CodeBodyTooLarge,
+	}, e.Code)
+	isAboutDocuments := e.Code == wire.CodeInvalidDocument && cmd.Flag("filename") != nil
+	// Validation gives each error a code. Refusals that depend on the state have a summary of their own.
+	isList := len(e.Errors) > 0 && e.Errors[0].Code != "" && e.Errors[0].Reason == ""
+	switch {
+	case !isList, !isValidation && !isAboutDocuments:
+		return ""
+	case len(e.Errors) == 1:
+		return "the input has an error"
+	}
+	return "the input has " + Plural(len(e.Errors), "error")
+}
+
+// summarizedError has a summary that replaces the one of its API error.
+type summarizedError struct {
+	error
+
+	summary string
+}
+
+func (e summarizedError) Unwrap() error { return e.error }
+
+// WithSummary replaces the text that precedes the list of errors in an API error.
+func WithSummary(err error, summary string) error { return summarizedError{err, summary} }
 
 // translateDenial names the command in a text such as "putEndpoints needs the role operator". If the command does more than
 // that, the text says which part of it needs the role.

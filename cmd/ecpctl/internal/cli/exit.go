@@ -106,6 +106,9 @@ func (env *Env) report(cmd *cobra.Command, err error) int {
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		*e = *translateError(cmd, e)
+		if summarized, ok := errors.AsType[summarizedError](err); ok {
+			e.Detail = summarized.summary
+		}
 	}
 	for i, line := range strings.Split(ErrorSummary(err), "\n") {
 		if i == 0 {

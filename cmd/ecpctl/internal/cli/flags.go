@@ -20,21 +20,21 @@ var ErrNoFleet = errors.New("--fleet is required")
 // OnlyFleet returns the default for --fleet: the tenant's only fleet, or "" if it has none. With
 // several fleets, it returns a usage error that lists them.
 func (env *Env) OnlyFleet(ctx context.Context, c *client.Client) (string, error) {
-	fleets, err := CollectUpTo(c.Fleets(ctx), maxFleetsListed+1)
+	names, err := fleetNames(ctx, c, maxFleetsListed+1)
 	switch {
-	case err != nil || len(fleets) == 0:
+	case err != nil || len(names) == 0:
 		return "", err
-	case len(fleets) == 1:
-		return fleets[0].Name, nil
+	case len(names) == 1:
+		return names[0], nil
 	}
-	names := make([]string, len(fleets))
-	for i, f := range fleets {
-		names[i] = f.Name
-	}
+	return "", Misuse("%w, because %s", ErrNoFleet, env.severalFleets(names))
+}
+
+func (env *Env) severalFleets(names []string) string {
 	if len(names) > maxFleetsListed {
 		names[maxFleetsListed] = "..."
 	}
-	return "", Misuse("%w, because tenant %s has several fleets: %s", ErrNoFleet, env.Tenant, strings.Join(names, ", "))
+	return fmt.Sprintf("tenant %s has several fleets: %s", env.Tenant, strings.Join(names, ", "))
 }
 
 // AddFleetFlag adds --fleet.
@@ -48,7 +48,7 @@ func AddDefaultedFleetFlag(cmd *cobra.Command, fleet *string, usage string) {
 }
 
 // DefaultFleet sets an empty --fleet to the context's fleet, or else to the tenant's only fleet.
-// Commands that write must not use it: the current context is easy to forget.
+// Commands that write use [Env.FleetToChange] instead: the current context is easy to forget.
 func (env *Env) DefaultFleet(ctx context.Context, c *client.Client, fleet *string) (err error) {
 	switch {
 	case *fleet != "":
@@ -59,8 +59,16 @@ func (env *Env) DefaultFleet(ctx context.Context, c *client.Client, fleet *strin
 		if *fleet, err = env.OnlyFleet(ctx, c); err == nil && *fleet == "" {
 			return fmt.Errorf(`tenant %s has no fleet; create one with "ecpctl expose" or "ecpctl apply"`, c.Tenant())
 		}
+		if err == nil && env.WantsTable() { // a script may parse both streams of -o json together
+			env.NoteOnlyFleet(*fleet)
+		}
 	}
 	return err
+}
+
+// NoteOnlyFleet names the result of [Env.OnlyFleet] on standard error.
+func (env *Env) NoteOnlyFleet(fleet string) {
+	env.Note("fleet: %s (the only fleet)", Clean(fleet))
 }
 
 // RequireFleet returns a usage error if --fleet is missing.

@@ -48,7 +48,7 @@ func (env *Env) Show(v any, writeTable func(t *Table)) error {
 		_, err = env.Out.Write(raw)
 		return err
 	}
-	t := NewTable(env.Out)
+	t := env.NewTable(env.Out)
 	t.keepContext = env.keepContext
 	writeTable(t)
 	return t.Flush()

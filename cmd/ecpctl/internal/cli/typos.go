@@ -26,11 +26,31 @@ var similarVerbs = [][]string{
 var similarFlags = map[string][]string{
 	"w": {"watch", "follow", "wait"}, "watch": {"follow", "wait"}, "wait": {"watch"}, "f": {"watch"}, "follow": {"watch"},
 	"n": {"fleet", "tenant"}, "namespace": {"fleet", "tenant"}, "json": {"output"}, "tail": {"limit"},
+	"yaml": {"output"}, "format": {"output"}, "lines": {"limit"}, "gzip": {"compress"}, "insecure": {"backend-insecure"},
+	"user": {"basic-auth-user"}, "password": {"basic-auth-user"}, "whitelist": {"allow"}, "allowlist": {"allow"},
+	"remove": {"delete"}, "rm": {"delete"}, "revision": {"to"}, "version": {"to"},
+}
+
+// foreignCommands has advice for the commands of other tools that have no similar name here.
+var foreignCommands = map[string]string{
+	"init":     `to set up a node, use "envoy-control-plane init"`,
+	"serve":    `to run a node, use "envoy-control-plane serve"`,
+	"join":     `to add a proxy, use "ecp-agent join"; to add a node, use "envoy-control-plane join"`,
+	"reload":   `changes reach the proxies without a reload; "ecpctl rollout status" shows their progress`,
+	"unexpose": `did you mean "ecpctl sites delete"?`,
+	"validate": `to check files, use "ecpctl apply --dry-run", or "envoy-control-plane validate" without a cluster`,
 }
 
 // unknownCommand returns the error for arguments that do not start with a subcommand of parent, or
 // nil if it has nothing to suggest.
 func unknownCommand(parent *cobra.Command, args []string) error {
+	if advice, ok := foreignCommands[args[0]]; ok && !parent.HasParent() {
+		return Misuse("unknown command %q for %q; %s", args[0], parent.CommandPath(), advice)
+	}
+	isVerbFirst := parent.Parent() == parent.Root() && Verb(parent, "site") != nil
+	if isVerbFirst && strings.Contains(args[0], ".") {
+		return Misuse(`%q needs the kind of object first; did you mean "%[1]s site %s"?`, parent.CommandPath(), args[0])
+	}
 	var lines []string
 	for _, cmd := range similarCommands(parent, args) {
 		lines = append(lines, `"`+cmd.CommandPath()+`"`)
@@ -135,16 +155,25 @@ func Resembles(typed, name string) bool {
 func suggestFlag(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
-		return err
+		return explainValue(err)
 	}
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 { // the flag may belong to a misspelt subcommand
 		if err := unknownCommand(cmd, args); err != nil {
 			return err
 		}
 	}
+	name := unknown.GetSpecifiedName()
+	if letters := unknown.GetSpecifiedShortnames(); len(letters) > 2 { // a long flag with one dash
+		name, _, _ = strings.Cut(letters, "=")
+	}
+	if len(name) > 1 {
+		name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
+	}
+	if advice := adviseOnFlag(cmd, name); advice != "" {
+		return fmt.Errorf("%w; %s", err, advice)
+	}
 	var similar []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		name := unknown.GetSpecifiedName()
 		if !f.Hidden && (slices.Contains(similarFlags[name], f.Name) || len(name) > 1 && Resembles(name, f.Name)) {
 			similar = append(similar, "--"+f.Name)
 		}

@@ -55,7 +55,7 @@ func (env *Env) Watch(ctx context.Context, load func(context.Context) (any, func
 // cut off at the bottom so that the worst rows do not scroll away.
 func (env *Env) printFrame(write func(*Table)) error {
 	var frame bytes.Buffer
-	t := NewTable(&frame)
+	t := env.NewTable(&frame)
 	t.Line("%s", FormatTime(time.Now()))
 	write(t)
 	_ = t.Flush() // a buffer cannot fail
@@ -73,7 +73,7 @@ func (env *Env) printFrame(write func(*Table)) error {
 func fitScreen(text string, width, height int) string {
 	size, rows := 0, 0
 	for line := range strings.Lines(text) {
-		if rows += 1 + max(len(line)-2, 0)/width; rows > height-2 {
+		if rows += 1 + max(textWidth(line)-2, 0)/width; rows > height-2 {
 			return text[:size] + "...\n"
 		}
 		size += len(line)

@@ -45,7 +45,7 @@ func deleteFleet(env *cli.Env) *cobra.Command {
 
 func deleteResource(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "delete --fleet FLEET TYPE NAME...",
+		Use:   "delete [--fleet FLEET] TYPE NAME...",
 		Short: "Delete resources from a fleet as one revision",
 		Example: `  ecpctl resources delete --fleet edge listener old
   ecpctl resources delete --fleet edge cluster a b -m "not used" --wait`,
@@ -67,7 +67,7 @@ func deleteResource(env *cli.Env) *cobra.Command {
 
 func deleteDocument(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "delete --fleet FLEET ID...",
+		Use:   "delete [--fleet FLEET] ID...",
 		Short: "Delete Gateway API documents from a fleet as one revision",
 		Long: `Delete documents, and the Envoy resources that were generated from them. "ecpctl get documents" lists
 the IDs. A document that others depend on, such as a Gateway with routes, can only be deleted

@@ -59,6 +59,7 @@ resources are out of date after an upgrade; see "ecpctl retranslate".`,
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.FleetNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			rows := func(t *cli.Table, items ...wire.Fleet) {
+				t.Optional("LABELS")
 				t.Row("NAME", "REVISION", "STABLE", "STATE", "PROXIES", "CONNECTED", "LABELS", "REASON")
 				for _, i := range items {
 					t.Row(i.Name, i.Revision, i.Stable, i.State, i.Proxies, i.Connected, cli.FormatLabels(i.Labels), cli.Advice(fleetReason(i)))
@@ -212,6 +213,7 @@ func resourcesNamed(
 }
 
 func resourceRows(t *cli.Table, items ...wire.Resource) {
+	t.Optional("VERSION", "TTL", "ALIASES")
 	t.Row("TYPE", "NAME", "VERSION", "TTL", "ALIASES")
 	for _, i := range items {
 		t.Row(i.Type, i.Name, i.Version, i.TTL, strings.Join(i.Aliases, ","))

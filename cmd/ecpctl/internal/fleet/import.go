@@ -75,6 +75,7 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 	proxy.AddEnvoyVersionFlag(cmd.Flags(), &m.options.EnvoyVersion)
 	cmd.Flags().BoolVar(&f.Strict, "strict", false, "treat warnings, such as a filter that fails open, as errors and write nothing")
 	change.RunApply(env, cmd, f)
+	cmd.Flag("fleet").Usage = "fleet to create or change"
 	apply := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := env.Client()

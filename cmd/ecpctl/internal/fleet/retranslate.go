@@ -12,7 +12,7 @@ import (
 func RetranslateCommand(env *cli.Env) *cobra.Command {
 	var enable []string
 	cmd := &cobra.Command{
-		Use:   "retranslate --fleet FLEET",
+		Use:   "retranslate [--fleet FLEET]",
 		Short: "Regenerate a fleet's Envoy resources from its documents",
 		Long: `Translate a fleet's Gateway API documents again, and roll out any difference as a new revision.
 

@@ -13,7 +13,7 @@ import (
 func RollbackCommand(env *cli.Env) *cobra.Command {
 	f := &change.Flags{}
 	cmd := &cobra.Command{
-		Use:   "rollback --fleet FLEET --to REVISION",
+		Use:   "rollback [--fleet FLEET] --to REVISION",
 		Short: "Roll back a fleet to an earlier revision",
 		Long: `Create a new revision with the contents of an earlier one. Use "ecpctl get revisions" or
 "ecpctl history" to list revisions, and --dry-run to preview the change. Revisions that are no
@@ -26,7 +26,7 @@ longer in the control plane's memory are loaded from the archive.`,
 	cmd.Flags().Uint64Var(&f.RollbackTo, "to", 0, "`REVISION` to roll back to")
 	cli.CompleteFlag(cmd, "to", env.Remote(cli.RevisionNumbers))
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(f.Fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &f.Fleet); err != nil {
 			return err
 		}
 		if f.RollbackTo == 0 {

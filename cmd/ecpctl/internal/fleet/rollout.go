@@ -131,6 +131,7 @@ func rolloutList(env *cli.Env) *cobra.Command {
 		}
 		all, err := client.Collect(c.Rollouts(cmd.Context(), fleet))
 		return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Rollout) {
+			t.Optional("STARTED", "STRATEGY", "BY", "ENDED")
 			t.Row("FROM", "TO", "STATE", "PROXIES", "STRATEGY", "STARTED", "ENDED", "BY", "REASON")
 			for _, r := range items {
 				reason := r.Reason
@@ -150,11 +151,11 @@ func rolloutControl(
 ) *cobra.Command {
 	var fleet string
 	cmd := &cobra.Command{
-		Use: use + " --fleet FLEET", Short: short, Example: "  ecpctl rollout " + use + " --fleet edge", Args: cli.NoArguments,
+		Use: use + " [--fleet FLEET]", Short: short, Example: "  ecpctl rollout " + use + " --fleet edge", Args: cli.NoArguments,
 	}
-	cli.AddFleetFlag(cmd, &fleet, "name of the fleet")
+	cli.AddFleetFlag(cmd, &fleet, "name of the fleet"+cli.OnlyFleetDefault)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &fleet); err != nil {
 			return err
 		}
 		changed, err := do(c, cmd.Context(), fleet)
@@ -169,7 +170,7 @@ func rolloutAbort(env *cli.Env) *cobra.Command {
 	var fleet string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use:   "abort --fleet FLEET",
+		Use:   "abort [--fleet FLEET]",
 		Short: "Abort a rollout and roll back to the previous configuration",
 		Long: `Roll all proxies back to the last revision that had reached the whole fleet before this rollout, and
 list the reverted revisions. This works until the revision is stable; after that, use
@@ -178,10 +179,10 @@ list the reverted revisions. This works until the revision is stable; after that
   ecpctl rollout abort --fleet edge`,
 		Args: cli.NoArguments,
 	}
-	cli.AddFleetFlag(cmd, &fleet, "name of the fleet")
+	cli.AddFleetFlag(cmd, &fleet, "name of the fleet"+cli.OnlyFleetDefault)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the diff without changing anything")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &fleet); err != nil {
 			return err
 		}
 		if dryRun {

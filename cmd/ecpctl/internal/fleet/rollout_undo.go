@@ -18,7 +18,7 @@ import (
 func rolloutUndo(env *cli.Env) *cobra.Command {
 	f := &change.Flags{Strategy: "now", Force: true}
 	cmd := &cobra.Command{
-		Use:   "undo --fleet FLEET",
+		Use:   "undo [--fleet FLEET]",
 		Short: "Roll back all proxies to the previous stable revision immediately",
 		Long: `Create a revision with the contents of the previous stable revision, and send it to all proxies at
 once. Use this when a change causes problems that the rollout checks missed, even hours later. The
@@ -32,13 +32,13 @@ that were applied with the reverted revisions and are still live, with the comma
 		Args: cli.NoArguments,
 	}
 	flags := cmd.Flags()
-	cli.AddFleetFlag(cmd, &f.Fleet, "fleet to roll back")
+	cli.AddFleetFlag(cmd, &f.Fleet, "fleet to roll back"+cli.OnlyFleetDefault)
 	flags.BoolVar(&f.DryRun, "dry-run", false, "show the diff without changing anything")
 	flags.StringVarP(&f.Message, "message", "m", "", "reason for the rollback, recorded in the history")
 	flags.Uint64Var(&f.RollbackTo, "to", 0, "`REVISION` to restore (default: the previous stable one)")
 	change.AddWaitFlag(cmd, &f.Wait)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(f.Fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &f.Fleet); err != nil {
 			return err
 		}
 		present, to, err := undoTarget(cmd.Context(), c, f.Fleet, f.RollbackTo)

@@ -37,10 +37,11 @@ HEALTH is starting, serving, draining or drained; the health URL returns 200 onl
   ecpctl agents list --fleet edge`,
 		Args: cli.NoArguments,
 	}
-	cli.AddFleetFlag(cmd, &fleet, "show only agents in this fleet")
+	cli.AddCheckedFleetFlag(cmd, &fleet, "show only agents in this fleet")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		all, err := client.Collect(c.Agents(cmd.Context(), fleet))
 		err = cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Agent) {
+			t.Optional("ENVOY", "CONTACT", "INSTALLED", "VERSION", "EXPIRES", "JOINED")
 			t.Row("ID", "FLEET", "STATE", "PROXY", "VERSION", "ENVOY", "CONTACT", "EXPIRES", "JOINED", "INSTALLED", "HEALTH")
 			for _, x := range items {
 				t.Row(x.ID, x.Fleet, x.State, proxyStatus(&x), x.Version, x.EnvoyVersion, x.LastContact, x.CertificateExpiry, x.JoinedAt,

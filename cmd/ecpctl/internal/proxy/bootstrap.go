@@ -190,12 +190,14 @@ func writeBootstrap(ctx context.Context, env *cli.Env, o bootstrap.Options, issu
 	if o.MetricsInterval != 0 && (o.MetricsInterval < time.Second || o.MetricsInterval > 5*time.Minute) {
 		return cli.Misuse("--metrics-interval must be between 1s and 5m, or 0 to disable metrics") // Envoy allows at most 5m
 	}
+	env.WarnAboutKeyPair(issue.cert, issue.key)
 	if len(o.XDS) == 0 {
 		found, err := XDSAddresses(ctx, env)
 		if err != nil {
 			return err
 		}
 		o.XDS, o.OwnAddresses = found, true
+		noteUnknownFleet(ctx, env, o.Fleet) // with --xds, the command works offline
 	}
 	if grpc {
 		return grpcBootstrap(env, o, issue)
@@ -295,6 +297,13 @@ func (i *issuing) material(o bootstrap.Options) (*bootstrap.Material, error) {
 	m.Key, err2 = os.ReadFile(i.key)
 	m.Authority, err3 = os.ReadFile(i.nodes)
 	return m, errors.Join(err1, err2, err3)
+}
+
+func noteUnknownFleet(ctx context.Context, env *cli.Env, fleet string) {
+	if c, err := env.Client(); err == nil { // the notice is optional
+		defer c.Close()
+		env.NoteUnknownFleet(ctx, c, fleet)
+	}
 }
 
 // XDSAddresses asks the cluster for the xDS addresses of its nodes.

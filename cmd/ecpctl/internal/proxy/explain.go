@@ -75,6 +75,7 @@ such as the client's address.`,
 			return err
 		}
 		if x.Outcome != wire.ExplainForward && x.Outcome != wire.ExplainRedirect && x.Outcome != wire.ExplainRespond {
+			noteSimilarSite(cmd.Context(), env, c, fleet, in.URL)
 			return &cli.ExitError{Code: cli.ExitFailed}
 		}
 		return nil

@@ -44,6 +44,29 @@ func completeURL(ctx context.Context, c *client.Client, fleet, text string) (str
 	return scheme + host + cli.Prefixed(":", port) + text[end:], nil
 }
 
+// noteSimilarSite prints a notice if no site serves the host of a URL, and one has a similar name.
+func noteSimilarSite(ctx context.Context, env *cli.Env, c *client.Client, fleet, text string) {
+	u, err := url.Parse(text)
+	if err != nil {
+		return
+	}
+	host := cli.ASCIIHost(u.Hostname())
+	if served, err := siteURLs(ctx, c, fleet, host); err != nil || served != nil {
+		return
+	}
+	page, err := c.Sites(ctx, client.SitesQuery{Fleet: fleet, Limit: wire.MaxLimit})
+	if err != nil { // the notice is optional
+		return
+	}
+	var hosts []string
+	for _, s := range page.Items {
+		hosts = append(hosts, s.Host)
+	}
+	if suggestion := cli.DidYouMean(host, hosts); suggestion != "" {
+		env.Note("notice: fleet %s has no site %s%s", cli.Clean(fleet), cli.Clean(host), suggestion)
+	}
+}
+
 // siteURLs returns the URLs of the site that has a host, or else of the closest wildcard.
 func siteURLs(ctx context.Context, c *client.Client, fleet, host string) ([]string, error) {
 	patterns := []string{host}

@@ -34,7 +34,7 @@ an agent, also show its uptime, memory, upstream health and last crash.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.ProxyIDs)),
 	}
-	cli.AddFleetFlag(cmd, &q.Fleet, "show only proxies in this fleet")
+	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only proxies in this fleet")
 	cmd.Flags().StringVar(&q.Status, "status", "", "show only proxies with this status: connected, disconnected or rejected")
 	cmd.Flags().StringVar(&q.Search, "search", "", "show only proxies whose ID, address, zone, Envoy build or labels (as name=value) contain these `WORDS`")
 	cli.CompleteFlag(cmd, "status", cli.OneOf("connected disconnected rejected"))
@@ -63,6 +63,7 @@ an agent, also show its uptime, memory, upstream health and last crash.`,
 }
 
 func proxyRows(t *cli.Table, items ...wire.Proxy) {
+	t.Optional("BUILD", "NODES", "CHANGED", "EXPIRES")
 	t.Row("ID", "FLEET", "STATUS", "SYNC", "REVISION", "NODES", "BUILD", "CHANGED", "EXPIRES", "PROBLEM")
 	for _, p := range items {
 		status := p.Status
@@ -129,6 +130,7 @@ func proxyDetail(t *cli.Table, p *wire.Proxy) {
 		}
 	}
 	t.Line("")
+	t.Optional("SINCE", "TYPES")
 	t.Row("NODE", "PEER", "PROTOCOL", "TYPES", "SINCE")
 	for _, s := range p.Streams {
 		t.Row(s.Node, s.Peer, s.Protocol, strings.Join(s.Types, ","), s.Since)
@@ -180,6 +182,7 @@ func proxyConfig(t *cli.Table, p *wire.ProxyConfig) {
 
 func configRows(t *cli.Table, types []wire.TypeConfig) {
 	t.Line("")
+	t.Optional("HAS", "SHOULD")
 	t.Row("TYPE", "NAME", "SHOULD", "HAS", "STATUS")
 	for _, c := range types {
 		for _, r := range c.Resources {

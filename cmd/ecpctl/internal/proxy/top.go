@@ -152,6 +152,7 @@ func printTraffic(t *cli.Table, x *wire.FleetTraffic, search string) {
 	}
 	if len(x.Clusters) > 0 {
 		t.Line("")
+		t.Optional("REQ/S", "5XX", "HOSTS", "P99", "CONN-FAIL/S", "P50", "CONN/S")
 		t.Row("CLUSTER", "HEALTH", "REQ/S", "5XX", "P50", "P99", "CONN/S", "CONN-FAIL/S", "HOSTS", "DETAIL")
 	}
 	for _, c := range x.Clusters {
@@ -163,6 +164,7 @@ func printTraffic(t *cli.Table, x *wire.FleetTraffic, search string) {
 	}
 	if len(x.Listeners) > 0 {
 		t.Line("")
+		t.Optional("REQ/S", "5XX", "P99", "NO-ROUTE/S", "P50", "CONN/S", "STAT-PREFIX")
 		t.Row("LISTENER", "HEALTH", "REQ/S", "5XX", "P50", "P99", "CONN/S", "NO-ROUTE/S", "STAT-PREFIX", "DETAIL")
 	}
 	for _, l := range x.Listeners {

@@ -43,7 +43,7 @@ func (f *upgradeFlags) addWait(cmd *cobra.Command) {
 }
 
 func (f *upgradeFlags) addWaves(cmd *cobra.Command) {
-	cli.AddFleetFlag(cmd, &f.fleet, "name of the fleet")
+	cli.AddFleetFlag(cmd, &f.fleet, "name of the fleet"+cli.OnlyFleetDefault)
 	f.addWait(cmd)
 	cmd.Flags().StringVar(&f.batch, "batch", "20%", "maximum size of a wave: a share of the fleet, or a number of machines")
 	cmd.Flags().DurationVar(&f.bake, "bake", 30*time.Second, "how long a machine watches the new Envoy, both before and after the switch")
@@ -54,7 +54,7 @@ func upgradesStart(env *cli.Env) *cobra.Command {
 	var f upgradeFlags
 	var in wire.UpgradeStart
 	cmd := &cobra.Command{
-		Use:   "start --fleet FLEET --to VERSION",
+		Use:   "start [--fleet FLEET] --to VERSION",
 		Short: "Start an upgrade, or continue one that has stopped",
 		Long: `Upgrade one machine, preferably with the label canary=true, and then the others in waves, one zone
 at a time. Each machine runs both Envoys side by side, and keeps the old one if the new one crashes,
@@ -71,7 +71,7 @@ is too old, unless --partial skips those machines.`,
 	cmd.Flags().BoolVar(&in.Partial, "partial", false, "skip the machines that are not ready")
 	cli.CompleteFlag(cmd, "to", env.Remote(installedVersions))
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(f.fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &f.fleet); err != nil {
 			return err
 		}
 		if in.To == "" {
@@ -126,16 +126,16 @@ func upgradesStatus(env *cli.Env) *cobra.Command {
 func upgradesCancel(env *cli.Env) *cobra.Command {
 	var f upgradeFlags
 	cmd := &cobra.Command{
-		Use:   "cancel --fleet FLEET",
+		Use:   "cancel [--fleet FLEET]",
 		Short: "Stop a running upgrade, or dismiss a failed one",
 		Long: `Stop an upgrade or a revert. Restarts in progress finish, and upgraded machines keep the new version.
 Cancelling a failed upgrade resolves its alert. A cancelled upgrade can be continued or reverted.`,
 		Example: `  ecpctl upgrades cancel --fleet edge`,
 		Args:    cli.NoArguments,
 	}
-	cli.AddFleetFlag(cmd, &f.fleet, "name of the fleet")
+	cli.AddFleetFlag(cmd, &f.fleet, "name of the fleet"+cli.OnlyFleetDefault)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(f.fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &f.fleet); err != nil {
 			return err
 		}
 		u, err := c.CancelUpgrade(cmd.Context(), f.fleet)
@@ -150,7 +150,7 @@ Cancelling a failed upgrade resolves its alert. A cancelled upgrade can be conti
 func upgradesRevert(env *cli.Env) *cobra.Command {
 	var f upgradeFlags
 	cmd := &cobra.Command{
-		Use:   "revert --fleet FLEET",
+		Use:   "revert [--fleet FLEET]",
 		Short: "Return the machines of the most recent upgrade to their previous Envoy",
 		Long: `Switch each upgraded machine back to the copy of Envoy that its agent has kept, in waves. Machines
 that are not ready are skipped; run the command again to revert them later.`,
@@ -159,7 +159,7 @@ that are not ready are skipped; run the command again to revert them later.`,
 	}
 	f.addWaves(cmd)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		if err := cli.RequireFleet(f.fleet); err != nil {
+		if err := env.FleetToChange(cmd.Context(), c, &f.fleet); err != nil {
 			return err
 		}
 		awaitReports(cmd.Context(), env, c, f.fleet, true)

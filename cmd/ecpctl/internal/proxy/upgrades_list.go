@@ -30,6 +30,7 @@ func upgradesList(env *cli.Env) *cobra.Command {
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		all, err := collectUpgrades(cmd.Context(), c, fleet)
 		return cli.ShowAll(env, all, err, func(t *cli.Table, items ...fleetUpgrade) {
+			t.Optional("STARTED", "BY", "ENDED")
 			t.Row("FLEET", "TO", "REVERTS", "STATE", "DONE", "STARTED", "ENDED", "BY", "REASON")
 			for _, u := range items {
 				done := fmt.Sprintf("%d/%d", machinesDone(&u.Upgrade), len(u.Machines))

@@ -87,8 +87,6 @@ date, which is needed after you change a certificate's names.`,
 	cmd.Flags().BoolVar(&apply, "apply", false, "add the route to the fleet")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		switch {
-		case apply && f.Fleet == "":
-			return cli.Misuse("--apply requires --fleet")
 		case !apply && f.Fleet != "":
 			return cli.Misuse("--fleet requires --apply")
 		case f.DryRun && f.Wait.On:
@@ -98,6 +96,9 @@ date, which is needed after you change a certificate's names.`,
 			f.Expect = expect
 		}
 		if apply {
+			if err := env.FleetToChange(cmd.Context(), c, &f.Fleet); err != nil {
+				return err
+			}
 			return applyChallengeRoute(cmd.Context(), env, c, f)
 		}
 		route, err := challengeRouteOf(cmd.Context(), c, challengeRoute)

@@ -85,6 +85,9 @@ func (f credentialFlags) read() (out wire.Credential, ignored []string, err erro
 	default:
 		out.Token = strings.TrimSpace(text)
 	}
+	if err == nil && f.cert != "" {
+		err = cli.CheckKeyPair(f.cert, []byte(out.Cert), f.key, []byte(out.Key))
+	}
 	return out, nil, err
 }
 

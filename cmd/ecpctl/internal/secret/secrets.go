@@ -43,6 +43,7 @@ func secretsList(env *cli.Env) *cobra.Command {
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			all, err := client.Collect(c.Secrets(cmd.Context()))
 			return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Secret) {
+				t.Optional("VERSION", "AT", "BY", "KEY")
 				t.Row("NAME", "KIND", "EXPIRES", "KEY", "VERSION", "AT", "BY", "FLEETS")
 				for _, s := range items {
 					t.Row(s.Name, kindWithKeys(s), secretExpiry(s), s.KeyID, s.Version, s.At, s.By, cmp.Or(strings.Join(s.Fleets, ","), "all"))
@@ -197,6 +198,9 @@ func secretsPlan(env *cli.Env, files, fromFiles, args []string, cert, key string
 	chain, err1 := os.ReadFile(cert)
 	private, err2 := os.ReadFile(key)
 	if err := errors.Join(err1, err2); err != nil {
+		return nil, err
+	}
+	if err := cli.CheckKeyPair(cert, chain, key, private); err != nil {
 		return nil, err
 	}
 	type object = map[string]any

@@ -28,6 +28,7 @@ control plane needs in order to roll back to that version.`,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			all, err := c.PastSecrets(cmd.Context(), args[0])
 			return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.PastSecret) {
+				t.Optional("BY", "FLEETS", "UNTIL", "KEY", "SHA-256")
 				t.Row("NUMBER", "KIND", "EXPIRES", "KEY", "FLEETS", "AT", "UNTIL", "BY", "SHA-256")
 				for _, p := range items {
 					fingerprint := ""

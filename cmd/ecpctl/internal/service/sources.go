@@ -63,6 +63,7 @@ func listSources(ctx context.Context, env *cli.Env, c *client.Client) error {
 		env.Note(`notice: to show the source named "list", run: ecpctl sources get list`)
 	}
 	return cli.ShowAll(env, all, err, func(t *cli.Table, items ...wire.Source) {
+		t.Optional("SINCE")
 		t.Row("NAME", "KIND", "STATE", "SERVICES", "ENDPOINTS", "SINCE", "DETAIL")
 		for _, s := range items {
 			endpoints, doubts := 0, 0

@@ -22,7 +22,7 @@ func newChange(f *exposeFlags, args []string) (*site.Change, error) {
 	}
 	host, err := parseSiteHost(args[0], f)
 	if err != nil {
-		return nil, err
+		return nil, suggestArguments(err, args)
 	}
 	c := &site.Change{Host: host, Force: f.Force, DryRun: f.DryRun}
 	if f.remove {
@@ -37,11 +37,33 @@ func newChange(f *exposeFlags, args []string) (*site.Change, error) {
 	case errs == nil:
 		return c, nil
 	case strings.HasPrefix(errs[0].Path, "targets["):
-		return nil, cli.Misuse("%s", errs[0].Detail)
+		return nil, suggestArguments(cli.Misuse("%s", errs[0].Detail), args)
 	case errs[0].Path == "targets":
 		return nil, cli.Misuse("a site %s", errs[0].Detail)
 	}
 	return nil, cli.Misuse("--%s %s", site.FlagFor(errs[0].Path), errs[0].Detail)
+}
+
+// suggestArguments adds the right form to an error, if the arguments are a hostname and a target in
+// another form than "HOST TARGET".
+func suggestArguments(err error, args []string) error {
+	var host, target string
+	switch {
+	case len(args) == 2 && isTarget(args[0]) && isDomain(args[1]):
+		host, target = args[1], args[0]
+	case len(args) == 3 && isTarget(args[2]) && slices.Contains([]string{"to", "at", "->", "=>", "="}, args[1]):
+		host, target = args[0], args[2]
+	case len(args) == 3 && !isTarget(args[1]) && isTarget(net.JoinHostPort(args[1], args[2])):
+		host, target = args[0], net.JoinHostPort(args[1], args[2])
+	default:
+		return err
+	}
+	return cli.Misuse("%w\nDid you mean: ecpctl expose %s %s", err, wire.ShellWord(host), wire.ShellWord(target))
+}
+
+func isDomain(word string) bool {
+	_, err := site.ParseHost(word)
+	return err == nil && strings.Contains(word, ".")
 }
 
 // patch returns the settings in the flags and targets.
@@ -106,6 +128,8 @@ func parseSiteHost(arg string, f *exposeFlags) (string, error) {
 	switch {
 	case host == "" && port != "":
 		return parsePortSite(arg, f)
+	case cli.StartsWithTypography(host) && !f.remove: // Punycode would accept it
+		return "", cli.Misuse("%q is not a hostname", arg)
 	case host == "":
 		return "", cli.Misuse("%q has no hostname; for a local test, use a name such as app.localhost, "+
 			"and %s to choose the port", arg, portFlag)

@@ -23,7 +23,6 @@ a site that was applied from files, use "ecpctl documents delete" or "ecpctl res
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.SiteHosts)),
 	}
 	expect := change.AddFlags(cmd, &f.Flags)
-	cmd.Flags().Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if cmd.Flags().Changed("expect-revision") {
 			f.Expect = expect
@@ -35,7 +34,9 @@ a site that was applied from files, use "ecpctl documents delete" or "ecpctl res
 		if err := expose(cmd.Context(), env, c, s, f); err != nil || s.Result.Change != nil || len(s.Result.Actions) > 0 {
 			return err
 		}
-		return cli.Refusal(fmt.Sprintf("fleet %s has no site %s that expose has created", s.Fleet, s.Host),
+		env.NoteUnknownFleet(cmd.Context(), c, s.Fleet)
+		suggestion := suggestSite(knownSites(cmd.Context(), c, s.Fleet), s.Host)
+		return cli.Refusal(fmt.Sprintf("fleet %s has no site %s that expose has created%s", s.Fleet, s.Host, suggestion),
 			`"ecpctl sites list" shows all sites. For one that was applied from files, see "ecpctl sites delete --help".`)
 	})
 	return cmd

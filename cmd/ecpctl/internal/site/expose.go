@@ -17,8 +17,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -69,6 +69,9 @@ attach to the Gateway that has their ports, or else to default/expose, which is 
 missing. Without --fleet, the tenant's only fleet is used; if there is none, edge is created.
 To keep all sites in one file, see "ecpctl sites apply".
 
+With --access-log stdout or json, each proxy logs every request to Envoy's standard output, which
+ecp-agent writes to /var/lib/ecp-agent/log/envoy.log. "ecpctl logs" lists only failed and slow requests.
+
 The certificate authority (CA) must be able to reach HOST on port 80, unless it is a local CA (see
 "ecpctl issuers put --help"). A wildcard such as *.example.com needs an issuer with DNS-01 settings,
 a local CA or --secret. With --wait, the command also waits for the certificate.`
@@ -92,7 +95,6 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 	flags := cmd.Flags()
 	expect := change.AddFlags(cmd, &f.Flags)
 	change.AddProbeFlag(cmd, &f.Flags)
-	flags.Lookup("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	flags.Lookup("force").Usage = "overwrite conflicting edits, take the hostname from another route, and skip the safety checks"
 	addSiteFlags(cmd, f)
 	flags.BoolVar(&f.print, "print", false, "only print the documents, without contacting the control plane")
@@ -178,6 +180,10 @@ func (e *exposure) run(ctx context.Context) error {
 		return err
 	}
 	done := &e.Result
+	if done.Change == nil && !e.f.reportsMissing {
+		e.NoteUnknownFleet(ctx, e.c, e.Fleet)
+		noteSimilarSite(ctx, e.Env, e.c, e.Fleet, e.Host)
+	}
 	if e.f.Wait.On && done.Change != nil {
 		if e.status, err = change.AwaitChange(ctx, e.Env, e.c, &e.f.Flags, done.Change, e.repeat); err != nil {
 			return cli.WithHint(err, e.rolloutHint(err))
@@ -187,6 +193,9 @@ func (e *exposure) run(ctx context.Context) error {
 		return err
 	}
 	e.sayRoutes()
+	if e.f.namesAccessLog {
+		noteAccessLog(e.Env, done.Spec.AccessLog)
+	}
 	err = e.followCertificate(ctx)
 	e.sayNextSteps(ctx)
 	return err

@@ -80,6 +80,12 @@ func (e *exposure) explainFailure(ctx context.Context, err error) error {
 	}
 	hint := ""
 	if problem, ok := errors.AsType[*client.Error](err); ok {
+		lacksTargets := len(problem.Errors) == 1 && problem.Errors[0].Path == "targets" && problem.Code == wire.CodeInvalid
+		if lacksTargets && e.Patch != nil && len(e.Patch.Targets) == 0 {
+			if unknown := e.explainUnknownSite(ctx); unknown != nil {
+				return unknown
+			}
+		}
 		e.Result.Actions = append(e.Result.Actions, takeActions(problem)...)
 		switch {
 		case problem.Code == wire.CodeAddressConflict:

@@ -27,6 +27,9 @@ A request is listed if it got a status of 400 or more or a gRPC error, if its re
 never sent, or if its response took at least a second to begin. Successful requests, failed TLS
 handshakes, TCP and UDP are not listed. The nodes keep the requests in memory, for up to 24 hours.
 
+To log successful requests too, use "ecpctl expose HOST --access-log stdout". Each proxy then writes
+them to Envoy's standard output, which ecp-agent keeps in /var/lib/ecp-agent/log/envoy.log.
+
 -o json adds the proxy, the route and Envoy's details. Client addresses require the operator role.`
 
 // followInterval matches the interval at which Envoy sends its entries.
@@ -79,14 +82,34 @@ func LogsCommand(env *cli.Env) *cobra.Command {
 		case err != nil:
 			return asFlagError(err)
 		case follow:
+			noteScope(cmd.Context(), env, c, fleet, o.Host)
 			return followLog(cmd.Context(), env, c, fleet, o, log)
 		}
-		if o.Host == "list" && len(log.Items) == 0 {
-			defer env.Note(`notice: "list" was taken as a hostname; omit it to see the requests for all hosts`)
-		}
+		defer noteScope(cmd.Context(), env, c, fleet, o.Host)
 		return showLog(env, log, o)
 	})
 	return cmd
+}
+
+// noteScope says what the log does not have: successful requests, and perhaps a site for the host.
+func noteScope(ctx context.Context, env *cli.Env, c *client.Client, fleet, host string) {
+	var site *wire.Site
+	var sites *wire.Sites
+	if host != "" {
+		sites = knownSites(ctx, c, fleet)
+	}
+	if sites != nil {
+		site = siteNamed(sites, host)
+	}
+	switch {
+	case host == "list" && site == nil:
+		env.Note(`notice: "list" was taken as a hostname; omit it to see the requests for all hosts`)
+	case sites != nil:
+		noteUnknownHost(env, sites, fleet, host)
+	}
+	if env.WantsTable() {
+		noteSuccessfulRequests(env, fleet, site)
+	}
 }
 
 // asFlagError turns the refusal of a filter into a usage error that names its flag.
@@ -103,6 +126,7 @@ func showLog(env *cli.Env, log *wire.RequestLog, o client.RequestLogOptions) err
 	err := env.Show(log, func(t *cli.Table) {
 		switch {
 		case len(log.Items) > 0:
+			t.Optional("DURATION", "CLIENT")
 			t.Row("TIME", "STATUS", "DURATION", "REQUEST", "CLIENT", "BACKEND", "REASON")
 		case o == client.RequestLogOptions{Limit: o.Limit}:
 			t.Line("No failed or slow requests are logged.")
@@ -218,11 +242,26 @@ func printRequests(env *cli.Env, items []wire.LoggedRequest) error {
 			for i, cell := range cells {
 				cells[i] = cmp.Or(cli.Clean(fmt.Sprint(cell)), "-")
 			}
-			_, err = fmt.Fprintf(env.Out, "%s  %-3s  %-7s  %-40s  %-15s  %-21s  %s\n", cells...)
+			err = printRequestCells(env, cells)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// printRequestCells prints one row of a followed log. The widths of later rows are unknown, so a narrow
+// terminal always gets the reason on a line of its own.
+func printRequestCells(env *cli.Env, cells []any) error {
+	const usualWidth = 160
+	width := env.TableWidth()
+	if width == 0 || width >= usualWidth {
+		_, err := fmt.Fprintf(env.Out, "%s  %-3s  %-7s  %-40s  %-15s  %-21s  %s\n", cells...)
+		return err
+	}
+	first := fmt.Sprintf("%s  %-3s  %-7s  %s", cells[:4]...)
+	rest := cli.Fold(fmt.Sprintf("%[3]s (client %[1]s, backend %[2]s)", cells[4:]...), width)
+	_, err := fmt.Fprintf(env.Out, "%s\n%s\n", first, strings.Join(rest, "\n"))
+	return err
 }

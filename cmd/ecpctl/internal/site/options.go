@@ -2,6 +2,9 @@ package site
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -136,7 +139,7 @@ func readFiles(patch *wire.SitePatch) error {
 		value, _ := field.In(patch).(*string)
 		content, err := os.ReadFile(*value)
 		if err != nil {
-			return err
+			return explainUnreadable(field.Flag(), *value, err)
 		}
 		if err := sitefile.CheckContent(*value, content); err != nil {
 			return cli.Misuse("%w", err)
@@ -144,6 +147,29 @@ func readFiles(patch *wire.SitePatch) error {
 		*value = string(content)
 	}
 	return nil
+}
+
+// explainUnreadable names the flag whose file cannot be read, because its value may not be meant as one.
+func explainUnreadable(flag, name string, err error) error {
+	if !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("--%s: %w", flag, err)
+	}
+	switch user, _, hasPassword := strings.Cut(name, ":"); {
+	case flag == "basic-auth" && hasPassword: // the error must not print the password
+		return cli.WithHint(errors.New("--basic-auth takes the name of an htpasswd file, not a user and a password"),
+			"For a login with a generated password, use --basic-auth-user "+cli.Clean(wire.ShellWord(user))+
+				". To choose the password, create the file with htpasswd.")
+	case flag == "basic-auth":
+		if strings.ContainsAny(user, "/") || strings.Contains(user, "passwd") {
+			user = "NAME"
+		}
+		return cli.WithHint(fmt.Errorf("--basic-auth takes the name of an htpasswd file: %w", err),
+			"For a login with a generated password, use --basic-auth-user "+cli.Clean(wire.ShellWord(user))+".")
+	case flag == "maintenance":
+		return cli.WithHint(fmt.Errorf("--maintenance takes the name of a file with the page to show: %w", err),
+			"To end maintenance, use --without maintenance.")
+	}
+	return fmt.Errorf("--%s takes the name of a file: %w", flag, err)
 }
 
 // discover adds the endpoints of an OIDC issuer, which may be empty, to a patch. Nodes never fetch them.

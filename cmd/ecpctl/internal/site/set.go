@@ -123,6 +123,9 @@ func isSafetyCheck(err error) bool {
 }
 
 func (r *setRun) record(done *wire.SitesChanged) {
+	if done.FleetCreated {
+		r.NewFleet = cli.NewFleet{Name: r.f.Fleet, DryRun: r.f.DryRun}
+	}
 	changesFleet := done.FleetCreated || len(done.Change.Changed)+len(done.Change.Documents) > 0
 	r.result = setResult{SitesChanged: *done, Differs: changesFleet || changesSites(done)}
 }
@@ -215,7 +218,7 @@ func (r *setRun) explainFailure(err error) error {
 	hint := hintForSet(problem)
 	isRepeated := len(problem.Errors) == 1 && problem.Errors[0].Detail == problem.Detail
 	if isRepeated || problem.Code == wire.CodeInvalid && len(problem.Errors) > 0 {
-		problem.Detail = "the file was refused" // the next lines have the reasons, with their positions
+		err = cli.WithSummary(err, "the file was refused") // the next lines have the reasons, with their positions
 	}
 	// The error may have an exit code, which RelocateError does not keep.
 	if moved, ok := errors.AsType[*client.Error](change.RelocateError(problem, r.file.Locate)); ok {

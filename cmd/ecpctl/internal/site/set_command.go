@@ -1,6 +1,8 @@
 package site
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -61,7 +63,6 @@ func sitesApply(env *cli.Env) *cobra.Command {
 	expect := change.AddFlags(cmd, &f.Flags)
 	change.AddProbeFlag(cmd, &f.Flags)
 	addSetFlags(cmd, f)
-	cmd.Flag("fleet").Usage = "fleet to change (default: the tenant's only fleet)"
 	cmd.Flag("force").Usage = "overwrite conflicting edits, take hostnames from other routes, and skip the safety checks"
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		if cmd.Flags().Changed("expect-revision") {
@@ -105,11 +106,12 @@ func addSetFlags(cmd *cobra.Command, f *setFlags) {
 	cmd.Flags().BoolVar(&f.prune, "prune", false, `delete the sites of "ecpctl expose" that are not in the file`)
 	change.AddStrictFlags(cmd, &f.Flags)
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		isSecondFile := len(f.Files) > 0 && len(args) > 0 && strings.HasSuffix(args[0], ".yaml")
 		switch {
+		case len(f.Files) > 1, isSecondFile: // if the last one won, --prune would delete the sites of the others
+			return cli.Misuse("-f takes only one site file")
 		case len(args) > 0:
 			return cli.NoArguments(cmd, args)
-		case len(f.Files) > 1: // if the last one won, --prune would delete the sites of the others
-			return cli.Misuse("-f takes only one site file")
 		case len(f.Files) == 0 || f.Files[0] == "":
 			return cli.Misuse("-f is required: specify a site file, or - for standard input")
 		}

@@ -91,6 +91,9 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		if err == nil && env.WantsTable() {
 			defer noteOutdatedFleets(cmd.Context(), env, c, all.Items)
 		}
+		if err == nil && len(all.Items) == 0 && q.Host != "" {
+			defer noteSimilarSite(cmd.Context(), env, c, q.Fleet, q.Host)
+		}
 		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
 	cmd.AddCommand(sitesExport(env)) // it needs no flag or argument, so it must take precedence over a hostname
@@ -189,6 +192,7 @@ func printSites(t *cli.Table, all *wire.Sites, q client.SitesQuery) {
 }
 
 func printSiteRows(t *cli.Table, all *wire.Sites) {
+	t.Optional("REQ/S", "ERRORS", "CERTIFICATE", "BACKENDS", "PROTECTION", "P99", "4XX", "P50")
 	t.Row("SITE", "FLEET", "HEALTH", "REQ/S", "4XX", "ERRORS", "P50", "P99", "BACKENDS", "CERTIFICATE", "PROTECTION", "DETAIL")
 	var partial []string
 	hosts := map[string][]string{}
@@ -271,6 +275,7 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	}
 	if len(s.Rules) > 0 {
 		t.Line("")
+		t.Optional("REQ/S", "ERRORS", "BACKENDS", "P99", "4XX", "P50")
 		t.Row("RULE", "HEALTH", "REQ/S", "4XX", "ERRORS", "P50", "P99", "BACKENDS", "DETAIL")
 	}
 	for _, r := range s.Rules {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
@@ -48,6 +49,9 @@ func Read(path string, stdin io.Reader) (*File, error) {
 		text, err = readLimited(name, stdin)
 	} else {
 		text, err = readFile(path)
+	}
+	if errors.Is(err, syscall.EISDIR) {
+		return nil, fmt.Errorf(`%w; -f takes one site file, and "ecpctl apply" takes a directory of Gateway API documents`, err)
 	}
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -24,9 +25,12 @@ var (
 )
 
 // otherFormat recognises the files of other commands and programs. The text is empty for the rest.
-func otherFormat(text []byte, roots []*yaml.Node) problem {
+func otherFormat(name string, text []byte, roots []*yaml.Node) problem {
 	if sitesKey.Match(text) {
 		return problem{}
+	}
+	if foreign := manifest.ForeignFormat(name, text); foreign != "" {
+		return problem{1, foreign}
 	}
 	for _, root := range roots {
 		for i := 0; root.Kind == yaml.MappingNode && i < len(root.Content); i += 2 {

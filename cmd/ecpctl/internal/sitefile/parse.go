@@ -115,7 +115,7 @@ func (p *parser) err() error {
 // root returns the mapping of the file's only document, or nil if there is none to read.
 func (p *parser) root(text []byte) *yaml.Node {
 	roots, err := documents(text)
-	if other := otherFormat(text, roots); other.text != "" {
+	if other := otherFormat(p.file.name, text, roots); other.text != "" {
 		p.fail(other.line, "%s", other.text)
 		return nil
 	}
@@ -284,7 +284,11 @@ func (p *parser) content(key, name string, line int) string {
 		err = cause.Err // the name may be the secret itself
 	}
 	if err != nil {
-		p.fail(line, "%s: %v; the value is the name of a file, relative to the site file", key, err)
+		advice := ""
+		if key == "basic-auth" && errors.Is(err, fs.ErrNotExist) {
+			advice = `; for a user with a generated password, use the key "basic-auth-user"`
+		}
+		p.fail(line, "%s: %v; the value is the name of a file, relative to the site file%s", key, err, advice)
 		return ""
 	}
 	p.contents[name] = string(content)
