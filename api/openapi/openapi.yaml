@@ -3251,7 +3251,7 @@ components:
         basic_auth: {type: string, nullable: true, writeOnly: true, description: 'The content of an htpasswd file with apr1 or `{SHA}` hashes, instead of `basic_auth_user`. It is stored as a secret of the fleet'}
         oidc_client_secret: {type: string, writeOnly: true, description: It is stored as a secret of the fleet}
         oidc_providers: {type: object, description: 'The endpoints of the issuer, as in a change set', additionalProperties: {$ref: '#/components/schemas/OIDCProvider'}}
-        accept_terms: {type: boolean, description: 'If the tenant has no issuer, create one and accept the terms of service of its CA'}
+        accept_terms: {type: boolean, description: 'If the tenant has no ACME issuer, create one and accept the terms of service of its CA'}
         email: {type: string, description: The contact address of that issuer}
         message: {type: string, maxLength: 4096}
         expect_revision: {type: integer, minimum: 0}
@@ -3274,7 +3274,7 @@ components:
         bind: {type: string, description: An IP address. It can change only if all sites of the Gateway are listed}
         access_log: {type: array, description: 'Any of `stdout`, `json` and `otlp`, or only `none`', items: {type: string}}
         trusted_proxies: {type: array, description: 'CIDR ranges, or only `none`', items: {type: string}}
-        accept_terms: {type: boolean, description: 'If the tenant has no issuer, create one and accept the terms of service of its CA'}
+        accept_terms: {type: boolean, description: 'If the tenant has no ACME issuer, create one and accept the terms of service of its CA'}
         email: {type: string, description: The contact address of that issuer}
         oidc_providers: {type: object, description: 'The endpoints of the issuers, as in a change set', additionalProperties: {$ref: '#/components/schemas/OIDCProvider'}}
         message: {type: string, maxLength: 4096}

@@ -28,7 +28,7 @@ func listenerFields() []Field {
 		},
 		{
 			Name: "accept_terms", Type: Switch, Scope: Shared,
-			Help: "if the tenant has no issuer, create one and accept the terms of service of its CA, usually Let's Encrypt",
+			Help: "if the tenant has no ACME issuer, create one and accept the terms of service of its CA, usually Let's Encrypt",
 		},
 		{Name: "email", Scope: Shared, Help: "contact email address for the issuer that --accept-terms creates"},
 	}

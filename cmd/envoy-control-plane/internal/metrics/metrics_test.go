@@ -14,6 +14,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 func TestFleetMetrics(t *testing.T) {
@@ -142,13 +143,22 @@ func TestExpiringCertificates(t *testing.T) {
 				Info: &fsmpb.SecretInfo{Certificates: []*fsmpb.Certificate{certificate(left * 50)}},
 			}}})
 	}
+	for name, daysLeft := range map[string]int{"old": 80, "new": 100} {
+		ca, err := pki.NewLocalCA(name, []string{"lab"}, now.AddDate(-10, 0, daysLeft))
+		if err != nil {
+			t.Fatal(err)
+		}
+		put := &fsmpb.PutIssuer{Tenant: "default", Name: name, Spec: &fsmpb.IssuerSpec{Local: &fsmpb.LocalCA{Root: ca.Root}}}
+		commands = append(commands, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}})
+	}
 	for _, command := range commands {
 		if _, err := c.Propose(t.Context(), command); err != nil {
 			t.Fatal(err)
 		}
 	}
-	const want = `# HELP ecp_expiring_certificates Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter.
+	const want = `# HELP ecp_expiring_certificates Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter. The kind issuer counts local CAs that have at most 90 days left.
 # TYPE ecp_expiring_certificates gauge
+ecp_expiring_certificates{kind="issuer",tenant="default"} 1
 ecp_expiring_certificates{kind="proxy",tenant=""} 0
 ecp_expiring_certificates{kind="proxy",tenant="default"} 2
 ecp_expiring_certificates{kind="secret",tenant=""} 0
