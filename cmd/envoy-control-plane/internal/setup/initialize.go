@@ -183,14 +183,24 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 		m.sayf("Warning: %s had no saved %s, so the node has the default settings, without scheduled backups or Postgres. "+
 			"Add your settings to that file, and restart the node before you invite others.", m.dir, configFileName)
 	}
-	start := m.start
-	if m.withProxy {
-		start = m.proxy.setUp
-	}
-	if err := start(ctx, c); err != nil {
+	if err := m.startAll(ctx, c); err != nil {
 		return nil, err
 	}
 	return m.access(ctx, c)
+}
+
+// startAll starts the node, and connects this machine's proxy if it has or should have one.
+func (m *machine) startAll(ctx context.Context, c *config.Config) error {
+	// With --proxy, the closing advice says how to start both programs.
+	if m.startsService() || !m.withProxy {
+		if err := m.start(ctx, c); err != nil {
+			return err
+		}
+	}
+	if m.withProxy {
+		return m.proxy.setUp(ctx, c)
+	}
+	return m.keepProxyConnected(ctx, c)
 }
 
 // access signs a new admin token.

@@ -21,7 +21,8 @@ func InviteCommand() *cobra.Command {
 		Long: `Print a token with which one machine can join the cluster as NODE-ID, using the join
 command. Run this on a node that was set up with init or join; the new machine
 contacts that node's xDS port. To replace a node that has lost its disk, invite its
-old ID.
+old ID. A node that listens only on loopback must open its ports first; the command
+then explains how.
 
 The token is valid for 15 minutes and for one machine. Keep it secret: it gives
 access to all of the cluster's keys.`,

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,9 +48,11 @@ type machine struct {
 	flags     *pflag.FlagSet // the settings of serve that the command accepts
 	out       io.Writer
 
-	// root is the root of the file system, and systemctl runs that program. Tests replace both.
+	// root is the root of the file system, systemctl runs that program, and lookPath finds others.
+	// Tests replace them.
 	root      string
 	systemctl func(ctx context.Context, args ...string) (string, error)
+	lookPath  func(name string) (string, error)
 
 	// For init --proxy.
 	runNode NodeRunner
@@ -69,7 +72,7 @@ type machine struct {
 
 // newMachine defines --dir and, if the command takes some of serve's settings, those and --no-start.
 func newMachine(cmd *cobra.Command, names ...string) *machine {
-	m := &machine{root: "/", systemctl: systemctl, flags: pflag.NewFlagSet("", pflag.ContinueOnError)}
+	m := &machine{root: "/", systemctl: systemctl, lookPath: exec.LookPath, flags: pflag.NewFlagSet("", pflag.ContinueOnError)}
 	cmd.Flags().StringVar(&m.dir, "dir", "", "directory for the node's configuration, keys and data; needs neither "+
 		"root nor systemd (default: /etc/envoy-control-plane and /var/lib/envoy-control-plane)")
 	if len(names) == 0 {

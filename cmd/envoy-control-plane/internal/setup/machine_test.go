@@ -132,6 +132,7 @@ func (h *testHost) machine(args ...string) (*machine, *strings.Builder) {
 	m := newMachine(cmd, "public-host", "trust-domain", "voter")
 	noError(h.t, cmd.ParseFlags(slices.Concat(h.flags, args)))
 	m.root, m.systemctl, m.out = h.root, h.systemctl, out
+	m.lookPath = h.lookPath
 	return m, out
 }
 

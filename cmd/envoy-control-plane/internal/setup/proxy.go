@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/internal/loopback"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
@@ -59,13 +61,23 @@ func (m *machine) checkProxy(ctx context.Context) error {
 	return nil
 }
 
-// setUp starts the node as far as init does so, and joins the agent.
-func (p *localProxy) setUp(ctx context.Context, c *config.Config) error {
-	if p.startsService() {
-		if err := p.start(ctx, c); err != nil {
-			return err
-		}
+// keepProxyConnected gives the agent the node's new address, if init without --proxy has cut it off.
+func (m *machine) keepProxyConnected(ctx context.Context, c *config.Config) error {
+	changed := m.file.existing && m.restart
+	ownAgent := changed && m.checkProxy(ctx) == nil
+	if !ownAgent || !m.proxy.status.stranded(c) {
+		return nil
 	}
+	if m.startsService() && m.proxy.status.running() {
+		return m.proxy.setUp(ctx, c)
+	}
+	m.sayf("\nWarning: this machine's proxy knows only the node's old address, and gets no more changes. "+
+		"Once the node has restarted, run:\n  %s", m.command("init --proxy"))
+	return nil
+}
+
+// setUp joins the agent. If init starts the service, it must have done so.
+func (p *localProxy) setUp(ctx context.Context, c *config.Config) error {
 	api, err := localClient(c)
 	if err != nil {
 		return err
@@ -79,7 +91,7 @@ func (p *localProxy) setUp(ctx context.Context, c *config.Config) error {
 			return fmt.Errorf("the node is not ready: %w\nfix the cause and repeat this command", err)
 		}
 		err = p.enrol(ctx, c, api)
-	case p.status.joined() && !p.restart:
+	case p.status.complete() && !p.status.stranded(c) && !p.restart:
 		p.sayf("This machine is already proxy %s of fleet %s.", p.status.ID, p.status.Fleet)
 		return nil
 	default:
@@ -109,11 +121,8 @@ func (p *localProxy) withTemporaryNode(ctx context.Context, c *config.Config, ca
 	}
 	stop()
 	if failure := <-exited; notReady != nil {
-		if failure == nil {
-			failure = notReady
-		}
 		err = fmt.Errorf("cannot run the node: %w\nif it is running with older settings, restart it; "+
-			"otherwise, fix the cause. Then repeat this command", failure)
+			"otherwise, fix the cause. Then repeat this command", cmp.Or(failure, notReady))
 	}
 	return errors.Join(err, inheritOwner(c.DataDir))
 }
@@ -121,18 +130,11 @@ func (p *localProxy) withTemporaryNode(ctx context.Context, c *config.Config, ca
 // enrol joins the agent, unless its proxy is already connected.
 func (p *localProxy) enrol(ctx context.Context, c *config.Config, api *client.Client) error {
 	address := net.JoinHostPort(localHost(c), strconv.Itoa(c.XDSPort))
-	before := p.agent.status(ctx)
-	p.status = before
-	if before.joined() {
-		api = api.InTenant(before.Tenant)
-		// A removed agent joins again, and so does one that must learn the node's new address.
-		_, err := api.GetAgent(ctx, before.ID)
-		if err == nil && before.connected() && slices.Contains(before.Nodes, address) {
-			p.sayf("Proxy %s of fleet %s is already connected.", before.ID, before.Fleet)
-			return nil
-		}
-	} else {
-		api = api.InTenant(fsm.DefaultTenant)
+	p.status = p.agent.status(ctx)
+	api = api.InTenant(cmp.Or(p.status.Tenant, fsm.DefaultTenant))
+	if p.isSetUp(ctx, api, address) {
+		p.sayf("Proxy %s of fleet %s is already connected.", p.status.ID, p.status.Fleet)
+		return nil
 	}
 	fleet, err := p.chooseFleet(ctx, api)
 	if err != nil {
@@ -151,6 +153,21 @@ func (p *localProxy) enrol(ctx context.Context, c *config.Config, api *client.Cl
 	}
 	p.sayf("This machine is proxy %s of fleet %s.", p.status.ID, fleet)
 	return nil
+}
+
+// isSetUp reports whether the proxy is connected, and will also connect after a restart of the node
+// or a reboot.
+func (p *localProxy) isSetUp(ctx context.Context, api *client.Client, address string) bool {
+	if !p.status.connected() || !slices.Contains(p.status.Nodes, address) {
+		return false
+	}
+	if p.startsService() {
+		if _, disabled := p.systemctl(ctx, "is-enabled", agentProgram); disabled != nil {
+			return false
+		}
+	}
+	_, removed := api.GetAgent(ctx, p.status.ID)
+	return removed == nil
 }
 
 // chooseFleet never moves the agent, and never adds a second fleet to a tenant, because commands
@@ -221,6 +238,10 @@ func (p *localProxy) joinFleet(ctx context.Context, api *client.Client, fleet, a
 
 // printNextSteps ends the output of init.
 func (p *localProxy) printNextSteps() {
+	if loopback.Is(p.setting("advertise")) && p.setting("bind") == "" {
+		p.sayf("\nThe node still listens on all addresses. If no other machine uses it, close its ports:\n  %s",
+			p.command("init --proxy --bind "+loopback.IP(p.setting("advertise"))))
+	}
 	var start []string
 	if !p.nodeRuns {
 		start = append(start, p.serveCommand())
@@ -231,10 +252,10 @@ func (p *localProxy) printNextSteps() {
 		start = append(start, p.agent.command("run"))
 	}
 	if len(start) > 0 {
-		p.sayf("\nStart the following, and keep it running:\n  %s", strings.Join(start, "\n  "))
+		p.sayf("\nNext, start and keep running, each in its own terminal or service:\n  %s", strings.Join(start, "\n  "))
 	}
 	if p.system {
-		p.sayf("\nNext, serve a site and open the console:\n" +
+		p.sayf("\nTo serve a site and open the console:\n" +
 			"  sudo ecpctl expose shop.example.com 127.0.0.1:3000 --accept-terms\n  sudo ecpctl console")
 		return
 	}
@@ -243,7 +264,7 @@ func (p *localProxy) printNextSteps() {
 		p.sayf("\nWithout root, Envoy usually cannot listen on ports 80 and 443, so give sites other ports.")
 		ports = " --http-port 8000"
 	}
-	p.sayf("\nThen, in a shell with the export line, serve a site and open the console:\n"+
+	p.sayf("\nTo serve a site and open the console, in a shell with the export line:\n"+
 		"  ecpctl expose shop.localhost 127.0.0.1:3000 --no-tls%s\n  ecpctl console", ports)
 }
 

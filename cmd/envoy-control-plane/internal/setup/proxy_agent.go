@@ -6,14 +6,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/internal/loopback"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 const agentProgram = "ecp-agent"
@@ -36,6 +41,7 @@ type agentStatus struct {
 	Nodes       []string        `json:"nodes"`
 	CAKeyHashes [][]byte        `json:"ca_key_hashes"` // missing in earlier releases
 	Instances   []envoyInstance `json:"instances"`
+	Facts       agentapi.Facts  `json:"facts"`
 }
 
 type envoyInstance struct {
@@ -51,14 +57,28 @@ func (s agentStatus) connected() bool {
 	return s.running() && slices.Contains(s.Instances, envoyInstance{Role: "active", Connected: true})
 }
 
+// complete reports whether the agent's join has finished, which ends with Envoy's certificate.
+func (s agentStatus) complete() bool { return s.joined() && !s.Facts.CertificateExpiry.IsZero() }
+
+// stranded reports whether the agent knows only loopback addresses, and the node listens on none of
+// them. Such an agent can never learn the node's new address.
+func (s agentStatus) stranded(c *config.Config) bool {
+	listensOn := func(address string) bool {
+		host, port, _ := net.SplitHostPort(address)
+		bound := net.ParseIP(c.Bind).IsUnspecified() || loopback.IP(host) == c.Bind
+		return bound && port == strconv.Itoa(c.XDSPort)
+	}
+	return loopback.Only(s.Nodes) && !slices.ContainsFunc(s.Nodes, listensOn)
+}
+
 // findProgram prefers the directory of this program to PATH, because a release archive has both.
-func findProgram(name string) (string, error) {
+func (m *machine) findProgram(name string) (string, error) {
 	if self, err := os.Executable(); err == nil {
-		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), name)); err == nil {
+		if path, err := m.lookPath(filepath.Join(filepath.Dir(self), name)); err == nil {
 			return path, nil
 		}
 	}
-	return exec.LookPath(name)
+	return m.lookPath(name)
 }
 
 // findAgent checks that the agent and Envoy are installed, and reports all that is missing.
@@ -72,13 +92,13 @@ func (m *machine) findAgent() (*localAgent, error) {
 	a.configured = exists(filepath.Join(configDir, "config.yaml"))
 	var missing []error
 	var err error
-	if a.path, err = findProgram(agentProgram); err != nil {
+	if a.path, err = m.findProgram(agentProgram); err != nil {
 		missing = append(missing, errors.New("--proxy needs ecp-agent, which is neither beside this program nor in PATH; "+
 			"install the ecp-agent package"))
 	}
-	if _, err := exec.LookPath("envoy"); err != nil && !a.configured {
-		missing = append(missing, fmt.Errorf("--proxy needs Envoy, but there is no envoy in PATH (%s); "+
-			"install it there: https://www.envoyproxy.io/docs/envoy/latest/start/install", os.Getenv("PATH")))
+	if _, err := m.lookPath("envoy"); err != nil && !a.configured {
+		missing = append(missing, errors.New("--proxy needs Envoy, but no envoy binary was found in PATH; install it, "+
+			"for example as /usr/bin/envoy: https://www.envoyproxy.io/docs/envoy/latest/start/install"))
 	}
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("%w\nnothing was changed", errors.Join(missing...))
