@@ -268,7 +268,7 @@ func TestHelpStartsWithSites(t *testing.T) {
 	for line := range strings.Lines(first) {
 		names = append(names, strings.Fields(line)[0])
 	}
-	if got := strings.Join(names, " "); got != "explain expose logs sites top" || strings.Contains(groups, "  certs ") {
+	if got := strings.Join(names, " "); got != "console explain expose logs sites top" || strings.Contains(groups, "  certs ") {
 		t.Errorf("the help has\n%s", groups)
 	}
 	ecpctl(t, "", "", "--version").exits(cli.ExitDone).prints("ecpctl version ")

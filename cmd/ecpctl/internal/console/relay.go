@@ -104,9 +104,7 @@ func (r *relay) send(req *http.Request, server string) (*http.Response, error) {
 	if req.Body != nil {
 		out.Body = io.NopCloser(req.Body) // the next attempt may need it
 	}
-	if len(r.servers) > 1 {
-		go func() { cancel(r.waitUntilHung(ctx, server)) }()
-	}
+	go func() { cancel(r.waitUntilHung(ctx, server)) }()
 	response, err := r.transport.RoundTrip(out)
 	if err != nil {
 		cancel(err)
@@ -127,7 +125,7 @@ func (r *relay) waitUntilHung(ctx context.Context, server string) error {
 			return ctx.Err()
 		case <-time.After(r.healthInterval):
 		}
-		if r.isHung(ctx, server) {
+		if len(r.servers) > 1 && r.isHung(ctx, server) {
 			return errHung
 		}
 	}
