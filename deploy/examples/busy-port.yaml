@@ -1,4 +1,4 @@
-# A valid Gateway that Envoy rejects, for docs/start/tutorial.md: under `make run`, a sample backend
+# A valid Gateway that Envoy rejects, for docs/sites/rollouts.md: under `make run`, a sample backend
 # already listens on port 10081.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway

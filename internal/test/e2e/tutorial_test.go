@@ -57,7 +57,20 @@ func (s *terminal) try(step guideStep, code int) error {
 	if cmd.ProcessState.ExitCode() != code {
 		return step.check(string(out), errors.Join(fmt.Errorf("want exit code %d", code), err))
 	}
-	return step.check(string(out), nil)
+	return step.check(string(out)+abridgedRows(string(out), step.output), nil)
+}
+
+// abridgedRows returns those of a guide's lines whose cells all occur, in order, in one line of out.
+// A guide may thus leave out some columns of a table.
+func abridgedRows(out string, lines []string) string {
+	var rows strings.Builder
+	for _, line := range lines {
+		cells := regexp.MustCompile(` {2,}`).ReplaceAllString(regexp.QuoteMeta(line), ` (.* )?`)
+		if regexp.MustCompile(`(^|\s)` + cells).MatchString(out) {
+			rows.WriteString(line + "\n")
+		}
+	}
+	return rows.String()
 }
 
 // makeRun starts `make run` and returns its output once the cluster is ready. The downloads of this
@@ -105,6 +118,11 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 	defer postgres.Close()
 
 	first, second := guideSteps(t, readme), guideSteps(t, tutorial)
+	// internal/test/packages runs the commands for one machine, as the guide prints them.
+	forOneMachine := guideSteps(t, "../../../docs/deploy/one-machine.md")
+	first = slices.DeleteFunc(first, func(step guideStep) bool {
+		return slices.ContainsFunc(forOneMachine, func(other guideStep) bool { return other.command == step.command })
+	})
 	const setup = 3 // clone, cd and make run, which a reader of the README does not repeat
 	for i := range setup {
 		if want := comment.ReplaceAllString(first[i].command, ""); second[i].command != want {
@@ -121,16 +139,11 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 		case text == "ecpctl cluster":
 			healthy := guideStep{command: text + " | grep -c ' healthy '", output: []string{"3"}}
 			testkit.Eventually(t, "three healthy nodes", func() error { return s.try(healthy, 0) })
-		case strings.Contains(text, "mistakes.yaml"):
-			err = s.try(step, 1)
-		case strings.Contains(text, "busy-port.yaml"):
-			// Until the leader has recorded that the previous change reached all proxies, a rollback
-			// would revert that one too.
-			spread := guideStep{command: "ecpctl rollout status --fleet edge -o json", output: []string{`"spread"`}}
-			testkit.Eventually(t, spread.command, func() error { return s.try(spread, 0) })
-			err = s.try(step, 4)
+		case text == "ecpctl sites":
+			// The health needs two metrics intervals, so only TestDev waits for it.
+			err = s.try(guideStep{command: text, output: []string{"HEALTH", "DETAIL", "shop.localhost"}}, 0)
 		case strings.Contains(text, ":10088"):
-			// A proxy sends no probe until it has accepted the rollback of the previous step.
+			// A proxy sends no probe until it has accepted the previous change.
 			probe := guideStep{command: "bin/ecpctl sites probe app.localhost"}
 			testkit.Eventually(t, probe.command, func() error { return s.try(probe, 0) })
 			err = step.check(decline(t, s.command(text)), nil)
