@@ -77,6 +77,9 @@ func parseLiveName(name []byte) (out liveName, ok bool) {
 	case "tcp":
 		out.kind, out.label = traffic.TCPListener, "envoy.tcp_prefix"
 		out.metric, ok = tcpMetric(stat)
+	case "udp":
+		out.kind, out.label = traffic.UDPListener, "envoy.udp_prefix"
+		out.metric, ok = udpMetric(stat)
 	case "vhost":
 		out.kind, out.label = traffic.Route, virtualHostLabel
 		out.metric, ok = routeMetric(stat)
@@ -171,6 +174,18 @@ func tcpMetric(stat []byte) (traffic.Metric, bool) {
 		return traffic.NoCluster, true
 	}
 	return traffic.Connections, string(stat) == "downstream_cx_total"
+}
+
+func udpMetric(stat []byte) (traffic.Metric, bool) {
+	switch string(stat) {
+	case "downstream_sess_total":
+		return traffic.Connections, true
+	case "downstream_sess_rx_datagrams":
+		return traffic.Attempts, true
+	case "downstream_sess_tx_datagrams":
+		return traffic.Responses2xx, true
+	}
+	return 0, false
 }
 
 func httpMetric(stat []byte) (traffic.Metric, bool) {

@@ -92,9 +92,9 @@ func (f *fleet) answer(q *trafficpb.Selection, now time.Time) *trafficpb.Fleet {
 		}
 	}
 	if len(q.GetClusters()) == 0 {
-		for kind, rows := range f.rows[:Route] {
-			for name, r := range rows {
-				add(Kind(kind), name, r)
+		for _, kind := range fleetKinds() {
+			for name, r := range f.rows[kind] {
+				add(kind, name, r)
 			}
 		}
 	}

@@ -167,6 +167,17 @@ func (t *total) tcpListenerHealth() (health, reason string) {
 	return wire.TrafficHealthy, ""
 }
 
+// udpListenerHealth takes only replies as evidence: datagrams to a dead backend vanish without an error.
+func (t *total) udpListenerHealth() (health, reason string) {
+	switch {
+	case t.sum(Responses2xx) > 0:
+		return wire.TrafficHealthy, ""
+	case t.sum(Attempts, Connections) > 0:
+		return wire.TrafficNoData, "datagrams arrive, but no backend has replied"
+	}
+	return wire.TrafficIdle, ""
+}
+
 // withFailingProxies amends a verdict, because the sum over a large fleet hides a broken proxy.
 func (t *total) withFailingProxies(health, reason string) (string, string) {
 	if t.failingProxies == 0 || health == wire.TrafficFailing {

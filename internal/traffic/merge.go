@@ -21,6 +21,8 @@ type Fleet struct {
 	Truncated           bool
 	// Seconds is the time that the values cover.
 	Seconds float64
+	// UDPListeners are not among the Listeners, whose protocols are part of the API.
+	UDPListeners []wire.ListenerTraffic
 	// Unresponsive has the sorted IDs of the proxies whose agents get no response from Envoy.
 	Unresponsive []string
 }
@@ -88,6 +90,10 @@ func mergeFleet(parts []*trafficpb.Fleet, windowed bool) Fleet {
 			out.Listeners = append(out.Listeners, t.listener(k.name, "http", t.stats(t.listenerHealth())))
 		case TCPListener:
 			out.Listeners = append(out.Listeners, t.listener(k.name, "tcp", t.stats(t.tcpListenerHealth())))
+		case UDPListener:
+			stats := wire.TrafficStats{ConnectionsPerSecond: round(t.sum(Connections))}
+			stats.Health, stats.Reason = t.udpListenerHealth()
+			out.UDPListeners = append(out.UDPListeners, t.listener(k.name, "udp", stats))
 		}
 	}
 	return out

@@ -12,8 +12,14 @@ const (
 	TCPListener
 	// Route is a route with a stat_prefix. See RouteName.
 	Route
+	// UDPListener is a UDP proxy. Its Connections are sessions, its Attempts are the clients' datagrams,
+	// and its Responses2xx are the backends' datagrams.
+	UDPListener
 	kinds
 )
+
+// fleetKinds returns all kinds but Route, which has its own limits and queries.
+func fleetKinds() [4]Kind { return [...]Kind{Cluster, HTTPListener, TCPListener, UDPListener} }
 
 // Metric identifies one of Envoy's statistics.
 type Metric uint8

@@ -160,8 +160,8 @@ func (s *Store) find(tenant, name string) *fleet {
 }
 
 func (f *fleet) rowCount() (n int) {
-	for _, rows := range f.rows[:Route] {
-		n += len(rows)
+	for _, kind := range fleetKinds() {
+		n += len(f.rows[kind])
 	}
 	return n
 }
