@@ -153,7 +153,7 @@ func tenantRoutes() []Route {
 		{get, fleetPath + "/documents", "listDocuments", viewer, ScopeFleet, KindPlain, with(listing, "revision"), read(listDocuments)},
 		{get, fleetPath + "/documents/{id}", "getDocument", viewer, ScopeFleet, KindPlain, with(reading, "revision"), read(getDocument)},
 		{post, fleetPath + "/explain", "explainRequest", viewer, ScopeFleet, KindPlain, reading, (*Server).explainRequest},
-		{get, fleetPath + "/routes", "getRouteMap", viewer, ScopeFleet, KindPlain, with(listing, "search", "pin", "first", "revision", "window", "host"), read(getRouteMap)},
+		{get, fleetPath + "/routes", "getRouteMap", viewer, ScopeFleet, KindPlain, with(listing, "search", "pin", "first", "revision", "window", "host", "describe"), read(getRouteMap)},
 		{get, fleetPath + "/revisions", "listRevisions", viewer, ScopeFleet, KindPlain, listing, read(listRevisions)},
 		{get, fleetPath + "/revisions/{revision}", "getRevision", viewer, ScopeFleet, KindPlain, reading, read(getRevision)},
 		{
@@ -315,6 +315,10 @@ func siteListRoutes() []Route {
 		{
 			get, tenantPath + "/sites", "listSites", viewer, ScopeWithin, KindPlain,
 			with(windowed, "limit", "cursor", "fleet", "host", "search"), read(listSites),
+		},
+		{
+			get, tenantPath + "/stream-routes", "listStreamRoutes", viewer, ScopeWithin, KindPlain,
+			with(windowed, "limit", "cursor", "fleet", "search"), read(listStreamRoutes),
 		},
 		{get, fleetPath + "/sites/{host}", "getSite", viewer, ScopeFleet, KindPlain, windowed, read(getSite)},
 	}

@@ -22,10 +22,14 @@ func getRouteMap(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	describe, err := c.flag("describe")
+	if err != nil {
+		return nil, err
+	}
 	offset, err := strconv.ParseUint(cmp.Or(p.after, "0"), 10, 31)
 	query := explain.MapQuery{
 		Search: c.query.Get("search"), Pin: c.query.Get("pin"), First: c.query["first"], Offset: int(offset), Limit: p.limit,
-		Host: names.Site(c.query.Get("host")),
+		Host: names.Site(c.query.Get("host")), Describe: describe,
 	}
 	switch {
 	case err != nil:

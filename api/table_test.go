@@ -132,6 +132,7 @@ func shapes() map[string]any {
 		"RouteMap": wire.RouteMap{}, "MappedListener": wire.MappedListener{}, "MappedHost": wire.MappedHost{},
 		"MappedRoute": wire.MappedRoute{}, "MappedBackend": wire.MappedBackend{}, "MappedCluster": wire.MappedCluster{},
 		"Site": wire.Site{}, "Sites": wire.Sites{}, "SiteBackend": wire.SiteBackend{}, "SiteBackendTraffic": wire.SiteBackendTraffic{},
+		"StreamRoute": wire.StreamRoute{}, "StreamRoutes": wire.StreamRoutes{}, "StreamTraffic": wire.StreamTraffic{},
 		"SiteCertificate": wire.SiteCertificate{},
 		"SiteTraffic":     wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "SiteInterval": wire.SiteInterval{}, "SiteHistoryEntry": wire.SiteHistoryEntry{}, "RouteMetrics": wire.RouteMetrics{},
 

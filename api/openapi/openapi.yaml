@@ -626,6 +626,7 @@ paths:
           description: Up to 50 clusters whose routes are listed first, such as those with failing traffic
           schema: {type: array, items: {type: string}}
         - {name: host, in: query, description: Only the routes of this site, schema: {type: string}}
+        - {name: describe, in: query, description: Add a `description` to the routes that no document declares, schema: {type: boolean}}
         - {name: window, in: query, description: 'Add the `traffic` of each route during this time, from `30s` to `5m`', schema: {type: string}}
         - {name: revision, in: query, description: Defaults to the current revision, schema: {$ref: '#/components/schemas/Index'}}
         - *limit
@@ -745,6 +746,31 @@ paths:
           description: A page
           headers: *headers
           content: {application/json: {schema: {$ref: '#/components/schemas/Sites'}}}
+        default: *problem
+  /api/v1/tenants/{tenant}/stream-routes:
+    parameters: [*tenant]
+    get:
+      operationId: listStreamRoutes
+      tags: [sites]
+      summary: List the TCP, TLS and UDP routes of the tenant's fleets, worst first
+      description: |
+        Lists each route once for each of its listeners, whether it comes from documents or from Envoy resources. Routes are ordered by
+        health (`failing`, `degraded`, `no_data`, `healthy`, `idle`), then by fleet and listener. A route whose health changes between two
+        pages may be repeated or skipped.
+      parameters:
+        - {name: fleet, in: query, description: Only this fleet, schema: {type: string}}
+        - {name: search, in: query, description: 'Only routes whose name, address, protocol or a hostname contains this text, in any case', schema: {type: string}}
+        - *site_window
+        - *limit
+        - *cursor
+        - *min_index
+        - *epoch
+        - *consistency
+      responses:
+        '200':
+          description: A page
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/StreamRoutes'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/sites/{host}:
     parameters: &siteParameters
@@ -3767,6 +3793,8 @@ components:
         name: {type: string}
         match: {type: string, description: A description of the path matcher}
         conditions: {type: array, items: {type: string}, description: Descriptions of the other matchers}
+        description: {type: string, description: 'With `describe`: what the route matches in words, if the control plane has added it'}
+        expression: {type: string, description: 'With `description`: the whole regular expression for the path, which `match` may shorten'}
         document: {type: string, description: The ID of the document that generated the route}
         policies: {type: array, items: {type: string}, description: The IDs of the route's effective policies}
         outcome: {type: string, enum: [forward, redirect, respond, no_route, unknown], description: '`unknown` if the map cannot follow the route'}
@@ -3911,6 +3939,48 @@ components:
         revert: {type: string, description: 'The command that restores the state before the change, if there is one'}
         later_revisions: {type: integer, description: The number of later revisions that the command reverts too}
         revert_only: {type: string, description: 'The command that undoes only this revision, unless a later one conflicts with it'}
+    StreamRoutes:
+      type: object
+      additionalProperties: false
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/StreamRoute'}}
+        next: {type: string, description: The cursor of the next page}
+        total: {type: integer, description: The number of routes on all pages}
+        missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: Nodes whose proxies are not included}
+    StreamRoute:
+      type: object
+      additionalProperties: false
+      description: A route that forwards the TCP connections, TLS connections or UDP datagrams of one listener.
+      required: [id, fleet, listener, address, protocol, hostnames, name, backends, traffic]
+      properties:
+        id: {type: string, description: The route's ID in the fleet's route map}
+        fleet: {type: string}
+        listener: {type: string}
+        address: {type: string}
+        protocol: {type: string, enum: [tcp, tls, udp]}
+        hostnames: {type: array, items: {type: string}, description: 'The first TLS server names, or `*`'}
+        more_hostnames: {type: integer}
+        name: {type: string, description: The `stat_prefix` of the TCP or UDP proxy}
+        document: {type: string, description: The ID of the document that generated the route}
+        backends: {type: array, items: {$ref: '#/components/schemas/SiteBackend'}}
+        more_backends: {type: integer}
+        traffic: {$ref: '#/components/schemas/StreamTraffic'}
+    StreamTraffic:
+      type: object
+      additionalProperties: false
+      description: The connections during the window. For UDP, a connection is the session of one client address and port.
+      required: [health]
+      properties:
+        health:
+          type: string
+          enum: [failing, degraded, no_data, healthy, idle]
+          description: '`healthy` needs a connection to a backend or, for UDP, a reply from one'
+        reason: {type: string}
+        connections: {type: integer, description: Those that began during the window. Absent without metrics}
+        connections_per_second: {type: number}
+        shared: {type: boolean, description: The figures include another route with the same name}
+        partial: {type: boolean, description: The figures lack some of the fleet's proxies}
     SiteBackend:
       type: object
       additionalProperties: false

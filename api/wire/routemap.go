@@ -53,6 +53,11 @@ type MappedRoute struct {
 	// Match describes the path matcher. Conditions describe the other matchers.
 	Match      string   `json:"match,omitempty"`
 	Conditions []string `json:"conditions,omitempty"`
+	// Description says in words what a route matches that the control plane has added to those of the
+	// documents. Expression is the whole regular expression for its path, which Match may shorten. Both
+	// are set only if the request has describe=true.
+	Description string `json:"description,omitempty"`
+	Expression  string `json:"expression,omitempty"`
 	// Document is the ID of the document that generated the route.
 	Document string `json:"document,omitempty"`
 	// Policies are the IDs of the route's effective policies.

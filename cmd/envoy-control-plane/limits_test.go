@@ -65,7 +65,8 @@ var limitSections = []struct {
 	}},
 	{"Sites", []string{
 		"api/internal/revert.maxSearchedRevisions",
-		"api.maxSiteRules", "api.maxListedBackends", "api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes",
+		"api.maxSiteRules", "api.maxListedBackends", "api.maxStreamHostnames",
+		"api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes",
 		"internal/gateway/policyapi.MaxBufferedSiteBytes",
 	}},
 	{"Live traffic", []string{

@@ -1,8 +1,6 @@
 package site
 
 import (
-	"regexp"
-
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
@@ -22,7 +20,7 @@ func (s site) publicPatterns() (matches []object) {
 	var spec wire.SiteSpec
 	s.readPaths(&spec)
 	for _, prefix := range spec.Public {
-		pattern := regexp.QuoteMeta(prefix) + "(/.*)?"
+		pattern := policyapi.MaintenancePrefix(prefix)
 		if len(pattern) <= maxPatternBytes {
 			matches = append(matches, pathPattern(pattern))
 		}

@@ -12,8 +12,13 @@ import (
 // IsMaintenanceResponse reports whether a direct response of a generated route, given by its name, is the
 // page of "ecpctl expose --maintenance".
 func IsMaintenanceResponse(route string, status uint32) bool {
+	return status == http.StatusServiceUnavailable && IsMaintenanceRoute(route)
+}
+
+// IsMaintenanceRoute reports whether a generated route, given by its name, belongs to such a page.
+func IsMaintenanceRoute(route string) bool {
 	rest, ok := strings.CutPrefix(route, "HTTPRoute/default/")
-	return ok && status == http.StatusServiceUnavailable && strings.Contains(rest, policyapi.MaintenanceSuffix+"/")
+	return ok && strings.Contains(rest, policyapi.MaintenanceSuffix+"/")
 }
 
 // StartsMaintenance reports whether a generated route serves such a page on every path, so that the later

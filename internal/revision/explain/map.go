@@ -35,6 +35,8 @@ type MapQuery struct {
 	// First has the clusters whose routes come next, in this order.
 	First         []string
 	Offset, Limit int
+	// Describe adds a description to the routes that no document declares.
+	Describe bool
 }
 
 // mappedHost is a host with all its hostnames, and without its routes.
@@ -72,6 +74,8 @@ type mapper struct {
 
 	// sites is nil, except in a call of Sites. Virtual hosts are then added to it instead of to the map.
 	sites map[string]*Site
+	// streams is filled only in a call of Sites.
+	streams []*Stream
 }
 
 // rankedRows has the rows of one rank that may be on the page, in the order of the configuration.
@@ -223,7 +227,7 @@ func (m *mapper) add(h *mappedHost, routes []wire.MappedRoute) {
 
 // matches reports whether each word occurs in a route or its clusters.
 func (m *mapper) matches(route wire.MappedRoute, words []string) bool {
-	words = without(without(words, route.Name, route.Match, route.Detail), route.Conditions...)
+	words = without(without(words, route.Name, route.Match, route.Description, route.Detail), route.Conditions...)
 	for _, b := range route.Backends {
 		if len(words) > 0 {
 			c := m.cluster(b.Cluster)

@@ -304,9 +304,14 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, source revisio
 	}
 	var routes []wire.MappedRoute
 	var previous *routev3.Route
+	var matches []*routev3.RouteMatch
 	for i, route := range m.routes(v) {
 		routes, previous = append(routes, m.describeRoute(previous, route, i, generated.PoliciesOf(route.GetMetadata()))), route
 		routes[i].Metrics = routeMetrics(v, route)
+		matches = append(matches, route.GetMatch())
+	}
+	if m.query.Describe && source.Generated {
+		describeGenerated(routes, matches)
 	}
 	switch {
 	case v.GetMatcher() != nil:
@@ -319,9 +324,14 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, source revisio
 
 // addEnd adds an entrance that has no virtual hosts, but a single outcome.
 func (m *mapper) addEnd(in *entrance, route wire.MappedRoute) {
-	if !m.stopped() {
-		m.add(m.host(in, nil, in.serverNames), []wire.MappedRoute{route})
+	if m.stopped() {
+		return
 	}
+	h := m.host(in, nil, in.serverNames)
+	if m.sites != nil {
+		m.addStream(in, h, route)
+	}
+	m.add(h, []wire.MappedRoute{route})
 }
 
 func (m *mapper) host(in *entrance, v *routev3.VirtualHost, names []string) *mappedHost {

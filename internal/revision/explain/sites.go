@@ -25,6 +25,8 @@ const siteBytes, ruleBytes, clusterBytes = 1024, 192, 192
 type SiteList struct {
 	// Sites are sorted by host.
 	Sites []*Site
+	// Streams are the TCP, TLS and UDP routes, in the order of their listeners.
+	Streams []*Stream
 	// Truncated means that the revision is too large to find all sites.
 	Truncated bool
 	// Bytes is an upper estimate of the list's memory.
@@ -79,7 +81,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 	if err := m.addListeners(); err != nil {
 		return nil, err
 	}
-	out, users := &SiteList{Truncated: m.out.Truncated, Bytes: m.bytes}, map[string]*Site{}
+	out, users := &SiteList{Streams: m.streams, Truncated: m.out.Truncated, Bytes: m.bytes}, map[string]*Site{}
 	for _, host := range slices.Sorted(maps.Keys(m.sites)) {
 		site := m.sites[host]
 		site.finish()

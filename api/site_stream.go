@@ -1,0 +1,121 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// maxStreamHostnames is the number of server names that the API shows for a TLS route. The rest are only counted.
+const maxStreamHostnames = 20
+
+// rankedStream is a stream route with its place in the list.
+type rankedStream struct {
+	key string
+	wire.StreamRoute
+}
+
+// listStreamRoutes is the counterpart of listSites for the routes that do not speak HTTP.
+func listStreamRoutes(s *Server, c *call, st *fsm.State) (any, error) {
+	t, err := tenantOf(c, st)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.page("stream-routes")
+	if err != nil {
+		return nil, err
+	}
+	window, err := c.siteWindow()
+	if err != nil {
+		return nil, err
+	}
+	q := &trafficpb.Query{Tenant: t.GetName(), Rows: &trafficpb.Selection{WindowMs: window.Milliseconds(), Brief: true}}
+	var fleets []*siteFleet
+	for f := range st.Fleets(t.GetName(), "") {
+		if !c.has(f.GetName()) || cmp.Or(c.query.Get("fleet"), f.GetName()) != f.GetName() {
+			continue
+		}
+		found, err := s.findSites(c, st, f, "", "")
+		if err != nil {
+			return nil, err
+		}
+		if len(found.all.Streams) > 0 {
+			fleets = append(fleets, found)
+			q.Fleets = append(q.Fleets, f.GetName())
+		}
+	}
+	out := wire.StreamRoutes{Items: []wire.StreamRoute{}}
+	if len(fleets) == 0 {
+		return out, nil
+	}
+	answers, absent, err := s.gatherRows(c, q)
+	if err != nil {
+		return nil, err
+	}
+	live := traffic.Merge(q, answers)
+	var all []rankedStream
+	for _, f := range fleets {
+		all = append(all, rankStreams(c, st, f, live[f.GetName()], absent)...)
+	}
+	slices.SortFunc(all, func(a, b rankedStream) int { return cmp.Compare(a.key, b.key) })
+	key := func(r rankedStream) string { return r.key }
+	rows, next := take(p, slices.Values(all), key, func(r rankedStream) bool { return r.key > p.after })
+	for _, r := range rows {
+		out.Items = append(out.Items, r.StreamRoute)
+	}
+	out.Next = next
+	out.Total = len(all)
+	out.Missing = absent
+	return out, nil
+}
+
+// rankStreams describes the stream routes of a fleet that match the search.
+func rankStreams(c *call, st *fsm.State, f *siteFleet, live traffic.Fleet, absent []wire.MissingNode) (out []rankedStream) {
+	worstFirst := []string{wire.TrafficFailing, wire.TrafficDegraded, wire.TrafficNoData, wire.TrafficHealthy, wire.TrafficIdle}
+	nameClusters(st, f.Fleet, &live)
+	judge := sitelist.NewStreams(f.all.Streams, &live, summarizeTraffic(st, f.Fleet, &live, absent), len(absent) > 0)
+	backend := f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
+	search := strings.ToLower(c.query.Get("search"))
+	for _, stream := range f.all.Streams {
+		if !streamMatches(stream, search) {
+			continue
+		}
+		r := stream.Route
+		r.Fleet = f.GetName()
+		r.Backends = []wire.SiteBackend{}
+		for _, cluster := range stream.Clusters {
+			r.Backends = append(r.Backends, backend(cluster))
+		}
+		r.Traffic = judge.Traffic(stream, r.Backends)
+		served := explain.Site{Host: r.Hostnames[0], Secrets: stream.Secrets}
+		if problem, _ := served.CertificateProblem(st, f.GetTenant(), f.GetName(), time.Now()); problem != "" {
+			r.Traffic.Health = wire.TrafficFailing
+			r.Traffic.Reason = problem
+		}
+		r.Backends, r.MoreBackends = firstOf(r.Backends, maxListedBackends)
+		r.Hostnames, r.MoreHostnames = firstOf(r.Hostnames, maxStreamHostnames)
+		key := fmt.Sprint(slices.Index(worstFirst, r.Traffic.Health), " ", r.Fleet, " ", r.Listener, " ", r.ID)
+		out = append(out, rankedStream{key, r})
+	}
+	return out
+}
+
+func streamMatches(stream *explain.Stream, search string) bool {
+	r := stream.Route
+	texts := append([]string{r.Name, r.Address, r.Protocol}, r.Hostnames...)
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), search) })
+}
+
+// firstOf returns up to limit items, and counts the rest.
+func firstOf[T any](all []T, limit int) (first []T, more int) {
+	return firstMatches(all, limit, func(T) bool { return true })
+}
