@@ -54,7 +54,7 @@ export function GoBack({ base, to, sources = [], done, children }: {
       {trial.written?.warnings?.map((w) => <p class="trouble" key={w.detail}>{w.detail}</p>)}
       {children}
       <div class="actions">
-        <Button kind="main" work={back} disabled={!trial.written}>Roll back</Button>
+        <Button kind="main" work={back} disabled={!trial.written}>Roll back to version {to}</Button>
         <button type="button" onClick={close}>Cancel</button>
       </div>
     </section>

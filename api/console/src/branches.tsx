@@ -19,6 +19,9 @@ interface Branch extends Item { severity: number }
 /** The number of lines of hostnames or endpoints on a card. */
 const mostLines = 3;
 
+/** The name of the routes that refuse ambiguous paths. */
+const safeguard = "gateway/ambiguous-path";
+
 function branch(kind: string, level: number, item: Omit<Item, "look">): Branch {
   const card = <><span class="unseen">{kind}{item.traced && ", on the traced path"}: </span>{item.card}</>;
   return { ...item, card, severity: level, look: `${kind} ${["", "degraded", "failing"][level]}` };
@@ -112,16 +115,18 @@ function route(scene: Scene, h: MappedHost, r: MappedRoute): Branch {
   const match = r.match ?? (h.protocol.startsWith("http") ? "any request" : "all traffic");
   const [, kind = match, pattern] = /^(.*?) "(.*)"$/s.exec(match) ?? [];
   const t = !scene.stale && r.traffic?.health !== "no_data" ? r.traffic : undefined;
+  const conditions = r.name === safeguard && r.description ? [] : r.conditions; // those of a safeguard are further expressions
   const details = () => (
     <>
       <ProblemText text={r.problem} />
+      {r.description && <p>{purpose(r)}</p>}
       <dl class="facts">
         <Fact name="Name">{r.name}</Fact>
         <Fact name="Traffic">{t && <><SiteHealth traffic={t} partial={!!scene.map.missing?.length} /> {t.reason}</>}</Fact>
         <Fact name="Rate">{!!t?.requests && `${ruleRates(t)}, ${percent(t, t.client_error_percent)} 4xx`}</Fact>
         <Fact name="Latency">{t?.p50_ms !== undefined && `p50 ${duration(t.p50_ms)}, p99 ${duration(t.p99_ms)}`}</Fact>
         <Fact name="Position">{r.position} of {h.route_count}</Fact>
-        <Fact name="Match">{[match, ...(r.conditions ?? [])].map((text) => <div>{text}</div>)}</Fact>
+        <Fact name="Match">{[r.expression ? <code>{r.expression}</code> : match, ...(r.conditions ?? [])].map((text) => <div>{text}</div>)}</Fact>
         <Fact name="Clusters">{backends.length > 0 && backends.map((b) => <div>{backendName(b.cluster)} {shareOf(b, backends)}</div>)}</Fact>
         <Fact name={r.outcome === "unknown" ? "Not followed" : "Response"}>{r.detail}</Fact>
         <Fact name="Document">
@@ -130,7 +135,7 @@ function route(scene: Scene, h: MappedHost, r: MappedRoute): Branch {
       </dl>
     </>
   );
-  const common = { traced, title: "Route " + match, details };
+  const common = { traced, title: r.description ?? "Route " + match, details };
   const children = backends.map((b, i) => cluster(scene, `${r.id}/${i}`, b, shareOf(b, backends), traced && b.weight > 0));
   if (r.outcome !== "forward") {
     const heading = r.outcome === "unknown" ? "? Not followed" : r.outcome === "redirect" ? "Redirect" : r.outcome === "respond" ? "Direct response" : "No backend";
@@ -143,8 +148,12 @@ function route(scene: Scene, h: MappedHost, r: MappedRoute): Branch {
     ...common, id: r.id, children,
     card: (
       <>
-        <span>{h.route_count > 1 && <small>{r.position}. </small>}{pattern && <code><b><Name text={pattern} /></b></code>} <small class="whole">{kind}</small></span>
-        {r.conditions?.map((text) => <small>{text}</small>)}
+        <span>
+          {h.route_count > 1 && <small>{r.position}. </small>}
+          {r.description ? <Name text={r.description} /> : pattern && <code><b><Name text={pattern} /></b></code>}{" "}
+          <small class="whole">{r.description ? "automatic" : kind}</small>
+        </span>
+        {conditions?.map((text) => <small>{text}</small>)}
         {t && <span><SiteHealth traffic={t} partial={!!scene.map.missing?.length} /> {t.requests > 0 && <small>{ruleRates(t)}</small>}</span>}
         {t?.p50_ms !== undefined && <small>p50 {duration(t.p50_ms)}, p99 {duration(t.p99_ms)}</small>}
         {own > 0 && <small>{t!.reason}</small>}
@@ -152,6 +161,16 @@ function route(scene: Scene, h: MappedHost, r: MappedRoute): Branch {
       </>
     ),
   });
+}
+
+/** Says why a route exists that no document declares. */
+function purpose(r: MappedRoute): string {
+  const added = "The control plane adds this route";
+  if (r.name === safeguard) return `${added} as a safeguard: a backend could read such a path as another one, and so bypass that path's login or other rules.`;
+  if (r.name === "acme-challenge") return `${added} so that a certificate authority can verify the hostname.`;
+  if (r.name === "misdirected") return `${added} so that a client which reuses such a connection opens a new one.`;
+  if (r.document?.endsWith("-ecp-maintenance")) return `${added} until the maintenance ends.`;
+  return `${added} so that the path's rule also applies with parameters, such as ";v=1", and with escaped characters.`;
 }
 
 function ruleRates(t: SiteTraffic): string { return `${figure(t.requests_per_second)} req/s, ${percent(t, t.error_percent)} errors`; }

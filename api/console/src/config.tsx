@@ -34,7 +34,7 @@ export function Configuration({ tenant, fleet }: { tenant: string; fleet: Fleet 
         ))}
       </div>
       <Trouble error={error} />
-      {data && !data.items.length && <GetStarted fleet={fleet.name} title="No resources yet" />}
+      {data && !data.items.length && <GetStarted tenant={tenant} fleet={fleet.name} title="No resources yet" />}
       <ul class="tree">
         {data?.items.map((r) => <Node key={r.name} place={place} resource={r} open={data.items.length <= fewSiblings} />)}
       </ul>

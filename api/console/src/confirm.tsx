@@ -73,7 +73,7 @@ export function Confirmation({ base, action, now, close, done }: {
     "promote": [`Promote revision ${shown.to} to the next step?`, "Promote"],
     "promote all": [`Promote revision ${shown.to} to all proxies?`, "Promote"],
     "abort": [`Abort the rollout of revision ${shown.to}?`, "Abort and roll back"],
-    "undo": [`Undo revision ${shown.to}?`, "Roll back"],
+    "undo": [`Undo revision ${shown.to}?`, `Roll back to revision ${shown.site_check?.last_good ?? shown.from}`],
   }[action];
   const confirm = (ready: boolean) => <div class="actions"><Button kind="main" work={work} disabled={!ready || !!why}>{text}</Button></div>;
   return (

@@ -78,7 +78,7 @@ function DocumentList({ tenant, fleet, editable }: Props & { editable: boolean }
       </div>
       <Trouble error={error} />
       {revision > 0 && !data && !error && <p role="status">Loading documents…</p>}
-      {(!revision || data) && !all.length && (chosen ? <p>Revision {chosen} has no documents.</p> : <GetStarted fleet={fleet.name} title="No documents yet" />)}
+      {(!revision || data) && !all.length && (chosen ? <p>Revision {chosen} has no documents.</p> : <GetStarted tenant={tenant} fleet={fleet.name} title="No documents yet" />)}
       {all.length > 0 && !found.length && <p>No matching documents.</p>}
       <Rows all={found} more={!!data?.next} head={<><th>Kind</th><th class="wide">Namespace</th><th>Name</th><th class="wide">Hostnames</th><th>Conditions</th></>}>
         {(d) => (
@@ -148,11 +148,14 @@ function OneDocument({ tenant, fleet, id, editable }: Props & { id: string; edit
 }
 
 /** The empty state of a fleet. */
-export function GetStarted({ fleet, title }: { fleet: string; title: string }) {
+export function GetStarted({ tenant, fleet, title }: { tenant: string; fleet: string; title: string }) {
   return (
     <div class="card">
       <h2>{title}</h2>
-      <p>To serve an application over HTTPS with an automatic certificate, run <code>ecpctl expose</code> with its hostname and address:</p>
+      <p>
+        To serve an application over HTTPS with an automatic certificate, {mayChange(tenant, fleet) && <><a href={link(tenant, "new-site")}>add a site</a>, or </>}
+        run <code>ecpctl expose</code> with its hostname and address:
+      </p>
       <Command text={`ecpctl expose shop.example.com 10.0.0.5:8080 --fleet ${word(fleet)}`} />
       <p>For more control, write Gateway API documents or Envoy resources in the editor, or apply them with <code>ecpctl apply</code>.</p>
     </div>

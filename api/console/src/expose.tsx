@@ -88,7 +88,7 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
       <datalist id="secrets">{secrets?.items.filter((s) => s.kind === "tls_certificate").map((s) => <option key={s.name} value={s.name} />)}</datalist>
       {!!issuers?.items.length && select("tls.issuer", "Issuer", [["", "Default"], ...issuers.items.map((i) => [i.name])])}
       {asksTerms && check("accept_terms", "Accept the CA's terms of service",
-        <>The tenant has no ACME issuer yet, so this creates one, by default for <a href="https://letsencrypt.org/repository/" target="_blank" rel="noreferrer">Let's Encrypt</a>.</>)}
+        <>The certificate comes from a public CA, by default <a href="https://letsencrypt.org/repository/" target="_blank" rel="noreferrer">Let's Encrypt</a>.</>)}
       {asksTerms && draft.accept_terms && input("email", "Contact email (optional)", { type: "email" })}
       {optionSections(controls, draft, stored)}
     </div>

@@ -39,7 +39,7 @@ export function FleetPage({ tenant, name, tab }: { tenant: string; name: string;
         </p>
         {mayChange(tenant, name) && <a class="button main" href={link(tenant, "fleets", name, "change")}>Edit configuration</a>}
       </div>
-      <div class="counts">{status && <Counts status={status} />}<Coverage traffic={live} /></div>
+      <div class="counts">{status && <Counts status={status} />}{fleet.revision > 0 && <Coverage traffic={live} />}</div>
       {fleet.rejected > 0 && <Rejections tenant={tenant} fleet={name} />}
       {fleet.needs_retranslation && <Retranslation tenant={tenant} fleet={fleet} />}
       <nav class="tabs" aria-label="Fleet sections">
@@ -47,7 +47,7 @@ export function FleetPage({ tenant, name, tab }: { tenant: string; name: string;
           <a key={to} href={to ? link(tenant, "fleets", name, to) : link(tenant, "fleets", name)} aria-current={to === tab ? "page" : undefined}>{title}</a>
         ))}
       </nav>
-      {!tab && !fleet.revision && <GetStarted fleet={name} title="This fleet is empty" />}
+      {!tab && !fleet.revision && <GetStarted tenant={tenant} fleet={name} title="This fleet is empty" />}
       {!tab && traffic && severity(traffic.health) > 0 && <FailingTraffic tenant={tenant} fleet={name} traffic={traffic} />}
       {tab === "traffic" && traffic && traffic.health !== "no_data" && <LiveTraffic tenant={tenant} fleet={name} traffic={traffic} />}
       {tab === "routes" ? (traffic || live.error) && <Routes tenant={tenant} fleet={fleet} traffic={traffic} />
@@ -68,7 +68,7 @@ function Counts({ status }: { status: FleetStatus }) {
     ["synced", synced, "good"], ["pending", pending, "busy"], ["rejected", rejected, "bad"], ["disconnected", disconnected, "none"],
   ];
   const all = synced + pending + rejected + disconnected;
-  if (!all) return <p>No proxy has connected yet. <code>ecpctl bootstrap</code> generates an Envoy bootstrap file.</p>;
+  if (!all) return <p>No proxy has connected yet. Add a machine on the Agents page, or generate an Envoy bootstrap file with <code>ecpctl bootstrap</code>.</p>;
   return (
     <>
       <p>

@@ -27,7 +27,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
                 <td class="wide">{r.by}</td>
                 <td>{r.message || <small>–</small>}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}</td>
                 <td class="wide">{summary(r)}</td>
-                <td>{r.revision !== fleet.revision && <a href={`${here}?from=${fleet.revision}&to=${r.revision}`}>roll back</a>}</td>
+                <td>{r.revision !== fleet.revision && <a href={`${here}?from=${fleet.revision}&to=${r.revision}`}>roll back to {r.revision}</a>}</td>
               </tr>
             ))}
           </tbody>

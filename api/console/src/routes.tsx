@@ -1,6 +1,6 @@
 // The route map of a fleet. It reads one page of routes, and annotates it with the live traffic.
 import { useEffect, useRef } from "preact/hooks";
-import { query } from "./api";
+import { get, Problem, query } from "./api";
 import { changesMap, failingClusters, routesPath, useClusters } from "./backends";
 import { branchesOf } from "./branches";
 import { GetStarted } from "./documents";
@@ -22,6 +22,14 @@ const columns = ["Listener", "Hostname", "Match", <>Cluster <small>(rates of all
 /** How often the figures of routes are read. Each read makes the node walk the fleet's configuration. */
 const refreshMs = 10_000;
 
+/** Behind a load balancer, an older node may respond, which cannot describe routes. */
+function readDescribed(url: string, signal: AbortSignal): Promise<RouteMap> {
+  return get<RouteMap>(url + "&describe=true", signal).catch((e) => {
+    if (e instanceof Problem && e.code === "invalid_parameter") return get<RouteMap>(url, signal);
+    throw e;
+  });
+}
+
 /** With site, the map has only that host. Otherwise, the figures of routes cover the shortest window. */
 export function Routes({ tenant, fleet, traffic, site }: { tenant: string; fleet: Fleet; traffic?: FleetTraffic; site?: { host: string; window: string } }) {
   const trace = useTrace(tenant, fleet.name), pin = trace.data?.route_map_ids?.at(-1);
@@ -33,7 +41,7 @@ export function Routes({ tenant, fleet, traffic, site }: { tenant: string; fleet
   const unsorted = failing.some((name) => !first.current.includes(name));
 
   const url = repeated(query(routesPath(tenant, fleet.name), { window: "30s", ...site, search, pin, limit: pageSize, cursor: pages.cursor }), "first", first.current);
-  const { data, error, reload } = useData<RouteMap>(url, { fleet: fleet.name, when: changesMap });
+  const { data, error, reload } = useData<RouteMap>(url, { fleet: fleet.name, when: changesMap, read: readDescribed });
   const shown = useRef(data), map = shown.current = data ?? (error ? undefined : shown.current); // until the next page arrives
 
   const measured = !!traffic?.reporting_proxies && !!map?.listeners.some((l) => l.hosts.some((h) => h.routes.some((r) => r.metrics)));
@@ -47,7 +55,7 @@ export function Routes({ tenant, fleet, traffic, site }: { tenant: string; fleet
   const own = useClusters(tenant, fleet.name, map?.clusters.map((c) => c.name) ?? []);
   const live = traffic && { ...traffic, clusters: [...traffic.clusters, ...(own?.clusters ?? [])], unhealthy_hosts: own?.unhealthy_hosts };
 
-  if (!fleet.revision) return <GetStarted fleet={fleet.name} title="No routes yet" />;
+  if (!fleet.revision) return <GetStarted tenant={tenant} fleet={fleet.name} title="No routes yet" />;
   return (
     <section aria-label="Routes">
       {site && <h2>Routes</h2>}

@@ -106,7 +106,7 @@ function Past({ tenant, name, past }: { tenant: string; name: string; past: Past
             <td><Expiry of={p.certificates} /></td>
             <td><Ago at={p.at} /> by {p.by}</td>
             <td class="wide"><Ago at={p.until} /></td>
-            <td>{may && <a href={`${link(tenant, "secrets", name)}?back=${p.n}`}>roll back</a>}</td>
+            <td>{may && <a href={`${link(tenant, "secrets", name)}?back=${p.n}`}>roll back to {p.n}</a>}</td>
           </tr>
         )}
       </Rows>

@@ -105,7 +105,7 @@ function Past({ tenant, name, past }: { tenant: string; name: string; past: Past
             <td><Ago at={p.at} /> by {p.by}</td>
             <td class="wide"><Ago at={p.until} /></td>
             <td><a href={`${here}?from=${p.n}&to=${past[i - 1]?.n ?? present}`}>compare with next</a></td>
-            <td>{mayChange(tenant) && <a href={`${here}?back=${p.n}`}>roll back</a>}</td>
+            <td>{mayChange(tenant) && <a href={`${here}?back=${p.n}`}>roll back to {p.n}</a>}</td>
           </tr>
         )}
       </Rows>

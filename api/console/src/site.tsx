@@ -7,13 +7,14 @@ import { useData } from "./live";
 import { MaintenanceDialog } from "./maintenance";
 import { Badge, Command, count, Trouble, useTitle, word } from "./parts";
 import { RecentRequests } from "./requests";
+import { RevertDialog, RevertOffer } from "./revert";
 import { link } from "./route";
 import { Routes } from "./routes";
 import { Settings } from "./settings";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./sites";
 import { sitePath } from "./sitewrite";
 import { ChangeText, Timeline } from "./timeline";
-import type { Fleet, FleetTraffic, Site, SiteBackendTraffic } from "./wire";
+import type { Fleet, FleetTraffic, Site, SiteBackendTraffic, SiteHistoryEntry } from "./wire";
 
 /** The number of unhealthy rules that the page names above the route map. */
 const mostRules = 5;
@@ -28,6 +29,13 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const editable = site?.source === "expose" && mayChange(tenant, name), inMaintenance = !!site?.spec?.maintenance;
   const main = site?.alias_of ?? host; // an alias has no settings of its own
   const [dialog, setDialog] = useState<"start" | "end">();
+  const [reverting, setReverting] = useState<SiteHistoryEntry>();
+  const [reverted, setReverted] = useState("");
+  const finishRevert = (outcome: string) => {
+    setReverting(undefined);
+    setReverted(outcome);
+    reload();
+  };
   return (
     <main>
       <div class="row">
@@ -50,7 +58,17 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
         </section>
       )}
       {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} action={dialog} close={() => { setDialog(undefined); reload(); }} />}
-      {site && <><Incident site={site} /><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
+      {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
+      {reverted && (
+        <div class="card note" role="status">
+          <div class="row">
+            <p><b>{reverted}</b> Earlier errors still count until they leave the time range.</p>
+            <div class="actions"><a href={link(tenant, "fleets", name)}>Show the fleet</a><button type="button" onClick={() => setReverted("")}>Dismiss</button></div>
+          </div>
+        </div>
+      )}
+      {site && <Incident tenant={tenant} site={site} revert={setReverting} />}
+      {site && <><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
       {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}
       {error?.status !== 404 && (
         <>
@@ -64,7 +82,8 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
 }
 
 /** Names the cause of a site's problems. A rule can fail while the site as a whole is healthy. */
-function Incident({ site: { traffic: t, rules = [], backends, last_change: last } }: { site: Site }) {
+function Incident({ tenant, site, revert }: { tenant: string; site: Site; revert: (change: SiteHistoryEntry) => void }) {
+  const { traffic: t, rules = [], backends, last_change: last } = site;
   const failing = rules.length > 1 ? rules.filter((r) => severity(r.traffic.health)) : [], problems = backends.filter((b) => b.problem);
   if (!severity(t.health) && !failing.length && !problems.length) return null;
   return (
@@ -76,8 +95,7 @@ function Incident({ site: { traffic: t, rules = [], backends, last_change: last 
       {failing.length > mostRules && <p>and {count(failing.length - mostRules, "other rule")}</p>}
       {problems.map((b) => <p key={b.cluster}><Advice text={b.problem!} /></p>)}
       {last && <p>Last change before the failure: <ChangeText change={last} />.</p>}
-      {last?.revert_only && <><p>To revert it:</p><Command text={last.revert_only} /></>}
-      {last?.revert && !last.revert_only && <><p>To revert it{!!last.later_revisions && `, together with ${count(last.later_revisions, "later revision")}`}:</p><Command text={last.revert} /></>}
+      {last && <RevertOffer tenant={tenant} fleet={site.fleet} change={last} open={() => revert(last)} />}
     </section>
   );
 }

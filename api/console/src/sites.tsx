@@ -6,6 +6,7 @@ import { Badge, Command, count, few, Pager, TimeLeft, Trouble, usePages, useTitl
 import { Rejections } from "./proxies";
 import { link, parameters, setParameter } from "./route";
 import { searched, SearchField } from "./search";
+import { Streams, useStreams } from "./streams";
 import type { Site, SiteBackend, Sites as SiteList, SiteTraffic } from "./wire";
 
 const pageSize = 50;
@@ -20,6 +21,11 @@ export function Sites({ tenant }: { tenant: string }) {
   const search = searched(), window = chosenWindow(), pages = usePages(search + "\n" + window);
   const { data, error } = useLive<SiteList>(query(path("tenants", tenant, "sites"), { search, window, limit: pageSize, cursor: pages.cursor }));
   const sites = data?.items ?? [], operator = hasRole("operator", tenant);
+  const streamPages = usePages(search + "\n" + window);
+  const streams = useStreams(tenant, search, streamPages);
+  const troubledStreams = streams.data?.items.filter((r) => severity(r.traffic.health)).length ?? 0;
+  const isEmpty = data?.total === 0 && !streams.data?.total;
+  const isNew = isEmpty && !search;
   return (
     <main>
       <div class="row">
@@ -27,15 +33,21 @@ export function Sites({ tenant }: { tenant: string }) {
         {operator && <div class="actions"><a class="button main" href={link(tenant, "new-site")}>Add site</a></div>}
       </div>
       <Rejections tenant={tenant} />
-      <div class="row filters">
-        <SearchField label="Search sites" hint="hostname, request ID, client address" />
-        <WindowChoice />
-        {data && data.total > 0 && <Summary list={data} />}
-      </div>
+      {!isNew && (
+        <div class="row filters">
+          <SearchField label="Search sites" hint="hostname, request ID, client address" />
+          <WindowChoice />
+          {data && data.total > 0 && <Summary list={data} />}
+        </div>
+      )}
+      {troubledStreams > 0 && sites.length > 0 && (
+        <p><Badge state="degraded">{count(troubledStreams, "TCP, TLS or UDP route has", "TCP, TLS or UDP routes have")} problems</Badge>, listed below the sites.</p>
+      )}
       <Trouble error={error} />
       <MissingNodes missing={data?.missing} />
       {data?.truncated && <p><Badge state="absent">Some sites are not listed:</Badge> the configuration of {few(data.truncated)} is too large.</p>}
-      {data && !sites.length && (search ? <NoMatch tenant={tenant} search={search} /> : pages.depth ? <p>No more sites.</p> : <NoSites tenant={tenant} operator={operator} />)}
+      {isEmpty && (search ? <NoMatch tenant={tenant} search={search} /> : <NoSites tenant={tenant} operator={operator} />)}
+      {!!data?.total && !sites.length && <p>No more sites.</p>}
       {sites.length > 0 && (
         <table class="sites">
           <thead>
@@ -49,7 +61,8 @@ export function Sites({ tenant }: { tenant: string }) {
       )}
       <Gaps of={sites} />
       <Pager pages={pages} next={data?.next} />
-      <Command text="ecpctl sites" />
+      {!isNew && <Command text="ecpctl sites" />}
+      <Streams tenant={tenant} streams={error ? { ...streams, error: undefined } : streams} pages={streamPages} />
     </main>
   );
 }
@@ -92,10 +105,9 @@ function NoSites({ tenant, operator }: { tenant: string; operator: boolean }) {
       {operator && (
         <>
           <p><a href={link(tenant, "new-site")}>Add your first site</a>, or run:</p>
-          <Command text="ecpctl expose shop.example.com 10.0.0.5:8080 --fleet edge" />
+          <Command text="ecpctl expose shop.example.com 127.0.0.1:3000 --accept-terms" />
         </>
       )}
-      <p>TCP and UDP routes are on the pages of their <a href={link(tenant, "fleets")}>fleets</a>.</p>
     </div>
   );
 }
@@ -113,12 +125,23 @@ function NoMatch({ tenant, search }: { tenant: string; search: string }) {
 }
 
 /** The time that figures cover; "" is the API's default of five minutes. */
-export function chosenWindow(): string { return parameters.value.get("window") ?? ""; }
+export function chosenWindow(): string {
+  const window = parameters.value.get("window") ?? "";
+  return ranges.has(window) ? window : "";
+}
+
+export interface Range { text: string; seconds: number }
+
+const ranges = new Map<string, Range>([
+  ["", { text: "Last 5 minutes", seconds: 300 }], ["1m", { text: "Last minute", seconds: 60 }], ["30s", { text: "Last 30 seconds", seconds: 30 }],
+]);
+
+export function chosenRange(): Range { return ranges.get(chosenWindow())!; }
 
 export function WindowChoice() {
   return (
     <select aria-label="Time range" value={chosenWindow()} onChange={(e) => setParameter("window", e.currentTarget.value)}>
-      <option value="">Last 5 minutes</option><option value="1m">Last minute</option><option value="30s">Last 30 seconds</option>
+      {[...ranges].map(([value, { text }]) => <option key={value} value={value}>{text}</option>)}
     </select>
   );
 }
@@ -142,7 +165,7 @@ export function Gaps({ of }: { of: Site[] }) {
   })}</>;
 }
 
-function Backends({ site: { backends, more_backends = 0 } }: { site: Site }) {
+export function Backends({ site: { backends, more_backends = 0 } }: { site: Pick<Site, "backends" | "more_backends"> }) {
   const more = Math.max(0, backends.length - 2) + more_backends;
   if (!backends.length) return <>–</>;
   return <>{backends.slice(0, 2).map((b) => <div key={b.cluster}><Backend backend={b} most={1} />{b.endpoints.length > 0 && b.service && <small> {b.service}</small>}</div>)}{more > 0 && <small>and {count(more, "other backend")}</small>}</>;

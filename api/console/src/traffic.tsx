@@ -120,19 +120,28 @@ export function Chart({ title, span, times, lines, marks = [] }: { title: string
   useEffect(() => {
     const element = place.current!;
     const size = () => ({ width: element.clientWidth, height: 180 });
-    const { color, outlineColor: bad } = getComputedStyle(element), soft = getComputedStyle(element.parentElement!).color;
+    // Each drawing reads the colours again, because the system may switch between light and dark.
+    const color = () => getComputedStyle(element).color;
+    const bad = () => getComputedStyle(element).outlineColor;
+    const soft = () => getComputedStyle(element.parentElement!).color;
     const axis = { stroke: soft, grid: { stroke: soft, width: 0.2 }, ticks: { show: false } };
     const plot = new uPlot({
       ...size(),
       scales: { x: { range: () => [Date.now() / 1000 - span, Date.now() / 1000] }, y: { range: (_, __, most) => [0, Math.max(most * (marks.length ? 1.6 : 1.1), 1)] } },
-      hooks: { draw: [(u) => drawMarks(u, marks, soft)] },
+      hooks: { draw: [(u) => drawMarks(u, marks, soft())] },
       axes: [{ ...axis, space: 100 }, { ...axis, size: 60 }],
       legend: { markers: { dash: (_, i) => (i > 1 ? "dashed" : "solid") } },
       series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [] }))],
     }, JSON.parse(data), element);
     const observer = new ResizeObserver(() => plot.setSize(size()));
     observer.observe(element);
-    return () => { observer.disconnect(); plot.destroy(); };
+    const scheme = matchMedia("(prefers-color-scheme: dark)");
+    scheme.onchange = () => plot.redraw();
+    return () => {
+      scheme.onchange = null;
+      observer.disconnect();
+      plot.destroy();
+    };
   }, [data, span, String(marks)]);
   return <figure class="card"><figcaption>{title}</figcaption><div class="chart" ref={place} /></figure>;
 }

@@ -140,7 +140,7 @@ func (p *rolloutPage) refuseUndo() {
 	p.sees("Revision 4")
 	p.press("Undo")
 	p.sees("has already rolled the fleet back to revision 1")
-	p.wantDisabled("Roll back")
+	p.wantDisabled("Roll back to revision 3")
 	p.press("Cancel")
 }
 

@@ -80,8 +80,9 @@ func TestConsoleSites(t *testing.T) {
 		c.ecpctl(0, "", "endpoints", "put", service, backend)
 	}
 	c.ecpctl(0, storeRoute+storePolicy, "apply", "-f", "-", "--fleet", "edge")
+	streamPorts := p.addStreams(backend)
 	p.press("Sites")
-	p.sees("5 no data", "36 days left", "no proxy is connected")
+	p.sees("5 no data", "36 days left", "no proxy is connected", "vault.example.com")
 	p.lacks("healthy")
 
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge", MetricsInterval: time.Second})
@@ -90,8 +91,12 @@ func TestConsoleSites(t *testing.T) {
 	p.load("api.example.com", "/orders")
 	p.load("reports.example.com", "/report")
 	p.load("store.example.com", "/", "/", "/", "/", "/checkout")
+	p.loadStreams(streamPorts)
 	p.findIncidents()
 	p.repair(ports[1])
+	p.findStreams()
+	p.revert(backend, local.Loopback(ports[2]))
+	p.describeRoutes(backend)
 	p.findRequest()
 	p.edit(backend)
 }
@@ -144,6 +149,13 @@ func (p *sitesPage) add(backend string) {
 	p.paste("[name=targets]", backend)
 	p.invalid("accept_terms", "")
 	p.picture("console-site-terms")
+	p.cluster.ecpctl(0, "", "issuers", "put", "home", "--local", "home.arpa")
+	p.choose("none")
+	p.choose("auto") // reads the issuers again
+	p.sees("Issuer", "Accept the CA's terms")
+	p.paste("[name=host]", "nas.home.arpa")
+	p.lacks("Accept the CA's terms")
+	p.paste("[name=host]", "shop.example.com")
 	p.choose("none")
 	p.unfold("Listener")
 	p.paste("[name=http_port]", strconv.Itoa(p.port))
@@ -161,7 +173,7 @@ func (p *sitesPage) add(backend string) {
 
 func (p *sitesPage) findIncidents() {
 	p.does("list the worst first, with reasons", `(() => {
-		const rows = [...document.querySelectorAll(".sites tbody tr")].map((row) => row.innerText.replace(/\s+/g, " ")).join("\n");
+		const rows = [...document.querySelectorAll(".sites:not(.streams) tbody tr")].map((row) => row.innerText.replace(/\s+/g, " ")).join("\n");
 		return /^api.*failing.*connect.*\nstore.*degraded.*500.*\nreports.*slow.*\nshop.*healthy.*\nblog.*idle/.test(rows) ? "" : rows || "no rows";
 	})()`)
 	p.does("show each hostname on one line",
@@ -189,6 +201,8 @@ func (p *sitesPage) findIncidents() {
 		performance.clearResourceTimings();
 		return /requests.*since=30s/.test(urls) ? "" : "got " + urls;
 	})()`)
+	p.choose("1m")
+	p.shows("figcaption", "last minute$")
 	p.choose("")
 }
 

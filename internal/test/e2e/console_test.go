@@ -151,7 +151,7 @@ func (b *browser) picture(name string) {
 	for _, view := range []struct {
 		suffix, scheme string
 		width          int64
-	}{{"-phone-dark", "dark", 390}, {"-phone", "light", 390}, {"-dark", "dark", 1440}, {"", "light", 1440}} {
+	}{{"-phone-dark", "dark", 390}, {"-dark", "dark", 1440}, {"-phone", "light", 390}, {"", "light", 1440}} {
 		b.does("choose the colours", fmt.Sprintf(`document.documentElement.style.colorScheme = %q, ""`, view.scheme))
 		b.resize(view.width)
 		image, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
@@ -346,14 +346,14 @@ func (b *browser) editDocuments() {
 	b.sees("revision 4")
 	b.press("History")
 	b.sees("removed HTTPRoute/default/shop", "added HTTPRoute/default/shop, added cluster raw")
-	b.press("roll back")
+	b.press("roll back to 3")
 	b.sees("added document HTTPRoute/default/shop")
 	b.picture("console-document-history")
 	b.press("Documents at revision 3")
 	b.sees("read-only", "shop.example.com")
 	b.lacks("Add document")
 	b.press("History")
-	b.press("roll back")
+	b.press("roll back to 3")
 	b.press("Roll back to revision 3")
 	b.sees("revision 5")
 }
@@ -506,7 +506,7 @@ func TestConsoleOfServicesAndSecrets(t *testing.T) {
 	b.press("compare with next")
 	b.sees(`address: "10.0.0.1"`, `address: "10.0.0.2"`)
 	b.accessible()
-	b.press("roll back")
+	b.press("roll back to 1")
 	b.sees("Roll back to version 1?")
 	b.accessible()
 	b.press("Cancel")
@@ -514,8 +514,8 @@ func TestConsoleOfServicesAndSecrets(t *testing.T) {
 	if out := addresses(); !strings.Contains(out, "10.0.0.2") {
 		t.Errorf("after a question that was not answered:\n%s", out)
 	}
-	b.press("roll back")
-	b.press("Roll back")
+	b.press("roll back to 1")
+	b.press("Roll back to version 1")
 	b.sees("10.0.0.1:80")
 	if out := addresses(); !strings.Contains(out, "10.0.0.1") {
 		t.Errorf("after the way back:\n%s", out)
@@ -528,8 +528,8 @@ func TestConsoleOfServicesAndSecrets(t *testing.T) {
 	b.choose("deleted")
 	b.press("web")
 	b.sees("deleted", "edge: cluster shop")
-	b.press("roll back")
-	b.press("Roll back")
+	b.press("roll back to 3")
+	b.press("Roll back to version 3")
 	b.sees("10.0.0.1:80")
 
 	b.press("Certificates")
@@ -542,9 +542,9 @@ func TestConsoleOfServicesAndSecrets(t *testing.T) {
 	b.sees("CN=second", "edge: listener", "Previous versions")
 	b.lacks("CN=first")
 	b.accessible()
-	b.press("roll back")
+	b.press("roll back to 1")
 	b.sees("Roll back to version 1?", "CN=first")
-	b.press("Roll back")
+	b.press("Roll back to version 1")
 	b.lacks("Roll back to version 1?")
 	if out := c.ecpctl(0, "", "secrets", "get", "edge-tls"); !strings.Contains(out, "CN=first") {
 		t.Errorf("after the way back:\n%s", out)
