@@ -46,7 +46,8 @@ export function Sites({ tenant }: { tenant: string }) {
       <Trouble error={error} />
       <MissingNodes missing={data?.missing} />
       {data?.truncated && <p><Badge state="absent">Some sites are not listed:</Badge> the configuration of {few(data.truncated)} is too large.</p>}
-      {isEmpty && (search ? <NoMatch tenant={tenant} search={search} /> : <NoSites tenant={tenant} operator={operator} />)}
+      {isNew && <NoSites tenant={tenant} operator={operator} />}
+      {search && data?.total === 0 && <NoMatch tenant={tenant} search={search} />}
       {!!data?.total && !sites.length && <p>No more sites.</p>}
       {sites.length > 0 && (
         <table class="sites">

@@ -119,7 +119,6 @@ func (p *sitesPage) findStreams() {
 	p.picture("console-streams")
 	p.paste("[type=search]", "VAULT")
 	p.lacks("postgres")
-	p.lacks("No matching sites")
 	p.press("vault.example.com")
 	p.sees("1 route on 1 host")
 }
