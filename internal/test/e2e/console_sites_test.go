@@ -181,8 +181,17 @@ func (p *sitesPage) findIncidents() {
 	p.accessible()
 	p.fitsPhone()
 	p.picture("console-sites")
+	p.does("stand in for the archive", `(() => {
+		const real = fetch, ago = (minutes) => new Date(Date.now() - minutes * 60000).toISOString();
+		const items = [{from: ago(30), to: ago(29), labels: {"envoy.response_code_class": "2"}, value: 60}];
+		window.fetch = async (url, init) => (url.includes("reports/metrics") ? Response.json({items}) : real(url, init));
+		return "";
+	})()`)
 	p.press("store.example.com")
-	p.sees("GET /checkout", "payments:80")
+	p.sees("GET /checkout", "payments:80", "Show the last hour")
+	p.shows("figcaption", "last 5 minutes$")
+	p.does("open the last hour", `([...document.querySelectorAll("summary")].find((e) => e.innerText.includes("hour")).click(), "")`)
+	p.sees("errors per second, last hour")
 	p.does("show each rule's figures, and only those of this site", fmt.Sprintf(`(() => {
 		const rules = [...document.querySelectorAll("[role=treeitem].route")].map(%s).join("\n");
 		return /^.*checkout.*failing.*100%% errors.*\n.*healthy.* 0%% errors.*$/.test(rules) ? "" : rules || "no rules";
