@@ -411,6 +411,12 @@ END
   echo 'Back soon' >"$work/maintenance.html"
   ecpctl expose shop.example.com --fleet site-file --maintenance "$work/maintenance.html"
 fi
+if [ "$level" -ge 24 ]; then # No certificate uses Cloudflare, so the node never contacts it.
+  echo 0123456789abcdefghijklmnopqrstuvwxyz-tst >"$work/cloudflare"
+  ecpctl issuers put cloudflare --accept-terms --dns-cloudflare-token-file "$work/cloudflare" --dns-zone example.com
+  ecpctl issuers put home --local home.arpa,lab
+  ecpctl certificates put nas --names nas.home.arpa --wait
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
