@@ -62,6 +62,8 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, wire.CodeForbidden, "ecpctl console is available only at 127.0.0.1 or localhost")
 	case isCrossOrigin(r):
 		refuse(w, http.StatusForbidden, wire.CodeForbidden, "cross-origin requests are not allowed")
+	case !strings.HasPrefix(r.URL.RequestURI(), "/"): // after the node's URL, it could name another host
+		refuse(w, http.StatusBadRequest, wire.CodeInvalid, "the request's target must be a path")
 	case reads && path == openPath:
 		serveFile(w, "open.html", "text/html")
 	case reads && path == scriptPath:

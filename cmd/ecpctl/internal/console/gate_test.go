@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -118,6 +120,22 @@ func TestOnlyAdmittedBrowsersReachTheCluster(t *testing.T) {
 		f.want(http.StatusOK, "PUT /api/v1/x", "", f.key, "Host: "+tunnel, "Origin: http://"+tunnel)
 	}
 	f.want(http.StatusOK, "GET "+openPath, "", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Dest: document")
+}
+
+// Appended to the node's URL, such a target would name another host, which would get the token.
+func TestRequestTargetCannotChangeTheHost(t *testing.T) {
+	t.Parallel()
+	other := serve(t, func(http.ResponseWriter, *http.Request) { t.Error("another host got the request") })
+	f := newFixture(t, client.Options{Token: "real", Servers: []string{serve(t, echo)}})
+	conn, err := net.Dial("tcp", strings.TrimPrefix(f.url, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprintf(conn, "GET x:@%s/ HTTP/1.0\r\nHost: 127.0.0.1\r\n%s\r\n\r\n", strings.TrimPrefix(other, "http://"), f.key)
+	if response, err := io.ReadAll(conn); !strings.HasPrefix(string(response), "HTTP/1.0 400") {
+		t.Errorf("got %q, %v", response, err)
+	}
 }
 
 func TestURLAdmitsOneBrowser(t *testing.T) {
