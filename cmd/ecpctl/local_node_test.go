@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -135,7 +137,7 @@ func TestRootNeedsNoSettings(t *testing.T) {
 
 	i.write("jwt-secret", "edited")
 	i.ecpctl("whoami").exits(cli.ExitFailed).complains("systemctl restart")
-	i.server.Close()
+	i.setEnvironment("SERVER_PORT=" + strings.TrimPrefix(deadServer(t), "http://127.0.0.1:"))
 	i.ecpctl("whoami").exits(cli.ExitFailed).complains("systemctl status")
 	i.write("config.yaml", localnode.Marker+"\n{")
 	i.ecpctl("whoami").exits(cli.ExitFailed).complains("cannot use the node on this machine", "config.yaml")
@@ -202,4 +204,68 @@ func TestPlainNodeComesBeforeTheInstalledOne(t *testing.T) {
 	plain.Close()
 	i.machine.DefaultServer = deadServer(t)
 	i.ecpctl("whoami").exits(cli.ExitFailed).complains("connection refused", "--server or ECP_SERVER")
+}
+
+func TestAnotherUsersPlainNodeGetsNothing(t *testing.T) {
+	if os.Geteuid() != 0 || runtime.GOOS != "linux" {
+		t.Skip("only root on Linux can give a socket to another user")
+	}
+	i := install(t, certificateOf(t, "cp-0", true))
+	var requests atomic.Int64
+	plain := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/health" {
+			requests.Add(1)
+		}
+		w.Header().Set(wire.HeaderIndex, "1")
+		_, _ = io.WriteString(w, `{"subject": "anonymous"}`)
+	}))
+	plain.Listener.Close()
+	plain.Listener = listenAs(t, 65534)
+	plain.Start()
+	defer plain.Close()
+	i.machine.DefaultServer = plain.URL
+
+	i.ecpctl("whoami").exits(cli.ExitFailed).complains("another user", "--server "+plain.URL)
+	i.write("config.yaml", localnode.Marker+"\n{")
+	i.ecpctl("whoami").exits(cli.ExitFailed).complains("another user")
+	if requests.Load() > 0 {
+		t.Errorf("the other user got %d requests", requests.Load())
+	}
+	i.gotNoToken()
+
+	i.ecpctl("whoami", "--server", plain.URL).exits(cli.ExitDone).prints("anonymous")
+	t.Setenv("SUDO_UID", "65534")
+	i.ecpctl("whoami").exits(cli.ExitDone).prints("anonymous")
+}
+
+// listenAs returns a listener that belongs to a user.
+func listenAs(t *testing.T, uid int) net.Listener {
+	t.Helper()
+	config := net.ListenConfig{}
+	config.SetMultipathTCP(false) // the subflow would keep its owner
+	listener, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tcp, ok := listener.(*net.TCPListener)
+	if !ok {
+		t.Fatalf("the listener is a %T", listener)
+	}
+	file, err := tcp.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if err := file.Chown(uid, uid); err != nil {
+		t.Fatal(err)
+	}
+	return listener
+}
+
+// sudo drops the variables and the contexts that select another cluster.
+func TestWritesWithSudoNameTheLocalNode(t *testing.T) {
+	i := install(t, certificateOf(t, "cp-0", true))
+	const line = "cluster: the node on this machine"
+	i.ecpctl("tenants", "list").withholds(line)
+	i.ecpctl("tenants", "create", "acme").complains(line)
 }

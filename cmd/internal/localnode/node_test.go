@@ -1,6 +1,8 @@
 package localnode
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -29,5 +31,18 @@ func FuzzParseConfig(f *testing.F) {
 	}
 	f.Fuzz(func(_ *testing.T, raw []byte) {
 		_, _ = parseConfig(raw) // it must return
+	})
+}
+
+func FuzzReadEnvironment(f *testing.F) {
+	f.Add("# a comment\r\n NODE_ID = 'cp-0'\r\nJWT_SECRET=a=b\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		path := filepath.Join(t.TempDir(), environmentFile)
+		if err := os.WriteFile(path, []byte(text+"\nLAST=\"a=b\"\r\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := ReadEnvironment(path)["LAST"]; got != "a=b" {
+			t.Errorf("after %q, the last assignment has the value %q", text, got)
+		}
 	})
 }

@@ -272,7 +272,11 @@ func (env *Env) newClient(o client.Options) (*client.Client, error) {
 }
 
 // AnnounceContext names the context, once: before a write, or to explain a failure to connect.
+// It also names the installed node after sudo, which drops the variables and contexts of the user.
 func (env *Env) AnnounceContext() {
+	if env.local != nil && os.Getenv("SUDO_USER") != "" {
+		env.announced.Do(func() { env.Note("cluster: the node on this machine") })
+	}
 	if env.ContextName != "" {
 		env.announced.Do(func() {
 			env.Note("context: %s (%s, tenant %s)", Clean(env.ContextName), Clean(env.Server), Clean(env.Tenant))

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -68,7 +69,12 @@ func (env *Env) selectLocalNode(ctx context.Context) {
 		return
 	}
 	if err != nil || env.setting != "" { // explainLocalNode reports it, unless the default server works
-		env.defaultHasTLS = identify(ctx, env.Server) == tlsServer
+		found := identify(ctx, env.Server)
+		env.defaultHasTLS = found == tlsServer
+		expectsLocalNode := env.setting == "" && !errors.Is(err, fs.ErrPermission)
+		if found == plainNode && expectsLocalNode {
+			env.Unresolved = checkPlainNode(env.Server)
+		}
 		return
 	}
 	giveUp := time.Now().Add(env.timeout)
@@ -76,6 +82,7 @@ func (env *Env) selectLocalNode(ctx context.Context) {
 		running := isRunning(ctx, node)
 		hasDefaultAddress := running && "http://"+node.Address() == env.Server // a probe would fill its log
 		if !hasDefaultAddress && identify(ctx, env.Server) == plainNode {
+			env.Unresolved = checkPlainNode(env.Server)
 			return
 		}
 		keepWaiting := env.waitForReady && time.Now().Before(giveUp)
@@ -87,6 +94,19 @@ func (env *Env) selectLocalNode(ctx context.Context) {
 		}
 		time.Sleep(probePause)
 	}
+}
+
+// checkPlainNode refuses a server that another user runs. It cannot authenticate, and would get the
+// secrets in requests that root may mean for the installed node.
+func checkPlainNode(server string) error {
+	address, err := netip.ParseAddrPort(strings.TrimPrefix(server, "http://"))
+	if err == nil && localnode.IsOwnListener(int(address.Port())) {
+		return nil
+	}
+	return WithHint(
+		fmt.Errorf("another user's program at %s may be a node too, so no request was sent to it or to the installed node", server),
+		"To use that program, add --server "+server+". To use the installed node, stop that program, or run the export "+
+			`line that "sudo envoy-control-plane init" prints.`)
 }
 
 func isRunning(ctx context.Context, node *localnode.Node) bool {
