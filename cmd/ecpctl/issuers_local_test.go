@@ -21,3 +21,22 @@ func TestLocalIssuer(t *testing.T) {
 	issuers("get", "le", "--root").exits(cli.ExitUsage).complains("uses ACME")
 	issuers("delete", "home").exits(cli.ExitDone).prints("issuer home deleted").complains("trust stores")
 }
+
+func TestMisspelledLocalIssuerCreatesNoACMEIssuer(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	p.run("", "issuers put home --local corp.example.com").exits(cli.ExitDone)
+	p.run("", "expose nas.corp.example.com 10.0.0.1:80 --fleet edge --issuer hmoe --accept-terms").
+		complains(`there is no issuer "hmoe"; use one of: home`)
+	p.run("", "issuers list").omits("hmoe")
+	p.run("", "expose shop.example.com 10.0.0.1:80 --fleet edge --issuer public --accept-terms").exits(cli.ExitDone)
+}
+
+// Private ACME CAs serve these domains, and a notice would fail the scripts with --fail-on-notice.
+func TestUnreservedPrivateDomainsGetAdviceButNoNotice(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	p.run("", "expose app.corp 10.0.0.1:80 --fleet edge").complains("--local corp")
+	p.run("", "expose app.corp 10.0.0.1:80 --fleet edge --accept-terms").exits(cli.ExitDone).withholds("not a public name")
+	p.run("", "expose app.internal 10.0.0.1:80 --fleet edge").exits(cli.ExitDone).complains("not a public name")
+}

@@ -127,7 +127,9 @@ func (o *order) chooseACME(ctx context.Context, all issuers, host string) (strin
 		advice = host + ` is an internal name, so it probably needs a local CA: run "` + command + `" first. At present, `
 	}
 	isUnknown := name != "" && !slices.Contains(names, name)
-	mayCreate := len(names) == 0 && (o.Patch.AcceptTerms || len(all.local) == 0)
+	// Beside a local CA, an unknown name is probably a misspelling of it.
+	wantsACME := o.Patch.AcceptTerms && len(all.local.Covering(host)) == 0
+	mayCreate := len(names) == 0 && (wantsACME || len(all.local) == 0)
 	switch {
 	case len(names) > 0 && name == "":
 		return "", invalid("tls.issuer", "%san issuer is required, because the tenant has several issuers: %s", advice, strings.Join(names, ", "))

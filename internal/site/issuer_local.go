@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -74,20 +75,20 @@ const (
 // isPrivateName reports whether a host is in a domain that does not exist in the public DNS.
 func isPrivateName(host string) bool {
 	i := strings.LastIndexByte(host, '.')
-	private := []string{"localhost", "local", "internal", "lan", "lab", "home", "corp", "arpa", "test", "example", "invalid"}
+	private := []string{"localhost", "local", "internal", "lan", "arpa", "test", "example", "invalid"}
 	return i < 0 || slices.Contains(private, host[i+1:])
 }
 
 // LocalCommand returns the command that creates a local CA for a private name, or "" for a public one.
 // It avoids the names of existing issuers.
 func LocalCommand(host string, issuers []string) string {
-	if !isPrivateName(host) {
+	// These get advice, but no notice: that would fail the strict scripts of private ACME CAs.
+	customary := []string{"lab", "home", "corp"}
+	domain := host[strings.LastIndexByte(host, '.')+1:]
+	if !isPrivateName(host) && !slices.Contains(customary, domain) {
 		return ""
 	}
-	domain := names.EnclosingDomain([]string{homeDomain}, host)
-	if domain == "" {
-		domain = host[strings.LastIndexByte(host, '.')+1:]
-	}
+	domain = cmp.Or(names.EnclosingDomain([]string{homeDomain}, host), domain)
 	return fmt.Sprintf("ecpctl issuers put %s --local %s", unusedName(suggestedIssuer, issuers), wire.ShellWord(domain))
 }
 
