@@ -89,6 +89,9 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 	if paused := restore.PausedFleets(from.State); paused != nil {
 		out.Paused = &paused
 	}
+	if lost := restore.LostCAs(here, from.State); lost != nil {
+		out.LostCAs = &lost
+	}
 	if dry {
 		return &answer{body: out}, nil
 	}

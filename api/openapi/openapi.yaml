@@ -6031,6 +6031,10 @@ components:
         epoch: {type: string, description: 'The new epoch, or the current one in a dry run'}
         dry_run: {type: boolean}
         warning: {type: string, description: Present if the node cannot decrypt some of the backup's secrets}
+        lost_cas:
+          type: array
+          description: The local CAs that the restore destroys because the backup lacks them, as `TENANT/ISSUER`
+          items: {type: string}
         paused:
           type: array
           description: The fleets whose latest revision was not yet stable. Their proxies get `stable` until the rollout of `revision` is resumed.

@@ -162,6 +162,8 @@ type Restored struct {
 	// Paused lists the fleets whose latest revision was not yet stable in the backup, and is nil if
 	// there are none. It is a pointer so that Restored stays comparable.
 	Paused *[]PausedFleet `json:"paused,omitempty"`
+	// LostCAs lists the local CAs that the backup lacks, as TENANT/ISSUER. It is a pointer like Paused.
+	LostCAs *[]string `json:"lost_cas,omitempty"`
 }
 
 // PausedFleet is a fleet whose proxies get the revision Stable after a restore, until the rollout of

@@ -29,7 +29,13 @@ func TestLocalCA(t *testing.T) {
 	backup := filepath.Join(dir, "backup")
 	c.ecpctl(0, "", "backup", backup)
 	c.ecpctl(0, "", "issuers", "delete", "home")
-	c.ecpctl(0, "", "restore", backup, "--yes")
+	c.ecpctl(0, "", "issuers", "put", "home", "--local", "home.arpa,localhost") // with another root
+	if err := says("destroys the local CA default/home")(c.ecpctl(0, "", "restore", backup, "--yes")); err != nil {
+		t.Error(err)
+	}
+	if out := c.ecpctl(0, "", "restore", backup, "--dry-run"); strings.Contains(out, "destroys") {
+		t.Errorf("the backup has the CA, but restore prints:\n%s", out)
+	}
 	if err := says("no difference")(c.ecpctl(0, "", "issuers", "put", "home", "--local", "localhost,home.arpa")); err != nil {
 		t.Error(err)
 	}
@@ -44,7 +50,7 @@ func TestLocalCA(t *testing.T) {
 	for _, host := range []string{"nas.home.arpa", "localhost", "nas.localhost"} {
 		address := host + ":" + strconv.Itoa(ports[1])
 		testkit.Eventually(t, "curl trusts "+host, func() error {
-			curl := exec.Command("curl", "-fsS", "--noproxy", "*", "--cacert", rootFile, "--resolve", address+":127.0.0.1", "https://"+address)
+			curl := exec.Command("curl", "-q", "-fsS", "--noproxy", "*", "--cacert", rootFile, "--resolve", address+":127.0.0.1", "https://"+address)
 			if out, err := curl.CombinedOutput(); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}

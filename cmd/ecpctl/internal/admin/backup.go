@@ -139,6 +139,10 @@ without a valid signature, because it may have been tampered with, unless you us
 				t.Line("warning: revision %d of fleet %s was not stable yet, so after the restore its proxies get revision %d "+
 					"until you run: ecpctl --tenant %s rollout resume --fleet %[2]s", f.Revision, cli.Clean(f.Fleet), f.Stable, cli.Clean(f.Tenant))
 			}
+			for _, ca := range *cmp.Or(done.LostCAs, &[]string{}) {
+				t.Line("warning: the restore destroys the local CA %s, which the backup lacks; "+
+					"only a later backup can bring its root back", cli.Clean(ca))
+			}
 			if o.DryRun {
 				t.Line("it can be restored; nothing was changed")
 			} else {

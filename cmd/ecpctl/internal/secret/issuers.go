@@ -187,6 +187,9 @@ the command asks first. A new CA with the same name has another root, which clie
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.IssuerNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			x, err := c.GetIssuer(cmd.Context(), args[0])
+			if err != nil && client.CodeOf(err) != wire.CodeIssuerNotFound { // it may be a local CA
+				return err
+			}
 			isLocal := err == nil && x.Local != nil
 			if isLocal {
 				if err := confirmDeletion(cmd.Context(), env, x); err != nil {
@@ -198,7 +201,8 @@ the command asks first. A new CA with the same name has another root, which clie
 				return cli.WithHint(err, "Delete its site or certificate first, or move the certificate to another issuer.")
 			}
 			if err == nil && isLocal {
-				env.Note("notice: the local CA's key is gone; remove its root from the clients' trust stores")
+				env.Note("notice: the local CA's key is gone; once no site serves one of its certificates, " +
+					"remove its root from the clients' trust stores")
 			}
 			return env.ShowDeleted("issuer "+args[0], d, err)
 		}),
