@@ -199,7 +199,11 @@ func (p *localProxy) chooseFleet(ctx context.Context, api *client.Client) (strin
 
 // joinFleet runs the agent's join command with a token that exists only meanwhile.
 func (p *localProxy) joinFleet(ctx context.Context, api *client.Client, fleet, address string) error {
-	created, err := api.CreateJoinToken(ctx, fleet, proxyTokenName, wire.JoinTokenPut{TTL: proxyTokenTTL})
+	request := wire.JoinTokenPut{TTL: proxyTokenTTL}
+	if p.restoring && !p.agent.configured { // the backup has the agent of the machine that this one replaces
+		request.Proxy = p.setting("node-id")
+	}
+	created, err := api.CreateJoinToken(ctx, fleet, proxyTokenName, request)
 	if err != nil {
 		return fmt.Errorf("create a join token: %w", err)
 	}
