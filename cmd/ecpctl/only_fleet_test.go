@@ -9,7 +9,7 @@ import (
 // fleetWrites are the commands that change the tenant's only fleet without --fleet.
 var fleetWrites = []string{
 	"apply -f -", "rollback --to 1", "rollout undo", "rollout pause", "rollout abort", "retranslate", "upgrades cancel",
-	"resources delete cluster web", "documents delete HTTPRoute/default/a", "join-tokens create a", "certificates route --apply",
+	"resources delete cluster web", "documents delete HTTPRoute/default/a", "certificates route --apply",
 }
 
 func TestWritesDefaultToTheOnlyFleet(t *testing.T) {
@@ -23,6 +23,7 @@ func TestWritesDefaultToTheOnlyFleet(t *testing.T) {
 		p.run(clusterFile, line+" --fleet=").exits(cli.ExitUsage).complains("is empty")
 	}
 	p.run(clusterFile, "apply -f - --prune").exits(cli.ExitUsage).complains("--fleet is required", "--prune")
+	p.run("", "join-tokens create staging").exits(cli.ExitUsage).complains("--fleet is required")
 	p.run("", "fleets delete").exits(cli.ExitUsage)
 	p.run("", "endpoints put web 10.0.0.1:80").exits(cli.ExitDone).withholds("fleet: ")
 
@@ -48,4 +49,12 @@ func TestContextFleetBlocksAnotherDefault(t *testing.T) {
 	x := newShop(t)
 	ownConfig(t, "current-context: a\ncontexts: {a: {fleet: staging, server: '"+x.server+"'}}")
 	typed(t, "rollback --to 1").exits(cli.ExitUsage).complains("the context names fleet staging")
+}
+
+func TestNumberedFleetIsNoMisspelling(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	p.run(clusterFile, "apply -f - --fleet shop-1").exits(cli.ExitDone)
+	p.run(clusterFile, "apply -f - --fleet shop-2").exits(cli.ExitDone).withholds("did you mean")
+	p.run(clusterFile, "apply -f - --fleet shpo-1").exits(cli.ExitDone).complains("did you mean --fleet shop-1")
 }

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +16,8 @@ import (
 // The lookups in this file only add advice, so their errors are ignored. Their notices go through
 // Note and not Advise, because they must not make a script with --fail-on-notice fail.
 
-// adviceTimeout is the time by which a lookup for advice may delay a command.
-const adviceTimeout = 3 * time.Second
+// AdviceTimeout is the time by which a lookup for advice may delay a command.
+const AdviceTimeout = 10 * time.Second
 
 // checkedFleet is the annotation of a --fleet for which the nodes accept an unknown name.
 const checkedFleet = "checked-fleet"
@@ -86,7 +88,7 @@ func suggestName(cmd *cobra.Command, c *client.Client, args []string, err error)
 	if typed == "" && len(args) > 0 {
 		typed = args[0]
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
+	ctx, cancel := context.WithTimeout(cmd.Context(), AdviceTimeout)
 	defer cancel()
 	names, _ := kind.names(ctx, c, line)
 	if name := ClosestName(typed, names); name != "" {
@@ -127,7 +129,7 @@ func (env *Env) NoteUnknownFleet(ctx context.Context, c *client.Client, fleet st
 	if fleet == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, AdviceTimeout)
 	defer cancel()
 	if _, err := c.GetFleet(ctx, fleet); client.CodeOf(err) == wire.CodeFleetNotFound {
 		names, _ := fleetNames(ctx, c, wire.MaxLimit)
@@ -147,9 +149,11 @@ func (env *Env) noteNewFleet(ctx context.Context, c *client.Client) {
 	if fleet.Name == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, AdviceTimeout)
 	defer cancel()
 	names, _ := fleetNames(ctx, c, wire.MaxLimit)
+	// A new fleet edge-2 is no misspelling of edge-1.
+	names = slices.DeleteFunc(names, func(name string) bool { return withoutDigits(name) == withoutDigits(fleet.Name) })
 	switch closest := Clean(ClosestName(fleet.Name, names)); {
 	case closest == "":
 	case fleet.DryRun:
@@ -158,4 +162,8 @@ func (env *Env) noteNewFleet(ctx context.Context, c *client.Client) {
 		env.Note("notice: fleet %s is new, and no proxy serves it yet; did you mean --fleet %s?", Clean(fleet.Name), closest)
 		env.Note("  To remove the new fleet: ecpctl%s fleets delete %s", Clean(env.TenantFlag()), Clean(wire.ShellWord(fleet.Name)))
 	}
+}
+
+func withoutDigits(name string) string {
+	return strings.Join(strings.FieldsFunc(name, unicode.IsDigit), "")
 }

@@ -184,7 +184,7 @@ func explainValue(err error) error {
 	}
 	flag, value := invalid.GetFlag(), invalid.GetValue()
 	isNumber := value != "" && strings.Trim(value, "0123456789") == ""
-	expected := ""
+	var expected string
 	switch kind := flag.Value.Type(); {
 	case kind == "duration" && isNumber:
 		expected = fmt.Sprintf("a number with a unit, such as %ss or %[1]sm", value)

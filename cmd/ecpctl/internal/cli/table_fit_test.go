@@ -62,3 +62,13 @@ func TestClosestName(t *testing.T) {
 		}
 	}
 }
+
+func FuzzFold(f *testing.F) {
+	f.Add(`the backend refused the connection; run "ecpctl logs shop.example.com" for more`, 20)
+	f.Fuzz(func(t *testing.T, text string, width int) {
+		printed := func(text string) string { return strings.Join(strings.Fields(text), "") }
+		if lines := Fold(text, width); printed(strings.Join(lines, " ")) != printed(text) {
+			t.Errorf("%q became %q", text, lines)
+		}
+	})
+}

@@ -35,7 +35,7 @@ func joinTokensCreate(env *cli.Env) *cobra.Command {
 		in    wire.JoinTokenPut
 	)
 	cmd := &cobra.Command{
-		Use:   "create NAME [--fleet FLEET]",
+		Use:   "create NAME --fleet FLEET",
 		Short: "Create a join token",
 		Long: `Create a join token, and the fleet if it is missing. The token is printed once, on standard output;
 the cluster stores only its hash. An existing token of the fleet with the same name is revoked.`,
@@ -45,7 +45,7 @@ the cluster stores only its hash. An existing token of the fleet with the same n
 		Args: cobra.ExactArgs(1),
 	}
 	flags := cmd.Flags()
-	cli.AddFleetFlag(cmd, &fleet, "fleet that the machines join"+cli.OnlyFleetDefault)
+	cli.AddFleetFlag(cmd, &fleet, "fleet that the machines join")
 	flags.DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
 	flags.Uint32Var(&in.Uses, "uses", 1, "number of machines that can join with the token")
 	flags.StringVar(&in.Proxy, "proxy", "", "admit only this proxy `ID`, replacing the machine that has it now")
@@ -54,13 +54,12 @@ the cluster stores only its hash. An existing token of the fleet with the same n
 	flags.StringSliceVar(&in.XDS, "xds", nil, "xDS addresses of the nodes as the machines reach them, as `HOST:PORT[,...]` (default: the nodes' --public-host or own addresses)")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		switch {
+		case fleet == "": // the token may be for a new fleet, so the only one is no default
+			return cli.RequireFleet(fleet)
 		case ttl <= 0:
 			return cli.Misuse("--ttl must be positive")
 		case in.Uses == 0:
 			return cli.Misuse("--uses must be at least 1")
-		}
-		if err := env.FleetToChange(cmd.Context(), c, &fleet); err != nil {
-			return err
 		}
 		in.TTL = ttl.String()
 		for i, address := range in.XDS {

@@ -27,8 +27,9 @@ A request is listed if it got a status of 400 or more or a gRPC error, if its re
 never sent, or if its response took at least a second to begin. Successful requests, failed TLS
 handshakes, TCP and UDP are not listed. The nodes keep the requests in memory, for up to 24 hours.
 
-To log successful requests too, use "ecpctl expose HOST --access-log stdout". Each proxy then writes
-them to Envoy's standard output, which ecp-agent keeps in /var/lib/ecp-agent/log/envoy.log.
+To log successful requests too, add --access-log stdout to the site's expose command. Each proxy then
+writes them to Envoy's standard output, which ecp-agent keeps in log/envoy.log in its data directory,
+by default /var/lib/ecp-agent.
 
 -o json adds the proxy, the route and Envoy's details. Client addresses require the operator role.`
 

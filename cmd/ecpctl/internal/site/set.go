@@ -241,7 +241,8 @@ func hintForSet(problem *client.Error) string {
 	}
 	switch {
 	case has("accept_terms"):
-		return `Add "accept-terms: true" to the top level of the file, or give each site the key "secret" or "no-tls".`
+		return `Add "accept-terms: true" to the top level of the file, or give each site the key "secret" or "no-tls". ` +
+			`For internal names, create a local CA with "ecpctl issuers put --local" instead.`
 	case problem.Code == wire.CodeSiteEdited:
 		return "Edit the documents instead. To overwrite the edit, run the command again with --force."
 	case problem.Code == wire.CodeHostInUse && !has(site.PathPrune):

@@ -6,20 +6,16 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// lookupTimeout is the time by which a lookup for advice may delay a command.
-const lookupTimeout = 3 * time.Second
-
 // knownSites returns the sites for advice about a hostname, or nil if they cannot all be listed.
 // fleet may be "" for all fleets.
 func knownSites(ctx context.Context, c *client.Client, fleet string) *wire.Sites {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cli.AdviceTimeout)
 	defer cancel()
 	page, err := c.Sites(ctx, client.SitesQuery{Fleet: fleet, Limit: wire.MaxLimit})
 	if err != nil || page.Next != "" || len(page.Truncated) > 0 {
@@ -51,7 +47,11 @@ func suggestSite(sites *wire.Sites, host string) string {
 
 // noteSimilarSite follows the output of a command that succeeds although a site is missing.
 func noteSimilarSite(ctx context.Context, env *cli.Env, c *client.Client, fleet, host string) {
-	if suggestion := suggestSite(knownSites(ctx, c, fleet), host); suggestion != "" {
+	sites := knownSites(ctx, c, fleet)
+	if sites == nil || siteNamed(sites, host) != nil {
+		return
+	}
+	if suggestion := suggestSite(sites, host); suggestion != "" {
 		env.Note("notice: there is no site %s%s", cli.Clean(host), suggestion)
 	}
 }
