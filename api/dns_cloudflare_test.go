@@ -72,7 +72,7 @@ func TestMistakesInCloudflareIssuers(t *testing.T) {
 		r.putDNS(dns).refused(wire.CodeInvalid, path)
 	}
 	for _, malformed := range []string{`{"cloudflare":"TOKEN"}`, `{"cloudflare":{"token":["TOKEN"]}}`, `{"cloudflare":{"token":TOKEN}}`} {
-		r.putDNS(malformed)
+		r.putDNS(malformed).is(400)
 	}
 	r.putDNS(`{"cloudflare":{"token":"Zq3vXk9L-T2bRw8Yh_5cJd7GsA4eUp6FoK1iVx0B"}}`).is(201) // the format without a prefix
 }

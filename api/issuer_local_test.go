@@ -71,7 +71,7 @@ func TestLocalCAIsNeverReplaced(t *testing.T) {
 		t.Errorf("rotation: %+v", rotated)
 	}
 	r.post(issuersPath+"/rotate?issuer=home", `{"eab":{"kid":"k","key":"c2VjcmV0"}}`).refused(wire.CodeInvalidParameter)
-	if distinct := slices.Compact(append(roots, r.rootOf("home"))); len(distinct) != 1 {
+	if distinct := slices.Compact(slices.Concat(roots, []string{r.rootOf("home")})); len(distinct) != 1 {
 		t.Errorf("there were %d roots", len(distinct))
 	}
 	r.put(issuersPath+"/le", terms).is(201)
@@ -117,7 +117,7 @@ func TestSitesChooseALocalCA(t *testing.T) {
 	}
 	contains(t, r.exposeHost("*.lab").is(200).raw, "reject a certificate for *.lab")
 	contains(t, r.exposeHost("shop.example.com", `"tls":{"issuer":"default"}`).refused(wire.CodeInvalid, "tls.issuer"), "home.arpa, lab")
-	contains(t, r.exposeHost("x.lab", `"tls":{"issuer":"defualt"}`).refused(wire.CodeInvalid, "tls.issuer"), "one of: default")
+	contains(t, r.exposeHost("x.lab", `"tls":{"issuer":"dfault"}`).refused(wire.CodeInvalid, "tls.issuer"), "one of: default")
 	r.exposeHost("wiki.lab", `"alias":["wiki.example.com"]`).refused(wire.CodeInvalid, "accept_terms")
 	r.wantIssuers(map[string]string{"nas.home.arpa": "default", "nas.lab": "default", "*.lab": "default", "wiki.lab": ""})
 

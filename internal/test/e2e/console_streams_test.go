@@ -58,8 +58,10 @@ func (p *sitesPage) addStreams(backend string) []int {
 	}()
 	documents := fmt.Sprintf(streamGateway, ports[0], ports[1], ports[2], ports[3], ports[4])
 	for _, r := range []struct{ kind, name, backend string }{
-		{"TCPRoute", "postgres", backend}, {"TCPRoute", "redis", "127.0.0.1:1"},
-		{"UDPRoute", "dns", echo.LocalAddr().String()}, {"UDPRoute", "syslog", "127.0.0.1:1"},
+		{"TCPRoute", "postgres", backend},
+		{"TCPRoute", "redis", "127.0.0.1:1"},
+		{"UDPRoute", "dns", echo.LocalAddr().String()},
+		{"UDPRoute", "syslog", "127.0.0.1:1"},
 		{"TLSRoute", "vault", secure.Listener.Addr().String()},
 	} {
 		p.cluster.ecpctl(0, "", "endpoints", "put", r.name, r.backend)

@@ -26,6 +26,7 @@ import (
 
 // grpcBootstrap returns the bootstrap of a gRPC program in the fleet "mesh".
 func grpcBootstrap(c *cluster, id string) []byte {
+	c.ecpctl(0, "", "fleets", "create", "mesh") // otherwise, a notice precedes the JSON
 	text := c.ecpctl(0, "", "bootstrap", id, "--fleet", "mesh", "--grpc")
 	return []byte(strings.Replace(text, "{", `{"authorities": {"edge": {}},`, 1))
 }
