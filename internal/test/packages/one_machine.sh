@@ -9,7 +9,9 @@ one_machine_steps() {
   one_machine_site
   one_machine_console
   one_machine_reboot
+  one_machine_replace
   one_machine_open
+  one_machine_health_url
   one_machine_removal
   power_off
   rm -rf --one-file-system "$work/debian"
@@ -126,6 +128,17 @@ one_machine_reboot() {
   eventually in_debian ecpctl expose shop.example.com --header 'X-Rebooted: yes' --wait
 }
 
+one_machine_replace() {
+  step "one machine: a backup replaces the machine"
+  in_debian ecpctl backup monday.snapshot >/dev/null
+  in_debian cp -a /etc/envoy-control-plane saved
+  one_machine_removal
+  apt install ./envoy-control-plane_1_amd64.deb ./ecp-agent_1_amd64.deb
+  in_debian cp -a saved/. /etc/envoy-control-plane
+  in_debian envoy-control-plane init --advertise localhost --proxy --restore monday.snapshot >/dev/null
+  eventually shop_is_served
+}
+
 one_machine_open() {
   step "one machine: the node opens its ports, and no request fails"
   local load
@@ -136,6 +149,15 @@ one_machine_open() {
   eventually in_debian ecpctl expose shop.example.com --without header --wait
   touch "$work/opened"
   wait "$load" || fail "a request failed while the node restarted"
+}
+
+# one_machine_health_url runs the first machine's part of sharing an address.
+one_machine_health_url() {
+  step "one machine: the proxy gets a health URL"
+  in_debian ecp-agent join "$(in_debian ecpctl join-tokens create pair --fleet edge)" --health-address 127.0.0.1:8081
+  eventually in_debian ecp-agent restart --bake 0
+  eventually health_is 200
+  shop_is_served || fail "the site is no longer served"
 }
 
 one_machine_removal() {
