@@ -4,8 +4,6 @@ set -e
 
 case "$1" in remove | purge | 0) ;; *) exit 0 ;; esac
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-# A purge runs this script twice, first with "remove".
-[ "$1" != remove ] || exit 0
 for kept in /var/lib/private/envoy-control-plane /etc/envoy-control-plane; do
   if [ -n "$(ls -A "$kept" 2>/dev/null)" ]; then echo "envoy-control-plane: $kept stays on disk; delete it if you no longer need it."; fi
 done
