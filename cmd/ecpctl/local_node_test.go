@@ -211,6 +211,7 @@ func TestAnotherUsersPlainNodeGetsNothing(t *testing.T) {
 		t.Skip("only root on Linux can give a socket to another user")
 	}
 	i := install(t, certificateOf(t, "cp-0", true))
+	t.Setenv("SUDO_UID", "")
 	var requests atomic.Int64
 	plain := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/health" {
@@ -226,8 +227,8 @@ func TestAnotherUsersPlainNodeGetsNothing(t *testing.T) {
 	i.machine.DefaultServer = plain.URL
 
 	i.ecpctl("whoami").exits(cli.ExitFailed).complains("another user", "--server "+plain.URL)
-	i.write("config.yaml", localnode.Marker+"\n{")
-	i.ecpctl("whoami").exits(cli.ExitFailed).complains("another user")
+	i.setEnvironment("SERVER_PORT=" + strings.TrimPrefix(plain.URL, "http://127.0.0.1:"))
+	i.ecpctl("whoami").exits(cli.ExitFailed).complains("is not this machine's node")
 	if requests.Load() > 0 {
 		t.Errorf("the other user got %d requests", requests.Load())
 	}
@@ -235,6 +236,11 @@ func TestAnotherUsersPlainNodeGetsNothing(t *testing.T) {
 
 	i.ecpctl("whoami", "--server", plain.URL).exits(cli.ExitDone).prints("anonymous")
 	t.Setenv("SUDO_UID", "65534")
+	i.ecpctl("whoami").exits(cli.ExitDone).prints("anonymous")
+
+	// The service has a user of its own, and its operator may have turned TLS off.
+	t.Setenv("SUDO_UID", "")
+	i.setEnvironment("PEER_CERT=node.crt")
 	i.ecpctl("whoami").exits(cli.ExitDone).prints("anonymous")
 }
 

@@ -69,21 +69,20 @@ func (env *Env) selectLocalNode(ctx context.Context) {
 		return
 	}
 	if err != nil || env.setting != "" { // explainLocalNode reports it, unless the default server works
-		found := identify(ctx, env.Server)
-		env.defaultHasTLS = found == tlsServer
-		expectsLocalNode := env.setting == "" && !errors.Is(err, fs.ErrPermission)
-		if found == plainNode && expectsLocalNode {
-			env.Unresolved = checkPlainNode(env.Server)
-		}
+		env.defaultHasTLS = identify(ctx, env.Server) == tlsServer
 		return
 	}
 	giveUp := time.Now().Add(env.timeout)
 	for {
 		running := isRunning(ctx, node)
-		hasDefaultAddress := running && "http://"+node.Address() == env.Server // a probe would fill its log
-		if !hasDefaultAddress && identify(ctx, env.Server) == plainNode {
-			env.Unresolved = checkPlainNode(env.Server)
-			return
+		hasDefaultAddress := "http://"+node.Address() == env.Server
+		holdsDefaultAddress := running && hasDefaultAddress // a probe would fill its log
+		if !holdsDefaultAddress && identify(ctx, env.Server) == plainNode {
+			// At the node's own address, the other user may be that of the node, which hangs.
+			if refusal := checkPlainNode(env.Server); refusal == nil || !hasDefaultAddress {
+				env.Unresolved = refusal
+				return
+			}
 		}
 		keepWaiting := env.waitForReady && time.Now().Before(giveUp)
 		if running || !keepWaiting || ctx.Err() != nil {
