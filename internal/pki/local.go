@@ -12,8 +12,6 @@ import (
 	"net"
 	"strings"
 	"time"
-
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 )
 
 const (
@@ -148,7 +146,7 @@ func checkLocalRequest(ca *x509.Certificate, dnsNames []string, now time.Time) e
 		return fmt.Errorf("the CA expired at %s; create another issuer, and move the certificate to it", ca.NotAfter.Format(time.RFC3339))
 	}
 	for _, name := range dnsNames {
-		if names.EnclosingDomain(ca.PermittedDNSDomains, name) == "" {
+		if EnclosingDomain(ca.PermittedDNSDomains, name) == "" {
 			return fmt.Errorf("%s is outside the CA's domains (%s)", name, strings.Join(ca.PermittedDNSDomains, ", "))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 // LocalIssuers holds the domains of a tenant's local CAs, by issuer.
@@ -22,7 +22,7 @@ func (l LocalIssuers) Covering(dnsNames ...string) (best []string) {
 	for _, issuer := range slices.Sorted(maps.Keys(l)) {
 		length := math.MaxInt
 		for _, name := range dnsNames {
-			length = min(length, len(names.EnclosingDomain(l[issuer], name)))
+			length = min(length, len(pki.EnclosingDomain(l[issuer], name)))
 		}
 		switch {
 		case length > longest:
@@ -38,7 +38,7 @@ func (l LocalIssuers) Covering(dnsNames ...string) (best []string) {
 // Refusal returns why an issuer cannot certify a name, or "" if it can or is not local.
 func (l LocalIssuers) Refusal(issuer, name string) string {
 	domains, isLocal := l[issuer]
-	if !isLocal || names.EnclosingDomain(domains, name) != "" {
+	if !isLocal || pki.EnclosingDomain(domains, name) != "" {
 		return ""
 	}
 	return fmt.Sprintf("the local CA %s cannot certify %s, because its domains are %s", issuer, name, strings.Join(domains, ", "))
@@ -88,7 +88,7 @@ func LocalCommand(host string, issuers []string) string {
 	if !isPrivateName(host) && !slices.Contains(customary, domain) {
 		return ""
 	}
-	domain = cmp.Or(names.EnclosingDomain([]string{homeDomain}, host), domain)
+	domain = cmp.Or(pki.EnclosingDomain([]string{homeDomain}, host), domain)
 	return fmt.Sprintf("ecpctl issuers put %s --local %s", unusedName(suggestedIssuer, issuers), wire.ShellWord(domain))
 }
 
