@@ -425,6 +425,11 @@ func readDocuments(t *testing.T, c *client.Client) {
 	must(t, err)
 	sites, err := c.Sites(ctx, client.SitesQuery{Fleet: "edge", Search: "a.test"})
 	must(t, err)
+	streams, err := c.StreamRoutes(ctx, client.StreamRoutesQuery{Fleet: "edge", Search: "a.test", Window: time.Minute, Limit: 1})
+	must(t, err)
+	if streams.Total != 0 {
+		t.Errorf("an HTTP site is listed as a stream route: %+v", streams)
+	}
 	site, err := c.Site(ctx, "edge", "a.test", time.Minute)
 	must(t, err)
 	requests, err := c.RequestLog(ctx, "edge", client.RequestLogOptions{})
