@@ -2,6 +2,7 @@
 # The steps of try.sh for docs/deploy/one-machine.md, in a container of their own.
 
 one_machine_steps() {
+  # shellcheck disable=SC2034 # printed reads it
   local guide="$root/docs/deploy/one-machine.md"
   unpack
   boot
