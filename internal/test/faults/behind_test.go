@@ -92,8 +92,14 @@ func (f *fleet) leaves(sick int, fault string) {
 func (f *fleet) useUpReserve(sick int) {
 	const body = `{"endpoints": [{"lb_endpoints": [{"endpoint": {"hostname": %q,
 		"address": {"socket_address": {"address": "127.0.0.1", "port_value": 1}}}}]}]}`
+	// After the first failed append, the node may still catch up, so the writes continue for a while.
+	const reportsNeeded = 4
+	reports := 0
 	f.must(within(patience, "the log's reserve is used up", func() error {
 		if strings.Contains(fetch(f.url(sick)+"/ready"), "used up") {
+			reports++
+		}
+		if reports == reportsNeeded {
 			return nil
 		}
 		key := fmt.Sprint("ballast-", time.Now().UnixNano())
