@@ -34,6 +34,9 @@ type writeProbes struct {
 	// mode is the query parameter, or "" if only a fleet's setting can ask for a probe.
 	mode    string
 	planned bool
+	// postponedPlan is the planning of a write that no finding can refuse, or nil. It compares whole
+	// revisions, so it follows the write, and the proxies of a large fleet apply the change meanwhile.
+	postponedPlan func()
 	// early has the probes that may refuse the write, and late those that follow it. Each is emptied
 	// when it has run.
 	early, late []fleetProbe
@@ -127,24 +130,42 @@ func (s *Server) planProbesBetween(c *call, before, after *fsm.State, command *f
 	if !s.needsProbePlan(c, ch) || before.ReadOnly() != nil {
 		return
 	}
-	w, tenant := c.probes, c.param("tenant")
+	w := c.probes
 	w.planned = true
-	if found := s.mistakes(c, before, after, ch); len(found) > 0 {
-		w.findings = append(w.findings, found...)
-		f, _ := after.Fleet(tenant, ch.command.GetFleet())
-		if w.threshold(f) == preflight.Suspect {
-			w.refusal = found[0].Code
-		}
-	}
-	if s.deps.Probes == nil {
-		return
-	}
 	services, secrets := writtenNames(command)
-	fleets := w.fleetsToProbe(c, after, services, ch)
+	var fleets []*fsmpb.Fleet
+	if s.deps.Probes != nil {
+		fleets = w.fleetsToProbe(c, after, services, ch)
+	}
+	var changed *fsmpb.Fleet
+	if ch != nil {
+		changed, _ = after.Fleet(c.param("tenant"), ch.command.GetFleet())
+	}
+	plan := func() {
+		w.recordMistakes(changed, s.mistakes(c, before, after, ch))
+		w.planBackends(before, after, fleets, services, secrets)
+	}
+	mayRefuse := func(f *fsmpb.Fleet) bool { return w.threshold(f) != 0 }
+	if mayRefuse(changed) || slices.ContainsFunc(fleets, mayRefuse) {
+		plan()
+	} else {
+		w.postponedPlan = plan
+	}
+}
+
+func (w *writeProbes) recordMistakes(f *fsmpb.Fleet, found []wire.FieldError) {
+	w.findings = append(w.findings, found...)
+	if len(found) > 0 && w.threshold(f) == preflight.Suspect {
+		w.refusal = found[0].Code
+	}
+}
+
+// planBackends plans the probes of the fleets' new backends. services and secrets are the written ones.
+func (w *writeProbes) planBackends(before, after *fsm.State, fleets []*fsmpb.Fleet, services, secrets []string) {
 	for _, f := range fleets {
 		change := preflight.Change{
-			Before:   preflight.Latest(before, tenant, f.GetName()),
-			After:    preflight.Latest(after, tenant, f.GetName()),
+			Before:   preflight.Latest(before, f.GetTenant(), f.GetName()),
+			After:    preflight.Latest(after, f.GetTenant(), f.GetName()),
 			Services: services,
 			Secrets:  secrets,
 		}
@@ -261,10 +282,16 @@ func refusalReason(code wire.Code) string {
 
 // probeAfterWrite runs the probes whose findings are only notices.
 func (s *Server) probeAfterWrite(c *call) {
-	if w := c.probes; w != nil && !c.replayed {
-		s.runProbes(c, w.late, maxReportWait)
-		w.late = nil
+	w := c.probes
+	if w == nil || c.replayed {
+		return
 	}
+	if w.postponedPlan != nil {
+		w.postponedPlan()
+		w.postponedPlan = nil
+	}
+	s.runProbes(c, w.late, maxReportWait)
+	w.late = nil
 }
 
 // runProbes probes fleets at the same time, and records the findings.

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -94,15 +95,36 @@ func (be *backend) clusterName(protocol string) string {
 }
 
 func (g *generator) addCluster(name string, be *backend, policy *tlsPolicy, gw *gateway, rp *routePolicies) {
-	c, uses := g.newCluster(name, be, policy, gw, rp)
-	g.charge(len(g.add(fsm.TypeCluster, name, g.marshal(c), uses).Body))
+	if policy != nil || rp.editsClusters() {
+		c, uses := g.newCluster(name, be, policy, gw, rp)
+		g.charge(len(g.add(fsm.TypeCluster, name, g.marshal(c), uses).Body))
+		return
+	}
+	g.addCached(be.clusterKey(name), be.documents(), func() *fsmpb.Resource {
+		c, uses := g.newCluster(name, be, nil, nil, nil)
+		return newResource(fsm.TypeCluster, name, g.marshal(c), uses)
+	})
+}
+
+// clusterKey encodes everything that [generator.newCluster] reads for a cluster without policies.
+func (be *backend) clusterKey(name string) string {
+	parts := []string{"cluster", name, be.protocol, be.endpoints}
+	for _, a := range be.addresses {
+		parts = append(parts, a.Host, strconv.FormatUint(uint64(a.Port), 10))
+	}
+	return strings.Join(parts, "\x00")
+}
+
+// documents returns the ID of the backend's Service, if that has a document.
+func (be *backend) documents() []string {
+	if be.service.spec == nil {
+		return nil
+	}
+	return []string{be.service.id()}
 }
 
 func (g *generator) newCluster(name string, be *backend, policy *tlsPolicy, gw *gateway, rp *routePolicies) (*clusterv3.Cluster, *usage) {
-	limit, uses := wrapperspb.UInt32(circuitBreakerLimit), newUsage()
-	if be.service.spec != nil {
-		uses.documents = append(uses.documents, be.service.id())
-	}
+	limit, uses := wrapperspb.UInt32(circuitBreakerLimit), newUsage(be.documents()...)
 	c := &clusterv3.Cluster{
 		Name: name, AltStatName: altStatName(name),
 		ConnectTimeout: durationpb.New(connectTimeout), PerConnectionBufferLimitBytes: wrapperspb.UInt32(connectionBufferBytes),

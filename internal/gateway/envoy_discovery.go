@@ -74,20 +74,23 @@ func (g *generator) discoveredManager(routes *routeTable, plain *plainFilters, u
 	name := xdscluster.ManagerName(routes.name, plain.digest)
 	uses.refer(fsmpb.Reference_EXTENSION, name)
 
-	own := newUsage(routes.listener.port.gateway.id, routes.listener.parent.id)
-	own.refer(fsmpb.Reference_ROUTE, routes.name)
-	for _, cluster := range plain.clusters {
-		own.refer(fsmpb.Reference_CLUSTER, cluster)
-	}
-	config := plain.config(g.rdsField(routes.name))
-	body := g.marshal(&corev3.TypedExtensionConfig{Name: name, TypedConfig: config})
-	g.charge(len(g.add(fsm.TypeExtension, name, body, own).Body))
+	documents := []string{routes.listener.port.gateway.id, routes.listener.parent.id}
+	g.addCached(name, documents, func() *fsmpb.Resource { // the name determines the content
+		own := newUsage()
+		own.refer(fsmpb.Reference_ROUTE, routes.name)
+		for _, cluster := range plain.clusters {
+			own.refer(fsmpb.Reference_CLUSTER, cluster)
+		}
+		config := &corev3.TypedExtensionConfig{Name: name, TypedConfig: plain.config(g.rdsField(routes.name))}
+		return newResource(fsm.TypeExtension, name, g.marshal(config), own)
+	})
 
 	// After a timeout, Envoy would replace the working chain with one that closes all connections. A
 	// default configuration would hide a missing manager in the same way.
 	source := ads()
 	source.InitialFetchTimeout = durationpb.New(0)
-	discovery := &corev3.ExtensionConfigSource{ConfigSource: source, TypeUrls: []string{config.TypeUrl}}
+	managerType := plain.manager.GetTypedConfig().GetTypeUrl()
+	discovery := &corev3.ExtensionConfigSource{ConfigSource: source, TypeUrls: []string{managerType}}
 	return &listenerv3.Filter{Name: name, ConfigType: &listenerv3.Filter_ConfigDiscovery{ConfigDiscovery: discovery}}
 }
 

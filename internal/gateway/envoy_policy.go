@@ -256,6 +256,10 @@ func (g *generator) policyRoutes(l *listener, x *rule, br branch, e *routev3.Rou
 	return guard(rp.hidePasswords(routes), rp, br.filters.raw)
 }
 
+func (rp *routePolicies) editsClusters() bool {
+	return rp != nil && slices.ContainsFunc(rp.settings, func(s *setting) bool { return s.cluster != nil })
+}
+
 func (rp *routePolicies) editCluster(g *generator, c *clusterv3.Cluster, be *backend, uses *usage) {
 	if rp == nil {
 		return

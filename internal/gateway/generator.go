@@ -121,8 +121,18 @@ func (l *listener) releaseRules() {
 // add adds a resource to the output. Its bytes are the same as if it had been sent as JSON, so
 // applying an exported resource again changes nothing.
 func (g *generator) add(typeURL, name string, body []byte, uses *usage) *fsmpb.Resource {
+	return g.addResource(newResource(typeURL, name, body, uses), uses.documents)
+}
+
+func (g *generator) addResource(res *fsmpb.Resource, documents []string) *fsmpb.Resource {
+	g.chargeReferences(len(res.GetReferences()))
+	g.resources = append(g.resources, res)
+	g.sources[resourceKey{res.GetTypeUrl(), res.GetName()}] = documents
+	return res
+}
+
+func newResource(typeURL, name string, body []byte, uses *usage) *fsmpb.Resource {
 	res := &fsmpb.Resource{TypeUrl: typeURL, Name: name, Body: body, Hash: fsm.ResourceHash(body, nil, 0)}
-	g.chargeReferences(len(uses.references))
 	for ref := range uses.references {
 		res.References = append(res.References, &fsmpb.Reference{
 			Kind: ref.kind, Name: ref.name, Ours: ref.kind != fsmpb.Reference_CLUSTER && !ref.inserted, Inserted: ref.inserted,
@@ -131,7 +141,6 @@ func (g *generator) add(typeURL, name string, body []byte, uses *usage) *fsmpb.R
 	slices.SortFunc(res.References, func(x, y *fsmpb.Reference) int {
 		return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name))
 	})
-	g.resources, g.sources[resourceKey{typeURL, name}] = append(g.resources, res), uses.documents
 	return res
 }
 

@@ -162,6 +162,8 @@ type Translator struct {
 	routes    routeCache
 	regexes   regexCache
 	ingresses ingressCache
+	// resources has those of [generator.addCached].
+	resources memo[*fsmpb.Resource]
 	// buffer is reused to encode route configurations.
 	buffer []byte
 }
@@ -182,6 +184,7 @@ func (t *Translator) Translate(ctx context.Context, in Input) (*Result, error) {
 	}
 	g.chooseInlineSites(in)
 	t.routes.begin()
+	t.resources.begin()
 	if err := g.generate(); err != nil {
 		*t = Translator{regexes: t.regexes, ingresses: t.ingresses} // routes that were encoded after the error are incomplete
 		return nil, err

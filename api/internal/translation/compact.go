@@ -57,6 +57,7 @@ func (f *fleet) compact(latest *fsm.Revision) {
 		}
 	}
 	f.planned, f.previous, f.past = nil, nil, nil
+	f.translator.ShareMemory(latest)
 	if f.current.describes(latest) {
 		f.current = f.current.sharedWith(latest)
 	}
