@@ -17,6 +17,7 @@
 package revision
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,6 +43,9 @@ type Reader struct {
 	revision *fsm.Revision
 	limit    func(bytes int) error
 	err      error
+	// ourSource is the latest encoded ConfigSource that [Reader.fromUs] has accepted, or nil. Thousands of
+	// filter chains have the same one.
+	ourSource []byte
 }
 
 // NewReader returns a reader of a revision, which may be nil.
@@ -99,6 +103,13 @@ func (r *Reader) fromUs(body []byte) bool {
 	if body == nil {
 		return false
 	}
+	if r.ourSource != nil && bytes.Equal(body, r.ourSource) {
+		return r.charge(len(body))
+	}
 	var source corev3.ConfigSource
-	return r.decode(body, &source) && FromUs(&source)
+	if !r.decode(body, &source) || !FromUs(&source) {
+		return false
+	}
+	r.ourSource = body
+	return true
 }
