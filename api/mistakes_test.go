@@ -131,6 +131,28 @@ func TestRemovedRuleWithTraffic(t *testing.T) {
 	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?probe=refuse", deletion), 201).Notices)
 }
 
+func TestNoticesDoNotDelayTheWrite(t *testing.T) {
+	t.Parallel()
+	var revisionAtQuery atomic.Uint64
+	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
+		answer := siteTraffic(map[string][2]float64{"busy.route.cart": {30, 0}}, nil)
+		d.Traffic = func(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.Answer, map[string]error) {
+			fleet, _ := d.Cluster.State().Fleet(q.GetTenant(), q.GetFleets()[0])
+			revisionAtQuery.Store(fleet.GetRevision())
+			return answer(ctx, q)
+		}
+	}).withFleet()
+	sites := rawSites("busy")
+	r.change(web, sites)
+
+	typo := `{"upsert": [` + strings.ReplaceAll(sites, "/cart", "/crat") + `]}`
+	changed := decoded[wire.Changed](r.post(changePath+"?probe=report", typo), 201)
+	hasMistakes(t, changed.Notices, "traffic_removed: the change removes busy.test /cart, which has served")
+	if got := revisionAtQuery.Load(); got != changed.Revision {
+		t.Errorf("the traffic was read at revision %d, before the write of revision %d", got, changed.Revision)
+	}
+}
+
 func TestRedirectLoopIsAFinding(t *testing.T) {
 	t.Parallel()
 	r := newShop(t, plainListener+","+tlsListener)

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
@@ -83,5 +84,31 @@ func TestUnchangedClustersAndManagersAreNotEncodedAgain(t *testing.T) {
 	}
 	if reused[fsm.TypeCluster] != maxInlineSites+discovered || reused[fsm.TypeExtension] != discovered {
 		t.Errorf("the second translation reused %v", reused)
+	}
+}
+
+func TestCachedResourcesShareTheMemoryOfARevision(t *testing.T) {
+	translator := &Translator{}
+	in := Input{Documents: httpsSites(t, maxInlineSites+1), Environment: testEnvironment{}, Features: discoveringFeatures()}
+	if _, err := translator.Translate(t.Context(), in); err != nil {
+		t.Fatal(err)
+	}
+	rev := fsm.NewRevision(nil, translate(t, in).Resources)
+	translator.ShareMemory(nil)
+	translator.ShareMemory(rev)
+
+	result, err := translator.Translate(t.Context(), in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, res := range result.Resources {
+		stored, _ := rev.Resource(res.GetTypeUrl(), res.GetName())
+		if !proto.Equal(res, stored) {
+			t.Errorf("%s has changed", res.GetName())
+		}
+		isCached := res.GetTypeUrl() == fsm.TypeCluster || xdscluster.IsManager(res.GetName())
+		if isCached && &res.GetBody()[0] != &stored.GetBody()[0] {
+			t.Errorf("the cache has its own copy of %s", res.GetName())
+		}
 	}
 }
