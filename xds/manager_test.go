@@ -12,7 +12,7 @@ import (
 const managerA, managerB = "gateway/a/manager@1", "gateway/b/manager@1"
 
 // withManagers returns a listener and the extensions that it refers to.
-func withManagers(t *testing.T, port int, extensions ...string) []*fsmpb.Resource {
+func withManagers(t testing.TB, port int, extensions ...string) []*fsmpb.Resource {
 	resources := []*fsmpb.Resource{listener(t, "l", port)}
 	for _, name := range extensions {
 		resources[0].References = append(resources[0].References, &fsmpb.Reference{Kind: fsmpb.Reference_EXTENSION, Name: name})
@@ -80,6 +80,8 @@ func TestManagersAreNeverRemoved(t *testing.T) {
 		c = f.resumeAll(c, have, map[string][]string{fsm.TypeExtension: {managerA}}, fsm.TypeCluster, fsm.TypeListener, fsm.TypeExtension)
 		if c.delta {
 			c.accept("cluster")
+		} else {
+			c.ack(c.want("extension "+managerA), managerA) // its version does not say whether it has the manager
 		}
 		c.wantNothing()
 		f.wantSync("p1", rev, "SYNCED", rev)
@@ -117,5 +119,54 @@ func TestClusterRemovalWaitsForHeldExtensions(t *testing.T) {
 		c.ack(listeners)
 		c.accept("extension " + managerA)
 		c.accept("cluster -old")
+	})
+}
+
+// A listener may ask for its managers after the next revision has replaced them. Without them, the
+// NACK of "x" would activate that listener, and it would close all connections.
+func TestReplacedManagersPrecedeOtherExtensions(t *testing.T) {
+	const replacement = "gateway/a/manager@2"
+	for _, failover := range []string{"none", "plain", "after a rejection"} {
+		t.Run(failover, func(t *testing.T) {
+			bothProtocols(t, func(t *testing.T, method string) {
+				f := newFixture(t)
+				first := f.replace(withManagers(t, 80, "x", managerA)...)
+				c := f.connect(method)
+				c.subscribe(fsm.TypeCluster)
+				c.accept("cluster")
+				if failover == "after a rejection" {
+					c.subscribe(fsm.TypeExtension, "x")
+					c.nack(c.want("extension x"), "no", "x")
+					f.wantSync("p1", first, "REJECTED", 0)
+				}
+				c.subscribe(fsm.TypeListener)
+				listeners := c.want("listener l")
+				f.replace(withManagers(t, 81, "x", replacement)...)
+				if failover == "none" {
+					c.subscribeOneByOne("x", managerA)
+					c.ack(listeners)
+				} else {
+					c.close()
+					testkit.Until(t, "stream ended", func() bool { return f.server.Streams() == 0 })
+					c = f.connect(method)
+					c.subscribe(fsm.TypeExtension, "x", managerA)
+				}
+				c.ack(c.want("extension "+managerA), "x", managerA)
+				c.want("extension x")
+			})
+		})
+	}
+}
+
+func TestReplacedManagerIsNotResentAfterNACK(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		f := newFixture(t)
+		f.replace(withManagers(t, 80, managerA)...)
+		f.replace(listener(t, "l", 81))
+		c := f.connect(method)
+		names := []string{managerA, "gateway/unknown/manager@1"}
+		c.subscribe(fsm.TypeExtension, names...)
+		c.nack(c.want("extension "+managerA), "no", names...)
+		c.wantNothing()
 	})
 }

@@ -1,6 +1,9 @@
 package content
 
 import (
+	"sync"
+
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
@@ -42,6 +45,33 @@ func (c *Content) ManagersFirst(sent *Content, forced *Subscription) *Content {
 	}
 	u := newContent(c.Kind, overlay(c.items, withheld), c.Exhaustive)
 	u.Base, u.private, u.Partial = c.Base, true, true
+	return u
+}
+
+// WithManagersFrom returns c, plus the absent managers that are needed and that one of the revisions has.
+// It does not matter which one, because a manager with one name never changes.
+func (c *Content) WithManagersFrom(revisions func() []*fsm.Revision, needed func(name string) bool) *Content {
+	if !c.unsatisfied {
+		return c
+	}
+	revisions = sync.OnceValue(revisions)
+	var found []*Item
+	for _, i := range c.items {
+		if i.State != Absent || !xdscluster.IsManager(i.Name) || !needed(i.Name) {
+			continue
+		}
+		for _, r := range revisions() {
+			if res, ok := r.Resource(fsm.TypeExtension, i.Name); ok {
+				found = append(found, itemOf(res))
+				break
+			}
+		}
+	}
+	if found == nil {
+		return c
+	}
+	u := newContent(c.Kind, overlay(c.items, found), c.Exhaustive)
+	u.Base, u.private = c.Base, true
 	return u
 }
 

@@ -100,7 +100,7 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 		to = to.KeepingRemoved(t.sent)
 	}
 	if t.kind.IsExtension() {
-		to = to.ManagersFirst(t.sent, t.forced)
+		to = s.withReplacedManagers(t, to).ManagersFirst(t.sent, t.forced)
 	}
 	if t.sent == to && t.forced == nil && !t.refresh && !t.mustAnswer {
 		t.release()

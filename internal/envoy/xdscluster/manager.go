@@ -21,7 +21,7 @@ func ManagerName(routes, digest string) string { return routes + managerInfix + 
 //
 //   - Never remove a manager. Envoy drops it, and unsubscribes, when the last filter chain has drained.
 //   - Send the managers that a listener needs before any other extension. A NACK of an extension ends the
-//     wait for all of them.
+//     wait for all of them. That includes managers that a later change has replaced.
 func IsManager(name string) bool {
 	return strings.HasPrefix(name, "gateway/") && strings.Contains(name, managerInfix)
 }

@@ -235,6 +235,7 @@ func TestDiscoveredManagers(t *testing.T) {
 				m.rejectRepeatedly()
 				m.failOverWhileRejecting()
 				m.loseAllNodes()
+				m.replaceWarmingManagers()
 				if requests, failed := stop(); failed != nil {
 					t.Fatalf("%d of %d requests failed, first %s", len(failed), requests, failed[0])
 				}
@@ -362,6 +363,26 @@ func (m *managersTest) loseAllNodes() {
 	m.check(m.visitAll())
 	m.breaker.arm(false)
 	testkit.Until(m.t, "the listener is active", func() bool { return m.stat("listener_manager.total_listeners_warming") == 0 })
+	m.awaitDrained()
+	m.check(m.visitAll())
+}
+
+func (m *managersTest) replaceWarmingManagers() {
+	m.t.Log("A listener waits for managers that the next change has replaced, and a filter is rejected.")
+	m.breaker.arm(true)
+	m.brokenFilter = true
+	m.apply(0, `ecp.internal/trusted-hops: "4"`, "--strategy", "now")
+	testkit.Until(m.t, "the listener is warming without a node", func() bool {
+		return m.breaker.breaks(nil) && m.stat("listener_manager.total_listeners_warming") == 1
+	})
+	m.apply(0, rejectedSettings(1000), "--strategy", "now") // so that no other listener takes over
+	m.breaker.arm(false)
+	testkit.Until(m.t, "the listener is active", func() bool { return m.stat("listener_manager.total_listeners_warming") == 0 })
+	m.check(m.visitAll())
+
+	m.brokenFilter = false
+	m.apply(0, firstSettings, "--strategy", "now", "--prune")
+	m.awaitSync(wire.SyncSynced)
 	m.awaitDrained()
 	m.check(m.visitAll())
 }
