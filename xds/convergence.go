@@ -150,6 +150,9 @@ func (st *stream) follow(now time.Time) {
 	if v == nil || recorded && !waited {
 		return
 	}
+	if st.session.DelaysRequests() {
+		return // the verdict takes time in proportion to the subscriptions, which are about to change
+	}
 	at := st.at(now)
 	rejects := at.Rejects()
 	if waited {

@@ -13,8 +13,9 @@ import (
 )
 
 // newFollowingFixture returns a fixture whose archive is enabled, so that revisions are followed.
-func newFollowingFixture(t *testing.T) *fixture {
-	f := newFixture(t, func(c *Config) { c.SummaryInterval, c.WarmingGrace = 10*time.Millisecond, 50*time.Millisecond })
+func newFollowingFixture(t testing.TB, change ...func(*Config)) *fixture {
+	quick := func(c *Config) { c.SummaryInterval, c.WarmingGrace = 10*time.Millisecond, 50*time.Millisecond }
+	f := newFixture(t, append([]func(*Config){quick}, change...)...)
 	f.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.LevelConvergence}}})
 	f.do(&fsmpb.Command{Op: &fsmpb.Command_ConfigureArchive{ConfigureArchive: &fsmpb.ConfigureArchive{
 		Settings: &fsmpb.ArchiveSettings{Enabled: true},

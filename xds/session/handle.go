@@ -16,6 +16,10 @@ func (s *Session) Handle(r *Request, now time.Time) (Outcome, error) {
 		return Outcome{}, status.Errorf(codes.ResourceExhausted,
 			"the request exceeds the limit of %d resource names; split the fleet into smaller fleets", r.Limit)
 	}
+	if s.joinBurst(r) {
+		return Outcome{}, nil
+	}
+	s.endBurst()
 	t := s.find(r.TypeURL)
 	if t == nil {
 		k, err := s.requestedKind(r)
@@ -29,6 +33,7 @@ func (s *Session) Handle(r *Request, now time.Time) (Outcome, error) {
 	}
 	a := s.handleAnswer(t, r, now)
 	if s.Protocol == content.Delta {
+		s.startBurst(t, r, now)
 		return a, s.handleDelta(t, r)
 	}
 	return a, s.handleState(t, r, a.Answered != nil)

@@ -78,6 +78,8 @@ type Session struct {
 
 	// types are in the order in which responses are chosen.
 	types []*typeState
+	// burst is nil unless requests may be delayed (burst.go).
+	burst *burst
 	// nameBytes is the size of all names that the stream subscribes to.
 	nameBytes int
 	// nonces counts the responses.

@@ -52,11 +52,12 @@ func (f siteFleet) documents(settings string) string {
 		listeners = append(listeners, fmt.Sprintf(
 			"{name: s%02d, hostname: s%02[1]d.test, protocol: HTTPS, port: %d, tls: {certificateRefs: [{name: sites}]}}", i, f.port))
 	}
+	inGateway := min(f.sites, 64)
 	text := fmt.Sprintf(`
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata: {name: sites, annotations: {ecp.internal/bind: 127.0.0.1, %s}}
-spec: {gatewayClassName: any, listeners: [%s]}
+spec: {gatewayClassName: any, allowedListeners: {namespaces: {from: Same}}, listeners: [%s]}
 ---
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: Backend
@@ -69,7 +70,22 @@ metadata: {name: sites}
 spec:
   parentRefs: [{name: sites}]
   rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: sites}]}]
-`, settings, strings.Join(listeners, ", "), f.backend)
+`, settings, strings.Join(listeners[:inGateway], ", "), f.backend)
+	if f.sites > inGateway {
+		text += fmt.Sprintf(`---
+apiVersion: gateway.networking.k8s.io/v1
+kind: ListenerSet
+metadata: {name: more}
+spec: {parentRef: {name: sites}, listeners: [%s]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: more}
+spec:
+  parentRefs: [{kind: ListenerSet, name: more}]
+  rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: sites}]}]
+`, strings.Join(listeners[inGateway:], ", "))
+	}
 	if !f.brokenFilter {
 		return text
 	}
@@ -241,7 +257,8 @@ func TestDiscoveredManagers(t *testing.T) {
 				}
 
 				t.Log("A rejected filter takes no manager with it, in a change or at the start.")
-				m.sites, m.brokenFilter = m.sites+4, true
+				m.sites += 80 // enough for the node to handle their subscriptions in bursts
+				m.brokenFilter = true
 				m.apply(0, secondSettings) // the fleet's strategy does not roll it back
 				m.awaitSync(wire.SyncRejected)
 				testkit.Eventually(t, "the new sites respond", m.visitAll)
@@ -387,8 +404,17 @@ func (m *managersTest) replaceWarmingManagers() {
 	m.check(m.visitAll())
 }
 
-// An agent's Envoy always uses the delta protocol.
+// An agent's Envoy always uses the delta protocol, even with a merged bootstrap. The soak test adds the
+// oldest Envoy.
 func TestColdStartWithDiscoveredManagers(t *testing.T) {
+	t.Parallel()
+	t.Run("newest", func(t *testing.T) { coldStartWithManagers(t, false) })
+	if testkit.Scale(t) > 1 {
+		t.Run("oldest", func(t *testing.T) { coldStartWithManagers(t, true) })
+	}
+}
+
+func coldStartWithManagers(t *testing.T, oldest bool) {
 	t.Parallel()
 	m := newShopMachine(t)
 	if m == nil {
@@ -399,7 +425,7 @@ func TestColdStartWithDiscoveredManagers(t *testing.T) {
 	f := siteFleet{port: 10444, backend: 10080, sites: inlineSites + 8}
 	m.apply(f.documents(firstSettings))
 	binary := m.newest
-	if testkit.Scale(t) > 1 {
+	if oldest {
 		binary = m.oldest
 	}
 	m.join(binary)
