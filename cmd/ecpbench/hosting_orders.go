@@ -198,7 +198,8 @@ func (e *orderedSites) measureLatecomers(ctx context.Context, changes int, s *si
 	return nil
 }
 
-// countUpdates returns the fleet's revisions, and the listener updates that Envoy has received.
+// countUpdates returns the fleet's revisions, and the number of times that Envoy has replaced a listener.
+// The temporary listeners of probes are only added and removed, so they do not count.
 func (e *orderedSites) countUpdates(ctx context.Context) (revisions, listeners int, err error) {
 	for _, err := range e.api.Revisions(ctx, fleetName(0)) {
 		if err != nil {
@@ -206,7 +207,7 @@ func (e *orderedSites) countUpdates(ctx context.Context) (revisions, listeners i
 		}
 		revisions++
 	}
-	const counter = "listener_manager.lds.update_success"
+	const counter = "listener_manager.listener_modified"
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+e.envoy.Admin+"/stats?filter=^"+counter, http.NoBody)
 	if err != nil {
 		return 0, 0, err

@@ -28,8 +28,8 @@ func TestSitesWithOrders(t *testing.T) {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
-	for name, most := range map[string]float64{"revisions after the last expose": 0, "listener updates after the last expose": 3} {
-		if f := ours.figure("5 sites: " + name); f == nil || f.Value > most {
+	for _, name := range []string{"revisions after the last expose", "listener updates after the last expose"} {
+		if f := ours.figure("5 sites: " + name); f == nil || f.Value != 0 {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
