@@ -52,12 +52,12 @@ func TestAbortedRevisionDoesNotBecomeStable(t *testing.T) {
 func TestAbortFallsBackToTheStableRevision(t *testing.T) {
 	t.Parallel()
 	m := newRolling(t, 3)
-	m.spreadChanges("2", "3")
+	m.spreadChanges("2", "3", "4") // 2 bakes, so only 3 is dropped
 	m.ok(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{
 		Tenant: "default", Name: "edge", Settings: &fsmpb.FleetSettings{RevisionHistoryLimit: 1},
 	}}})
 	r := m.ok(control("edge", fsmpb.ControlRollout_ABORT))
-	if m.delivers(4, 4, 3); r.Restored != 1 || len(r.Warnings) != 1 || !strings.Contains(m.rollout().Reason, "revision 2 is no longer") {
+	if m.delivers(5, 5, 3); r.Restored != 1 || len(r.Warnings) != 1 || !strings.Contains(m.rollout().Reason, "revision 3 is no longer") {
 		t.Errorf("%v\n%v", r, m.rollout())
 	}
 }

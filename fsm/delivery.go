@@ -103,7 +103,17 @@ func (d Delivery) Revisions() []uint64 {
 	return slices.DeleteFunc(slices.Compact(out), func(n uint64) bool { return n == 0 })
 }
 
-// hold retains a revision that is evicted from the history while it is still being served. It is
+// retained returns the revisions of a fleet that must stay in memory. Besides the served ones, these are
+// the next stable revision, and the one to which a failed rollout returns.
+func (s *State) retained(f *fsmpb.Fleet) []uint64 {
+	served := s.delivery(f).Revisions()
+	if s.level < LevelRetention {
+		return served
+	}
+	return append(served, f.GetProof().GetBaking(), f.GetProof().GetSpread())
+}
+
+// hold keeps a revision that is evicted from the history while it is still retained. It is
 // stored separately because the history must have no gaps: each revision there is accounted, and
 // written to snapshots, as a delta from the previous one. A held revision is accounted at its full
 // size.
@@ -112,14 +122,14 @@ func (t *transition) hold(r *Revision) {
 	t.held = t.held.Insert(revisionKey(r.Info.Tenant, r.Info.Fleet, r.Info.Revision), r)
 }
 
-// releaseHeld drops a fleet's held revisions that are no longer being served.
+// releaseHeld drops a fleet's held revisions that are no longer retained.
 func (t *transition) releaseHeld(f *fsmpb.Fleet) {
 	if t.held.Len() == 0 {
 		return
 	}
-	served := t.delivery(f).Revisions()
+	retained := t.retained(f)
 	for r := range values(t.held, prefix(f.Tenant, f.Name), "") {
-		if !slices.Contains(served, r.Info.Revision) {
+		if !slices.Contains(retained, r.Info.Revision) {
 			t.budget.free(f.Tenant, Usage{History: t.counted(r.size), held: t.counted(r.size)})
 			t.held = t.held.Delete(revisionKey(f.Tenant, f.Name, r.Info.Revision))
 		}

@@ -144,7 +144,7 @@ func (t *transition) forgetOldest(tenant, fleet string) bool {
 		return false
 	}
 	t.budget.free(tenant, Usage{History: t.counted(next.replaced.minus(oldest.replaced))})
-	if slices.Contains(t.Delivery(tenant, fleet).Revisions(), oldest.Info.Revision) {
+	if f, _ := t.Fleet(tenant, fleet); slices.Contains(t.retained(f), oldest.Info.Revision) {
 		t.hold(oldest)
 	}
 	was := t.history(tenant, fleet)

@@ -75,8 +75,11 @@ const (
 	// LevelDiscoveredManagers allows the fleet feature "discovered-managers". Older nodes would ignore it,
 	// and would serve its extensions in an unsafe order. Those do not count towards would_grow.
 	LevelDiscoveredManagers = 26
+	// LevelRetention keeps the baking revision, and the last one that reached all proxies, in memory when
+	// they leave the history. Below it, a revision can become stable after it has been dropped.
+	LevelRetention = 27
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 26
+	SupportedLevel = 27
 )
 
 // FeatureLevel returns the level that decides how commands behave.

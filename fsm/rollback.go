@@ -89,7 +89,7 @@ func DescribeRemovedPolicies(changes []*fsmpb.Change) string {
 func (t *transition) goBack(f *fsmpb.Fleet, to uint64, why string) {
 	target, ok := t.Revision(f.Tenant, f.Name, to)
 	if !ok {
-		return // unreachable: revisions that are being served are retained
+		return // only for a revision that was dropped below LevelRetention
 	}
 	by := t.by
 	t.by = rolloutSubject

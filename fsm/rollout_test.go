@@ -522,7 +522,10 @@ func TestRolloutInvariants(t *testing.T) {
 		for range rapid.IntRange(1, 40).Draw(rt, "steps") {
 			id := fmt.Sprintf("p%02d", rapid.IntRange(0, 13).Draw(rt, "proxy"))
 			r := m.rollout()
-			switch rapid.SampledFrom([]string{"change", "advance", "advance", "bake", "reject", "restart", "connect", "asks", "control", "strategy", "verdict", "secret", "document"}).Draw(rt, "do") {
+			switch rapid.SampledFrom([]string{"change", "advance", "advance", "bake", "reject", "restart", "connect", "asks", "control", "strategy", "verdict", "secret", "document", "history"}).Draw(rt, "do") {
+			case "history":
+				settings := &fsmpb.FleetSettings{Strategy: m.fleet().GetSettings().GetStrategy(), RevisionHistoryLimit: 1}
+				m.ok(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: "edge", Settings: settings}}})
 			case "change":
 				c := change("edge", resource(fsm.TypeListener, "l", fmt.Sprint(rapid.IntRange(1, 4).Draw(rt, "body"))))
 				c.GetChangeFleet().Force = true

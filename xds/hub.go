@@ -307,9 +307,13 @@ type fleet struct {
 }
 
 // mayFallBack reports whether a starting proxy may get the stable revision before revision n.
+// The stable revision can be missing if it left the history below [fsm.LevelRetention].
 func (f *fleet) mayFallBack(n uint64) bool {
 	v, first := f.views[n], f.views[f.delivery.First()]
-	return v == nil || first == nil || !f.fallbacks.HasNewAccessRules(v.Source, first.Source)
+	if first == nil {
+		return false
+	}
+	return v == nil || !f.fallbacks.HasNewAccessRules(v.Source, first.Source)
 }
 
 // viewOf returns the view that a stream should have, nil before the fleet's first revision.

@@ -220,6 +220,34 @@ func TestNewProxyBeginsWithTheNewestStableRevision(t *testing.T) {
 	})
 }
 
+// Below fsm.LevelRetention, the stable revision may have left the history while it was baking.
+func TestNewProxySkipsAMissingStableRevision(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		f := newFixture(t)
+		f.do(&fsmpb.Command{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{
+			Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: fsm.LevelRetention - 1,
+		}}})
+		f.do(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{
+			Tenant: "default", Name: "web", Settings: &fsmpb.FleetSettings{RevisionHistoryLimit: 1},
+		}}})
+		for _, name := range []string{"stable", "baking", "newest"} {
+			f.replace(cluster(t, name, 1))
+			f.advance()
+		}
+		f.do(&fsmpb.Command{By: "rollout", Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{
+			Verdicts: []*fsmpb.RolloutVerdict{{Tenant: "default", Fleet: "web", To: 2, Action: fsmpb.RolloutVerdict_BAKED}},
+		}}})
+		first := f.current().Delivery("default", "web").First()
+		if _, kept := f.current().Revision("default", "web", first); kept {
+			t.Fatalf("the stable revision %d is still in memory", first)
+		}
+
+		c := f.connectAs(method, node("new", "web", ""))
+		c.subscribe(fsm.TypeCluster)
+		c.accept("cluster newest")
+	})
+}
+
 // restore restores a state as a backup of the cluster.
 func (f *fixture) restore(backup *fsm.State, epoch string) {
 	f.t.Helper()
