@@ -123,6 +123,10 @@ existing sites are still served. Put further sites into another fleet with its o
 **A tenant holds about 6,000 such sites by default**, in all of its fleets together. The number of secrets and certificates has no limit of its
 own, but each site takes about 20 KiB of the tenant's [storage quota](#storage-quotas). Before you fill a second fleet, raise the
 state budget by 256 MiB for every further 6,000 sites, and [size the nodes](../deploy/sizing.md#state) for it.
+
+**Add or remove many sites in one change**, with a [list of sites](ecpctl.md#ecpctl-sites-apply). After each such change, Envoy keeps the previous version of
+the HTTPS listener for its drain time, which is 10 minutes by default. That takes about 5 MiB for every 1,000 sites, so 100 separate changes
+within that time need 500 MiB among 1,000 sites. A new backend or certificate does not replace the listener.
 `
 
 // TestLimitsReference makes docs/reference/limits.md of the limits in the source.
