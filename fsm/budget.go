@@ -40,7 +40,7 @@ type Usage struct {
 	Proxies uint64
 	Answers uint64 // to writes with an idempotency key
 	answers uint64 // their number
-	held    uint64 // the part of History that is in service
+	held    uint64 // the part of History that is retained outside the fleets' histories
 	past    uint64 // the part of History that earlier endpoints and secrets take
 
 	bindings, tokens uint64 // their numbers
@@ -172,9 +172,8 @@ func (t *transition) replaceRow(tenant string, old, now uint64) {
 }
 
 // contentLoad returns what counts against the bound of content: also the history above its own bound, such as the
-// newest rollouts of very many fleets, which cannot make room. Revisions that are kept because proxies still
-// need them do not count: they would keep a large fleet from getting smaller. Nor does the past of endpoints
-// and secrets, which always makes room.
+// newest rollouts of very many fleets, which cannot make room. Held revisions do not count: they would keep a
+// large fleet from getting smaller. Nor does the past of endpoints and secrets, which always makes room.
 func contentLoad(u Usage, history uint64) uint64 {
 	return u.Content + max(u.History-u.held-u.past, history) - history
 }

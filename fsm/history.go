@@ -19,12 +19,12 @@ func (t *transition) trimHistory(tenant, fleet string) {
 	own := t.orBefore(whole/fleetHistory, t.before.history(tenant, fleet))
 	for t.history(tenant, fleet) > own && t.makeRoom(tenant, fleet) {
 	}
-	part := t.orBefore(whole/tenantPart, t.before.UsedBy(tenant).History)
-	if t.UsedBy(tenant).History > part {
+	part := t.orBefore(whole/tenantPart, t.historyLoad(t.before.UsedBy(tenant)))
+	if t.historyLoad(t.UsedBy(tenant)) > part {
 		t.forgetRollouts(tenant, fleet)
 	}
 	t.trimTenant(tenant, part)
-	t.trimCluster(t.orBefore(whole, t.before.budget.used.History))
+	t.trimCluster(t.orBefore(whole, t.historyLoad(t.before.budget.used)))
 }
 
 // trimHistories brings all histories within a smaller budget.
@@ -37,23 +37,32 @@ func (t *transition) trimHistories() {
 }
 
 func (t *transition) trimTenant(tenant string, bound uint64) {
-	for t.UsedBy(tenant).History > bound && t.makeRoom(tenant, t.largestHistory(tenant)) {
+	for t.historyLoad(t.UsedBy(tenant)) > bound && t.makeRoom(tenant, t.largestHistory(tenant)) {
 	}
 }
 
 func (t *transition) trimCluster(bound uint64) {
-	for t.budget.used.History > bound {
+	for t.historyLoad(t.budget.used) > bound {
 		most, name := uint64(0), ""
 		for tenant, u := range t.budget.all() {
 			// From LevelBounds on, a tenant that cannot make room does not keep the others from it.
-			if u.History > most && (t.level < LevelBounds || t.hasHistory(tenant)) {
-				most, name = u.History, tenant
+			if load := t.historyLoad(u); load > most && (t.level < LevelBounds || t.hasHistory(tenant)) {
+				most, name = load, tenant
 			}
 		}
 		if !t.makeRoom(name, t.largestHistory(name)) {
 			return
 		}
 	}
+}
+
+// historyLoad returns what counts against the allowance for history. Held revisions are accounted at their
+// full size, so a few of a large fleet would otherwise evict everything else.
+func (t *transition) historyLoad(u Usage) uint64 {
+	if t.level < LevelRetention {
+		return u.History
+	}
+	return u.History - u.held
 }
 
 // orBefore returns the bound for something that makes room by itself. What was stored when the level rose
@@ -144,7 +153,8 @@ func (t *transition) forgetOldest(tenant, fleet string) bool {
 		return false
 	}
 	t.budget.free(tenant, Usage{History: t.counted(next.replaced.minus(oldest.replaced))})
-	if f, _ := t.Fleet(tenant, fleet); slices.Contains(t.retained(f), oldest.Info.Revision) {
+	f, _ := t.Fleet(tenant, fleet)
+	if slices.Contains(t.retained(f), oldest.Info.Revision) {
 		t.hold(oldest)
 	}
 	was := t.history(tenant, fleet)

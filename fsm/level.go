@@ -76,7 +76,8 @@ const (
 	// and would serve its extensions in an unsafe order. Those do not count towards would_grow.
 	LevelDiscoveredManagers = 26
 	// LevelRetention keeps the baking revision, and the last one that reached all proxies, in memory when
-	// they leave the history. Below it, a revision can become stable after it has been dropped.
+	// they leave the history. Below this level, a revision can become stable after it has been dropped.
+	// Retained revisions no longer count against the allowance for history.
 	LevelRetention = 27
 	// SupportedLevel is the highest that this binary knows.
 	SupportedLevel = 27

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -53,5 +54,30 @@ func TestRollbackTargetOutlivesTheHistory(t *testing.T) {
 	m.delivers(7, 1, 1)
 	if m.listener() != "3" {
 		t.Errorf("the fleet has the listener %q after the rejection", m.listener())
+	}
+}
+
+// A retained revision counts at its full size, although it shares nearly all memory with the newest one.
+func TestRetainedRevisionsDoNotEvictOtherHistory(t *testing.T) {
+	t.Parallel()
+	const budget = 16 << 20 // a tenant's history may take a quarter
+	for level, wantKept := range map[uint32]bool{fsm.LevelRetention - 1: false, fsm.LevelRetention: true} {
+		m := newRollingWithShortHistory(t, level)
+		m.ok(setBudget(budget))
+		m.ok(putFleet("default", "other"))
+		for _, body := range []string{"1", "2", "3"} {
+			m.ok(change("other", resource(fsm.TypeListener, "l", body)))
+		}
+		for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
+			m.ok(change("edge", resource(fsm.TypeCluster, name, strings.Repeat(name, budget/20))))
+			m.spread()
+			m.bake()
+		}
+
+		m.spreadChanges("2", "3", "4", "5")
+		if _, kept := m.state.Revision("default", "other", 2); kept != wantKept {
+			t.Errorf("at level %d, the other fleet has its history: %v", level, kept)
+		}
+		wantCounted(t, m.state)
 	}
 }

@@ -26,7 +26,7 @@ type State struct {
 	tenants   *table[*fsmpb.Tenant]    // name
 	fleets    *table[*fsmpb.Fleet]     // tenant, name
 	revisions *table[*Revision]        // tenant, fleet, number
-	held      *table[*Revision]        // the same; in service, but no longer in the history
+	held      *table[*Revision]        // the same; retained, but no longer in the history
 	rollouts  *table[*fsmpb.Rollout]   // tenant, fleet, revision
 	endpoints *table[*fsmpb.Endpoints] // tenant, service
 	secrets   *table[*fsmpb.Secret]    // tenant, name
