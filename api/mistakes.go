@@ -70,7 +70,8 @@ func (s *Server) mistakes(c *call, before, after *fsm.State, ch *changeRequest) 
 	}
 	r.diff, r.losses = impact.CompareWithLosses(r.from, r.to)
 	c.endTurn()
-	ctx, cancel := context.WithTimeout(c.ctx, mistakeTrafficTimeout)
+	// A write that has succeeded just before its deadline must not lose its findings.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), mistakeTrafficTimeout)
 	defer cancel()
 	return r.findings(s.earlierTraffic(ctx, ch.command.GetTenant(), ch.command.GetFleet(), r.removedRules()))
 }

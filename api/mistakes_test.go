@@ -131,23 +131,24 @@ func TestRemovedRuleWithTraffic(t *testing.T) {
 	hasMistakes(t, decoded[wire.Changed](r.post(changePath+"?probe=refuse", deletion), 201).Notices)
 }
 
-func TestNoticesDoNotDelayTheWrite(t *testing.T) {
+func TestNoticesDoNotDelayTheChangeOfASite(t *testing.T) {
 	t.Parallel()
 	var revisionAtQuery atomic.Uint64
-	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
-		answer := siteTraffic(map[string][2]float64{"busy.route.cart": {30, 0}}, nil)
+	r := newRig(t, withEnvoy, withSealer, func(_ *rig, _ *api.Config, d *api.Deps) {
 		d.Traffic = func(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.Answer, map[string]error) {
 			fleet, _ := d.Cluster.State().Fleet(q.GetTenant(), q.GetFleets()[0])
 			revisionAtQuery.Store(fleet.GetRevision())
-			return answer(ctx, q)
+			busy := map[string][2]float64{}
+			for _, route := range q.GetRows().GetClusters() {
+				busy[route] = [2]float64{30, 0}
+			}
+			return siteTraffic(busy, nil)(ctx, q)
 		}
 	}).withFleet()
-	sites := rawSites("busy")
-	r.change(web, sites)
+	r.patchSite("", `{"targets":["10.0.0.5:80"],"tls":{"mode":"none"},"path":["/cart=10.0.0.6:80"]}`).is(200)
 
-	typo := `{"upsert": [` + strings.ReplaceAll(sites, "/cart", "/crat") + `]}`
-	changed := decoded[wire.Changed](r.post(changePath+"?probe=report", typo), 201)
-	hasMistakes(t, changed.Notices, "traffic_removed: the change removes busy.test /cart, which has served")
+	changed := decoded[wire.SiteChanged](r.patchSite("?probe=report", `{"path":["/crat=10.0.0.6:80"]}`), 200).Change
+	hasMistakes(t, changed.Notices, "traffic_removed: the change removes app.example.com /cart, which has served")
 	if got := revisionAtQuery.Load(); got != changed.Revision {
 		t.Errorf("the traffic was read at revision %d, before the write of revision %d", got, changed.Revision)
 	}

@@ -28,14 +28,14 @@ const (
 
 // writeProbes is the state of a write whose new backends may be probed. A nil one does nothing.
 //
-// The steps are plan, probeBeforeWrite, the write, and probeAfterWrite. A write is planned only once:
-// if it has to be translated again, somebody else has changed the fleet, not this write's backends.
+// The steps are plan, probeBeforeWrite, the write, finishPlan and probeAfterWrite. A write is planned only
+// once: if it has to be translated again, somebody else has changed the fleet, not this write's backends.
 type writeProbes struct {
 	// mode is the query parameter, or "" if only a fleet's setting can ask for a probe.
 	mode    string
 	planned bool
-	// postponedPlan is the planning of a write that no finding can refuse, or nil. It compares whole
-	// revisions, so it follows the write, and the proxies of a large fleet apply the change meanwhile.
+	// postponedPlan plans the checks of a write that no finding can refuse, or is nil. Planning compares
+	// whole revisions, and the proxies of a large fleet can apply the change in the meantime.
 	postponedPlan func()
 	// early has the probes that may refuse the write, and late those that follow it. Each is emptied
 	// when it has run.
@@ -150,6 +150,15 @@ func (s *Server) planProbesBetween(c *call, before, after *fsm.State, command *f
 		plan()
 	} else {
 		w.postponedPlan = plan
+	}
+}
+
+// finishPlan runs the postponed plan, if there is one. The caller must have the turn of the request or of
+// the fleet, which limits the number of concurrent comparisons.
+func (w *writeProbes) finishPlan() {
+	if w != nil && w.postponedPlan != nil {
+		w.postponedPlan()
+		w.postponedPlan = nil
 	}
 }
 
@@ -282,16 +291,10 @@ func refusalReason(code wire.Code) string {
 
 // probeAfterWrite runs the probes whose findings are only notices.
 func (s *Server) probeAfterWrite(c *call) {
-	w := c.probes
-	if w == nil || c.replayed {
-		return
+	if w := c.probes; w != nil && !c.replayed {
+		s.runProbes(c, w.late, maxReportWait)
+		w.late = nil
 	}
-	if w.postponedPlan != nil {
-		w.postponedPlan()
-		w.postponedPlan = nil
-	}
-	s.runProbes(c, w.late, maxReportWait)
-	w.late = nil
 }
 
 // runProbes probes fleets at the same time, and records the findings.
@@ -370,6 +373,7 @@ func (s *Server) sendProbed(c *call, command *fsmpb.Command, ch *changeRequest) 
 	if err := s.planProbes(c, nil, command, ch); err != nil {
 		return nil, err
 	}
+	c.probes.finishPlan() // sending ends the request's turn
 	if err := s.probeBeforeWrite(c); err != nil {
 		return nil, err
 	}

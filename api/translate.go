@@ -245,7 +245,11 @@ func (s *Server) proposeTranslated(c *call, command *fsmpb.Command, ch *changeRe
 		if c.probes.isDue() {
 			return nil, errProbeFirst
 		}
-		if r, err := s.send(c, complete); fsm.CodeOf(err) != fsm.CodeTranslationStale {
+		r, err := s.send(c, complete)
+		if err == nil && !c.replayed {
+			c.probes.finishPlan()
+		}
+		if fsm.CodeOf(err) != fsm.CodeTranslationStale {
 			return r, ch.relocateError(err)
 		}
 	}
