@@ -8,8 +8,8 @@ import (
 // reportPool is a pool of buffers for large messages of metrics. Unlike gRPC's pools, it drops a buffer
 // that is too small, because reports grow with the configuration. The zero value is ready for use.
 //
-// A sync.Pool would keep a buffer for each processor, even if only one proxy reports. These would also
-// count as live memory, and so raise the size to which the heap may grow.
+// A sync.Pool would keep a buffer for each processor, even if only one proxy reports. Those buffers
+// would also count as live memory, and so raise the size to which the heap may grow.
 type reportPool struct {
 	mu   sync.Mutex
 	idle []weak.Pointer[[]byte]

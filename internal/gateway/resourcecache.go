@@ -8,7 +8,8 @@ import (
 )
 
 // addCached adds a resource and charges its bytes. It calls build only if the previous translation had no
-// resource with the same key, so the key must cover everything that build reads.
+// resource with the same key, so the key must cover everything that build reads. After an error the
+// resource may be incomplete, so [Translator.Translate] then discards the cache.
 func (g *generator) addCached(key string, documents []string, build func() *fsmpb.Resource) {
 	res, _ := g.cache.resources.get(key, func(string) (*fsmpb.Resource, error) { return build(), nil })
 	g.addResource(res, documents)

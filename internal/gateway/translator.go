@@ -162,7 +162,7 @@ type Translator struct {
 	routes    routeCache
 	regexes   regexCache
 	ingresses ingressCache
-	// resources has those of [generator.addCached].
+	// resources caches the results of [generator.addCached].
 	resources memo[*fsmpb.Resource]
 	// buffer is reused to encode route configurations.
 	buffer []byte

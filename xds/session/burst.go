@@ -33,9 +33,9 @@ type burst struct {
 
 // burstNames returns the names of a request that may be part of a burst, and otherwise nil.
 func burstNames(r *Request) (names []string, subscribes bool) {
-	isAnswer := r.Nonce != Nonce{} || r.Rejected
+	isACKOrNACK := r.Nonce != Nonce{} || r.Rejected
 	subscribes = len(r.Subscribe) > 0
-	if isAnswer || subscribes && len(r.Unsubscribe) > 0 {
+	if isACKOrNACK || subscribes && len(r.Unsubscribe) > 0 {
 		return nil, false
 	}
 	names = r.Unsubscribe
@@ -80,7 +80,8 @@ func (s *Session) joinBurst(r *Request) bool {
 	return true
 }
 
-// DelaysRequests reports whether some requests await the end of a burst. Next handles them by Due.Wake.
+// DelaysRequests reports whether some requests await the end of a burst. Next handles them no later
+// than Due.Wake.
 func (s *Session) DelaysRequests() bool { return s.burst != nil && len(s.burst.names) > 0 }
 
 // endBurst handles the delayed requests, if there are any.
@@ -97,8 +98,8 @@ func (s *Session) endBurst() {
 	_ = s.handleDelta(b.t, r) // joinBurst has checked the limits
 }
 
-// awaitBurst ends the burst if its time is over.
-func (g *gates) awaitBurst() {
+// endBurstIfDue ends the burst if it has expired, and otherwise schedules its end.
+func (g *gates) endBurstIfDue() {
 	switch b := g.burst; {
 	case b == nil:
 	case !g.now.Before(b.ends):

@@ -32,7 +32,7 @@ type Due struct {
 // remainder of the change is sent. Only removals wait, indefinitely, until no response is parked.
 func (s *Session) Next(view *content.View, now time.Time) Due {
 	g := gates{Moment: Moment{s, view, now}}
-	g.awaitBurst()
+	g.endBurstIfDue()
 	g.resendRejected()
 	f := g.heartbeat() // first, so that constant changes cannot starve heartbeats
 	if f == nil {

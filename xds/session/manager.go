@@ -14,7 +14,7 @@ func (s *Session) withReplacedManagers(t *typeState, to *content.Content) *conte
 	if to == t.sent && t.forced == nil {
 		return to
 	}
-	// After a rollback, the listener is from a revision above that of the view.
+	// After a rollback, the listener is from a newer revision than the view's.
 	recent := func() []*fsm.Revision { return s.host.RevisionsBelow(math.MaxUint64) }
 	return to.WithManagersFrom(recent, t.mayLack)
 }

@@ -44,6 +44,7 @@ type Host interface {
 	// NamesOf returns the names of a type in a revision.
 	NamesOf(revision uint64, url string) []string
 	// RevisionsBelow returns revisions before the given one whose contents the proxy may have, newest first.
+	// With math.MaxUint64, it returns the fleet's newest revisions.
 	RevisionsBelow(revision uint64) []*fsm.Revision
 	// Stale returns a log index that this node has applied if the proxy may have seen a later state
 	// than the node's, and otherwise 0.

@@ -19,8 +19,11 @@ import (
 func (e *evaluation) planUndo(ctx context.Context, v *fsmpb.RolloutVerdict) error {
 	lastGood := v.Sites.LastGood
 	target := e.revision(lastGood)
-	if target == nil || lastGood < e.fleet.Proof.Stable {
+	if lastGood < max(e.fleet.Proof.Stable, 1) {
 		return fmt.Errorf("the site last worked in revision %d, before the stable one", lastGood)
+	}
+	if target == nil {
+		return fmt.Errorf("the site last worked in revision %d, which is no longer in the history", lastGood)
 	}
 	since := e.lineage.revisionsAfter(lastGood)
 	faulty := slices.DeleteFunc(slices.Clone(since), func(n uint64) bool { return !e.isFaulty(n) })
