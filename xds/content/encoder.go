@@ -23,6 +23,8 @@ type FrameKey struct {
 	Forced    *Subscription
 	EvenEmpty bool // encode a response even if nothing changed
 	TTL       bool // the proxy supports times to live
+	// Revalidate makes Envoy validate secrets that it has seen before (revalidate.go).
+	Revalidate bool
 }
 
 // of leaves out what makes no difference for a content.
@@ -40,7 +42,7 @@ func (e *Encoder) Frame(to *Content, key FrameKey) *Frame {
 		return f
 	}
 	f := e.newFrame(to, key).finish()
-	if !to.unshared() && (key.From == nil || !key.From.private) {
+	if !to.unshared() && !key.Revalidate && (key.From == nil || !key.From.private) {
 		if to.frames == nil || len(to.frames) >= maxRemembered {
 			to.frames = map[FrameKey]*Frame{}
 		}
@@ -64,6 +66,8 @@ func (e *Encoder) newFrame(to *Content, key FrameKey) *Frame {
 		}
 	}
 	switch {
+	case key.Revalidate && len(f.diff.changed) > 0:
+		f.Body = e.encodeForRevalidation(f)
 	case p == Delta && (evenEmpty || !f.diff.empty()):
 		f.Body = e.encodeDelta(f)
 	case p == StateOfTheWorld && to.Kind.SentWhole && (evenEmpty || !f.diff.empty()):

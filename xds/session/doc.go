@@ -12,6 +12,7 @@
 //	gates.go      the order of responses: make before break
 //	response.go   computing the next response of a type
 //	resend.go     sending rejected responses again
+//	secret.go     finding the secrets that a proxy rejects
 //	stale.go      protecting a reconnecting proxy from a node that lags
 //	heartbeat.go  TTL renewal
 //	probe.go      keeping probes out of the proxy's status

@@ -256,6 +256,9 @@ func (g *gates) offer(t *typeState, keepRemoved, gateOpen bool) *content.Frame {
 		return nil
 	}
 	f := g.nextFrame(t, g.view, keepRemoved)
+	for f == nil && g.continueBisection(t) {
+		f = g.nextFrame(t, g.view, keepRemoved)
+	}
 	if f == nil {
 		return nil
 	}

@@ -109,6 +109,8 @@ type rejection struct {
 	// backoff is the time from at until the response is sent again. resent means that it has been.
 	backoff time.Duration
 	resent  bool
+
+	secretVerdict
 }
 
 // state derives the state from the fields, so that the two cannot disagree.
@@ -236,7 +238,6 @@ func (p *progress) reject(done flight, r *rejection) {
 		p.sent = f.AfterRejection(done.before)
 	}
 	p.park(f, r)
-	p.parkedAgainst, p.parkedRest = nil, nil
 	if guessed {
 		p.sent, p.parked = nil, nil
 	}
@@ -260,7 +261,10 @@ func (p *progress) doubtInFlight() {
 // Rejections.
 
 // park keeps the content of a response from being sent again.
-func (p *progress) park(f *content.Frame, r *rejection) { p.parked, p.rejected = f, r }
+func (p *progress) park(f *content.Frame, r *rejection) {
+	p.parked, p.rejected = f, r
+	p.parkedAgainst, p.parkedRest = nil, nil
+}
 
 // unpark allows the parked content to be sent again. The rejection stays on record.
 func (p *progress) unpark() { p.parked = nil }
@@ -269,7 +273,10 @@ func (p *progress) unpark() { p.parked = nil }
 func (p *progress) resend() { p.parked, p.rejected.resent = nil, true }
 
 // unparkAndTrust is like unpark, but also forgets a rejection on an earlier stream.
-func (p *progress) unparkAndTrust() { p.parked, p.earlierRejection = nil, nil }
+func (p *progress) unparkAndTrust() {
+	p.parked, p.earlierRejection = nil, nil
+	p.rejected.trusted = true
+}
 
 // withoutRejected returns the part of a content that may be sent despite the parked response, or
 // nil if no part may. If the rejected resources have changed, it unparks the response and returns
@@ -309,6 +316,9 @@ func (p *progress) distrust(k *content.Kind, sub *content.Subscription, r *fsmpb
 // forgetRevisions discards all revision numbers when a new epoch begins. The state does not change.
 func (p *progress) forgetRevisions() {
 	p.ackedRevision, p.sentRevision = 0, 0
+	if p.rejected != nil {
+		p.rejected.lastRevision = 0
+	}
 	p.acked.ForgetRevisions()
 	p.sent.ForgetRevisions()
 	if p.awaitsAnswer() {

@@ -65,7 +65,9 @@ func (s *Session) unparkNeeded(f *content.Frame) {
 		return
 	}
 	for url, names := range f.Needs() {
-		if t := s.find(url); t != nil && t.isParked() && slices.ContainsFunc(names, t.parked.Mentions) {
+		t := s.find(url)
+		mayBeCorrected := t != nil && t.isParked() && !t.hasInvalidSecret()
+		if mayBeCorrected && slices.ContainsFunc(names, t.parked.Mentions) {
 			t.unparkAndTrust()
 		}
 	}
@@ -112,6 +114,7 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 	}
 	key := content.FrameKey{
 		Protocol: s.Protocol, From: from, Forced: t.forced, EvenEmpty: t.mustAnswer || t.refresh && t.kind.SentWhole, TTL: s.TTL,
+		Revalidate: s.mustRevalidate(t),
 	}
 	if !t.waiting.Is(to, key) {
 		t.hold(s.config.Encoder.Frame(to, key))

@@ -81,6 +81,8 @@ type Session struct {
 	types []*typeState
 	// burst is nil unless requests may be delayed (burst.go).
 	burst *burst
+	// bisection is nil unless a response with secrets was rejected (secret.go).
+	bisection *bisection
 	// nameBytes is the size of all names that the stream subscribes to.
 	nameBytes int
 	// nonces counts the responses.

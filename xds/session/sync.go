@@ -14,7 +14,8 @@ import (
 // A stream is synced with a revision if
 //
 //   - its proxy has accepted the revision's resources,
-//   - it rejects none of them, and no endpoints or secrets, which belong to no revision,
+//   - it rejects none of them, and no endpoints or secrets, which belong to no revision. However, an
+//     invalid secret does not count against later revisions, only against the proxy's current status,
 //   - it waits for nothing that those resources need. Envoy accepts a listener and then asks for its
 //     routes and secrets, so these must be asked for and exist. A service may be without endpoints.
 //
@@ -35,11 +36,16 @@ func (s *Session) At(view *content.View, now time.Time) Moment { return Moment{s
 // Sync returns how far the proxy is with a revision, 0 for that of the view.
 func (m Moment) Sync(revision uint64) *fsmpb.ProxySync {
 	p := &fsmpb.ProxySync{Revision: m.Revision(), State: fsmpb.ProxySync_SYNCED}
-	if revision == 0 && m.view != nil {
+	current := revision == 0
+	if current && m.view != nil {
 		revision = m.view.Revision
 	}
 	late := m.awaitsTurn()
-	if t := m.rejecting(revision); t != nil && !late && (!t.kind.Live || !m.arrives(revision)) {
+	t := m.rejecting(revision)
+	if secrets := m.find(fsm.TypeSecret); current && t == nil && secrets != nil && secrets.isParked() {
+		t = secrets
+	}
+	if t != nil && !late && (!t.kind.Live || !m.arrives(revision)) {
 		p.State, p.WaitingFor = fsmpb.ProxySync_REJECTED, m.WaitingFor()
 		p.RejectedType, p.RejectedDetail = t.kind.URL, t.rejected.detail
 	} else if unknown := m.unchecked(); unknown != "" {
@@ -215,9 +221,13 @@ func (m Moment) WaitingFor() string {
 }
 
 // rejecting returns a type with a rejection that keeps the proxy from a revision, nil if there is
-// none. Live types belong to no revision, so their rejections count for all.
+// none. Live types belong to no revision, so their rejections count for all, except
+// that an invalid secret must not block the changes after it.
 func (m Moment) rejecting(revision uint64) *typeState {
 	for _, t := range m.types {
+		if t.hasInvalidSecret() && revision > t.rejected.lastRevision {
+			continue
+		}
 		// The proxy may have accepted other names of the same revision before it asked for these.
 		if m.isRejected(t) && (t.kind.Live || t.revision() < revision || t.rejected.revision == revision && revision > 0) {
 			return t
@@ -263,6 +273,9 @@ func (m Moment) stillSubscribing() bool {
 // that is nothing. For example, Envoy accepts a listener and then asks for its routes and secrets.
 func (m Moment) missing() string {
 	for _, t := range m.types {
+		if m.isBisecting(t) {
+			return t.kind.Name() + ": the remainder of a rejected response"
+		}
 		if t.acked != nil && t.acked.Satisfies(t.sub) {
 			continue
 		}
@@ -270,6 +283,9 @@ func (m Moment) missing() string {
 			i := t.acked.Find(name)
 			if i.Satisfies(t.kind) || !m.view.Needs(t.kind.URL, name) {
 				continue
+			}
+			if t.hasInvalidSecret() && t.parked.Mentions(name) {
+				continue // see rejecting
 			}
 			if t.kind.IsSecret() && !m.Secrets {
 				return t.kind.Name() + ": " + name + ", which is sent only to proxies with a client certificate"
