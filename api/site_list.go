@@ -276,8 +276,8 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		rollout, _ := st.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
 		f.live.Paused = rollout.GetState() == fsmpb.Rollout_PAUSED
 		for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
-			if len(p.GetStreams()) > 0 && len(p.GetRejections()) > 0 {
-				f.live.Rejecting++
+			if len(p.GetStreams()) > 0 {
+				f.live.AddRejections(p.GetRejections())
 			}
 		}
 	}

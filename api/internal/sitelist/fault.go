@@ -33,7 +33,31 @@ func (f fault) addTo(x *wire.SiteTraffic) {
 	x.Health, x.Reason = f.worsen(x.Health), f.reason+x.Reason
 }
 
+// AddRejections takes in the rejections of one connected proxy.
+func (l *Live) AddRejections(rejections []*fsmpb.Rejection) {
+	if len(rejections) > 0 {
+		l.Rejecting++
+	}
+	for _, r := range rejections {
+		if r.GetTypeUrl() != fsm.TypeSecret {
+			continue
+		}
+		if l.rejectedSecrets == nil {
+			l.rejectedSecrets = map[string]bool{}
+		}
+		for _, name := range r.GetResources() {
+			l.rejectedSecrets[name] = true
+		}
+	}
+}
+
 func (l *Live) fault(site *explain.Site) fault {
+	for _, name := range site.Secrets {
+		if l.rejectedSecrets[name] {
+			return fault{health: wire.TrafficFailing, reason: fmt.Sprintf(
+				"a proxy rejects secret %s, so TLS handshakes fail once it has no earlier certificate, as after a restart", name)}
+		}
+	}
 	if problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, l.Now); problem != "" {
 		return fault{health: wire.TrafficFailing, reason: problem, pending: pending}
 	}

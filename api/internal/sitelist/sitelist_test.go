@@ -123,3 +123,19 @@ func TestCache(t *testing.T) {
 		t.Errorf("the cache has %d bytes", c.size)
 	}
 }
+
+func TestRejectedCertificate(t *testing.T) {
+	l := &Live{}
+	l.AddRejections([]*fsmpb.Rejection{
+		{TypeUrl: fsm.TypeSecret, Resources: []string{"shop"}},
+		{TypeUrl: fsm.TypeCluster, Resources: []string{"blog"}},
+	})
+	l.State = fsm.New()
+	if got := l.fault(&explain.Site{Secrets: []string{"shop"}}); got.health != wire.TrafficFailing ||
+		!strings.Contains(got.reason, "rejects secret shop") {
+		t.Errorf("the site with the rejected secret: %+v", got)
+	}
+	if got := l.fault(&explain.Site{Secrets: []string{"blog"}}); strings.Contains(got.reason, "rejects") {
+		t.Errorf("another site: %+v", got)
+	}
+}
