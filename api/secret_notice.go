@@ -17,7 +17,7 @@ import (
 )
 
 // checkCertificate reports a valid certificate that Envoy rejects. Secrets have no rollout that would
-// catch it, and a starting Envoy then also drops the other secrets of the same response. It is an
+// catch it, and a starting Envoy has no earlier certificate to keep. It is an
 // error if a Gateway uses the secret, and otherwise a notice, because earlier releases accept it.
 func (s *Server) checkCertificate(tenant, name string, plain []byte) (notices, errs []wire.FieldError) {
 	reason := whyRejected(plain)
@@ -25,7 +25,7 @@ func (s *Server) checkCertificate(tenant, name string, plain []byte) (notices, e
 		return nil, nil
 	}
 	detail := "Envoy rejects this certificate on a listener, because " + reason +
-		"; after a restart, a proxy could lose its other certificates too. Use another certificate"
+		"; after a restart, a proxy would have no certificate for its sites. Use another certificate"
 	st := s.deps.Cluster.State()
 	for f := range st.Fleets(tenant, "") {
 		for n, res := range st.InService(tenant, f.GetName(), fsm.TypeListener) {
@@ -63,6 +63,7 @@ func whyRejected(plain []byte) string {
 		return ""
 	}
 	const minRSABits, minECBits, subjectAltName, mustStaple = 2048, 256, "2.5.29.17", "1.3.6.1.5.5.7.1.24"
+	const keyUsage = "2.5.29.15"
 	has := func(oid string) bool {
 		return slices.ContainsFunc(leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == oid })
 	}
@@ -70,6 +71,8 @@ func whyRejected(plain []byte) string {
 	switch key, isRSA := leaf.PublicKey.(*rsa.PublicKey); {
 	case isEC && ec.Params().BitSize < minECBits:
 		return "its key is not on the curve P-256, P-384 or P-521"
+	case isEC && has(keyUsage) && leaf.KeyUsage&x509.KeyUsageDigitalSignature == 0:
+		return "it has an ECDSA key, and its key usage lacks digitalSignature"
 	case isRSA && key.N.BitLen() < minRSABits:
 		return "its RSA key has fewer than 2048 bits"
 	case leaf.Subject.CommonName == "" && !has(subjectAltName):

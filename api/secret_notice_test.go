@@ -1,6 +1,9 @@
 package api_test
 
 import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -29,7 +32,7 @@ func TestCertificatesThatEnvoyRejects(t *testing.T) {
 			"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext",
 			"common_tls_context":{"tls_certificate_sds_secret_configs":[
 				{"name":"raw","sds_config":{"ads":{},"resource_api_version":"V3"}}]}}}}]`))).is(201)
-	keys := map[int]*rsa.PrivateKey{}
+	keys := map[int]crypto.Signer{}
 	for _, bits := range []int{1024, 2048} {
 		key, err := rsa.GenerateKey(rand.Reader, bits)
 		if err != nil {
@@ -37,6 +40,11 @@ func TestCertificatesThatEnvoyRejects(t *testing.T) {
 		}
 		keys[bits] = key
 	}
+	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys[256] = ec
 	names := []string{"shop.test"}
 	mustStaple := []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}, Value: []byte{0x30, 3, 2, 1, 5}}}
 	for i, c := range []struct {
@@ -49,6 +57,10 @@ func TestCertificatesThatEnvoyRejects(t *testing.T) {
 		{"2048 bits", 1024, &x509.Certificate{DNSNames: names}},
 		{"common name", 2048, &x509.Certificate{}},
 		{"OCSP", 2048, &x509.Certificate{DNSNames: names, ExtraExtensions: mustStaple}},
+		{"", 256, &x509.Certificate{DNSNames: names}},
+		{"", 256, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageKeyAgreement}},
+		{"", 2048, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageKeyEncipherment}},
+		{"digitalSignature", 256, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageKeyEncipherment}},
 	} {
 		c.template.NotBefore, c.template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
 		der, err := x509.CreateCertificate(rand.Reader, c.template, c.template, keys[c.bits].Public(), keys[c.bits])
