@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 const (
@@ -250,7 +251,9 @@ func keyOf(st *fsm.State, tenant, name string) fleetKey {
 // revisionOf returns a proxy's assigned revision, or 0 if the proxy cannot be running it.
 func revisionOf(st *fsm.State, d fsm.Delivery, key fleetKey, proxy string) uint64 {
 	p, ok := st.Proxy(key.tenant, proxy)
-	if !ok || p.Fleet != key.fleet || len(p.Streams) == 0 || len(p.Rejections) > 0 {
+	// Secrets belong to no revision, and rollouts continue while one is rejected.
+	ofRevision := func(r *fsmpb.Rejection) bool { return r.TypeUrl != fsm.TypeSecret }
+	if !ok || p.Fleet != key.fleet || len(p.Streams) == 0 || slices.ContainsFunc(p.Rejections, ofRevision) {
 		return 0
 	}
 	return d.RevisionFor(proxy, fsm.Place(key.tenant, key.fleet, proxy), p)

@@ -80,3 +80,25 @@ func TestIncompleteReportIsNoEvidence(t *testing.T) {
 		t.Errorf("%d periods, and %d after the report has lost samples", before, s.periods(now))
 	}
 }
+
+func TestProxyThatRejectsASecretRunsItsRevision(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]bool{fsm.TypeSecret: true, fsm.TypeListener: false} {
+		st := newJournal("edge").state()
+		st, _, _ = st.Apply(st.Index()+1, &fsmpb.Entry{Commands: []*fsmpb.Command{
+			{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+				Node: "edge", NodeStart: 1, Batch: 2, Reports: []*fsmpb.ProxyReport{{
+					Tenant: "t", Id: "edge", Stream: 1,
+					Report: &fsmpb.ProxyReport_Rejected_{Rejected: &fsmpb.ProxyReport_Rejected{TypeUrl: url}},
+				}},
+			}}},
+		}})
+		j := New(func() *fsm.State { return st }, prometheus.NewRegistry())
+		s, now := Source{Journal: j, Tenant: "t", Fleet: "edge", Proxy: "edge"}, time.Now()
+		s.Report(Message{}, now)
+		s.Report(report(2), now)
+		if got := j.entries; (got > 0) != want {
+			t.Errorf("after a rejected %s, the journal has %d entries", fsm.ShortType(url), got)
+		}
+	}
+}
