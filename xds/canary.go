@@ -9,12 +9,12 @@ import (
 
 // canaries reports the open streams of a rollout's canaries. Unlike the counts in the same answer,
 // it includes starting and replaced proxies.
-func (s *Server) canaries(q *fsmpb.RolloutQuery) (out []*fsmpb.ProxySync) {
+func (s *Server) canaries(q *fsmpb.RolloutQuery, baseline *fsm.Revision) (out []*fsmpb.ProxySync) {
 	now := time.Now()
 	for _, st := range s.hub.streamsOf(q.GetTenant(), q.GetCanaries()) {
 		st.mu.Lock()
 		if !st.closed && !st.standby.Load() && st.id.Fleet == q.GetFleet() {
-			at := st.at(now)
+			at := st.at(now).WithBaseline(baseline)
 			p := at.Sync(q.GetRevision())
 			p.Proxy, p.AppliedMs = st.id.Proxy, at.SinceApplied().Milliseconds()
 			out = append(out, p)

@@ -20,6 +20,8 @@ import (
 type goal struct {
 	fleet    fleetKey
 	revision uint64
+	// baseline is the revision whose missing secrets do not count, nil for none.
+	baseline *fsm.Revision
 	// ignores tells which streams do not count, nil for none.
 	ignores func(*stream) bool
 	// liveSentBy keeps a stream pending until it has responded to the endpoints and secrets that were
@@ -79,7 +81,7 @@ func (st *stream) towards(g goal, now time.Time) (p *fsmpb.ProxySync, responding
 	if st.closed || !g.counts(st) {
 		return nil, false
 	}
-	at := st.at(now)
+	at := st.at(now).WithBaseline(g.baseline)
 	p = at.Sync(g.revision)
 	p.Proxy = st.id.Proxy
 	sent := at.LiveInFlightSince()
@@ -91,10 +93,10 @@ func (st *stream) towards(g goal, now time.Time) (p *fsmpb.ProxySync, responding
 }
 
 // changesAfter returns when the stream's progress may change by time alone, zero for never.
-func (st *stream) changesAfter(now time.Time) time.Time {
+func (st *stream) changesAfter(g goal, now time.Time) time.Time {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.at(now).Changes()
+	return st.at(now).WithBaseline(g.baseline).Changes()
 }
 
 // await returns the progress when no proxy is pending any more, one rejects the revision, or ctx ends.
@@ -138,7 +140,7 @@ func (w *waiter) sleep(ctx context.Context, pending []*stream) {
 				break
 			}
 			var changes <-chan time.Time
-			if at := st.changesAfter(now); !at.IsZero() {
+			if at := st.changesAfter(w.goal, now); !at.IsZero() {
 				changes = time.After(at.Sub(now))
 			}
 			select {
@@ -218,7 +220,7 @@ const liveResponseWait = 900 * time.Millisecond
 // reject endpoints or secrets is pending. In a busy fleet some proxy always may, so if nothing else
 // is pending, the query waits for the responses to the data that was current when it arrived.
 func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.FleetAnswer {
-	g := goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision()}
+	g := s.goalOf(q.GetTenant(), q.GetFleet(), q.GetRevision())
 	awaitResponses := func() progress {
 		ctx, cancel := context.WithTimeout(ctx, liveResponseWait)
 		defer cancel()
@@ -245,7 +247,7 @@ func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.Fl
 func (s *Server) answerProgress(ctx context.Context, q *fsmpb.ProgressQuery) *fsmpb.ProgressAnswer {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.GetWaitMs())*time.Millisecond)
 	defer cancel()
-	_, waited := s.awaitChange(ctx, goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision()})
+	_, waited := s.awaitChange(ctx, s.goalOf(q.GetTenant(), q.GetFleet(), q.GetRevision()))
 	return &fsmpb.ProgressAnswer{Waited: waited}
 }
 
@@ -258,10 +260,12 @@ func (s *Server) answerRollout(ctx context.Context, q *fsmpb.RolloutQuery) *fsmp
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.GetWaitMs())*time.Millisecond)
 	defer cancel()
 	s.reporter.reportDepartures(q.GetTenant(), q.GetCanaries())
-	p := s.await(ctx, goal{fleet: fleetKey{q.GetTenant(), q.GetFleet()}, revision: q.GetRevision(), ignores: func(st *stream) bool {
+	g := s.goalOf(q.GetTenant(), q.GetFleet(), q.GetRevision())
+	g.ignores = func(st *stream) bool {
 		v := st.view.Load()
 		return v == nil || v.Revision != q.GetRevision() || st.justStarted.Load() || slices.Contains(q.GetWithout(), st.id.Proxy)
-	}})
+	}
+	p := s.await(ctx, g)
 	a := &fsmpb.RolloutAnswer{
 		Proxies: uint32(len(p.proxies)), Synced: p.count(fsmpb.ProxySync_SYNCED),
 		Pending: p.count(fsmpb.ProxySync_PENDING), Rejected: p.count(fsmpb.ProxySync_REJECTED),
@@ -269,7 +273,7 @@ func (s *Server) answerRollout(ctx context.Context, q *fsmpb.RolloutQuery) *fsmp
 	maps.DeleteFunc(p.proxies, func(_ string, p *fsmpb.ProxySync) bool { return p.State == fsmpb.ProxySync_SYNCED })
 	a.Others = byProxy(maps.Values(p.proxies))
 	a.Others = a.Others[:min(len(a.Others), maxOthers)]
-	a.Canaries = s.canaries(q)
+	a.Canaries = s.canaries(q, g.baseline)
 	if st := s.reporter.state.Load(); st != nil {
 		a.Step, a.Rest = s.traffic.compare(st, q, time.Now())
 	}

@@ -20,6 +20,8 @@ type View struct {
 
 	// known holds the sets of well-known types, by Kind.Order, for lookups without the lock.
 	known [len(WellKnown)]atomic.Pointer[Set]
+	// secretUses caches SecretUse by secretUseKey.
+	secretUses sync.Map
 
 	mu      sync.Mutex
 	sets    map[string]*Set // by type URL

@@ -3,7 +3,6 @@ package session
 import (
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -31,7 +30,7 @@ type Due struct {
 // No step waits longer than GateTimeout for an ACK. A NACK also opens the gate, so the valid
 // remainder of the change is sent. Only removals wait, indefinitely, until no response is parked.
 func (s *Session) Next(view *content.View, now time.Time) Due {
-	g := gates{Moment: Moment{s, view, now}}
+	g := gates{Moment: s.At(view, now)}
 	g.endBurstIfDue()
 	g.resendRejected()
 	f := g.heartbeat() // first, so that constant changes cannot starve heartbeats
@@ -45,7 +44,7 @@ func (s *Session) Next(view *content.View, now time.Time) Due {
 		return Due{Frame: f, Nonce: Nonce{s.Number, s.nonces}}
 	}
 	if s.host.Starting() {
-		if g.Sync(0).State != fsmpb.ProxySync_PENDING { // it has accepted or rejected the stable revision
+		if g.triedStable() {
 			s.learn(Started{})
 			return s.Next(s.host.NextView(), now)
 		}

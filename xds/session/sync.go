@@ -17,7 +17,8 @@ import (
 //   - it rejects none of them, and no endpoints or secrets, which belong to no revision. However, an
 //     invalid secret does not count against later revisions, only against the proxy's current status,
 //   - it waits for nothing that those resources need. Envoy accepts a listener and then asks for its
-//     routes and secrets, so these must be asked for and exist. A service may be without endpoints.
+//     routes and secrets, so these must be asked for and exist. A service may be without endpoints,
+//     and a change is not held responsible for a secret that it uses as before (baseline.go).
 //
 // A proxy is as far as its worst stream. Contents know the newest revision that has them, so a revision
 // that changes nothing for a proxy needs no message.
@@ -28,10 +29,14 @@ type Moment struct {
 
 	view *content.View
 	now  time.Time
+	// baseline is nil unless only a change is judged (baseline.go).
+	baseline *fsm.Revision
 }
 
 // At returns the session at a time.
-func (s *Session) At(view *content.View, now time.Time) Moment { return Moment{s, view, now} }
+func (s *Session) At(view *content.View, now time.Time) Moment {
+	return Moment{Session: s, view: view, now: now}
+}
 
 // Sync returns how far the proxy is with a revision, 0 for that of the view.
 func (m Moment) Sync(revision uint64) *fsmpb.ProxySync {
@@ -68,6 +73,7 @@ func (m Moment) Changes() (at time.Time) {
 		}
 	}
 	may(m.Since.Add(m.config.WarmingGrace))
+	may(m.secretsTimeOutAt())
 	for _, t := range m.types {
 		may(t.last.ackedAt.Add(m.config.WarmingGrace))
 		if t.awaitsAnswer() {
@@ -290,7 +296,14 @@ func (m Moment) missing() string {
 			if t.kind.IsSecret() && !m.Secrets {
 				return t.kind.Name() + ": " + name + ", which is sent only to proxies with a client certificate"
 			}
-			if i != nil && i.State == content.Absent {
+			absent := i != nil && i.State == content.Absent
+			if absent && t.kind.IsSecret() && m.ignoresSecret(name) {
+				if m.now.Before(m.secretsTimeOutAt()) {
+					return t.kind.Name() + ": " + name + ", until the proxy's request for it times out"
+				}
+				continue
+			}
+			if absent {
 				return t.kind.Name() + ": " + name + fsm.DoesNotExist
 			}
 			return t.kind.Name() + ": " + name

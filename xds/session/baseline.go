@@ -1,0 +1,50 @@
+package session
+
+import (
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/xds/content"
+)
+
+// A secret that was deleted while in use must not block changes to other sites. Envoy applies those
+// changes: a running proxy keeps the secret, and a starting one activates the listener without it.
+
+// secretFetchTimeout is Envoy's default initial_fetch_timeout, which generated resources use for
+// secrets. The state-of-the-world protocol cannot say that a secret does not exist, so a starting
+// proxy warms the listener for this long.
+const secretFetchTimeout = 15 * time.Second
+
+// WithBaseline returns a Moment that judges only the change from a baseline revision: it ignores a
+// missing secret whose uses the baseline already had. With a nil baseline, it ignores none.
+func (m Moment) WithBaseline(baseline *fsm.Revision) Moment {
+	m.baseline = baseline
+	return m
+}
+
+// triedStable reports whether a starting proxy has accepted or rejected the stable revision, which
+// is its view. A missing secret does not keep it on that revision.
+func (m Moment) triedStable() bool {
+	return m.view != nil && m.WithBaseline(m.view.Source).Sync(0).State != fsmpb.ProxySync_PENDING
+}
+
+// ignoresSecret reports whether a missing secret does not keep the change from taking effect.
+func (m Moment) ignoresSecret(name string) bool {
+	if m.baseline == nil {
+		return false
+	}
+	use := m.view.SecretUse(m.baseline, name)
+	// A raw resource may disable the timeout, and then warms until the secret exists.
+	finishesWarming := m.Protocol == content.Delta || use.Generated
+	return use.Unchanged && finishesWarming
+}
+
+// secretsTimeOutAt returns when a starting proxy stops waiting for missing secrets. It returns the
+// zero time if the proxy does not wait.
+func (m Moment) secretsTimeOutAt() time.Time {
+	if m.baseline == nil || m.Protocol == content.Delta || m.resumed {
+		return time.Time{}
+	}
+	return m.Since.Add(m.config.WarmingGrace + secretFetchTimeout)
+}
