@@ -70,7 +70,8 @@ func TestSitesApply(t *testing.T) {
 	x.with(edited, "sites apply --prune --wait=1s").exits(cli.ExitWait).prints("1 site removed, 1 site updated", "no longer renewed")
 	x.hasCertificates("shop.example.com@edge")
 	// No CA issues the certificate, so repeating the command must not succeed either.
-	x.with(edited, "sites apply --wait=1s").exits(cli.ExitWait).complains("shop.example.com was not issued")
+	x.with(edited, "sites apply --wait=1s").exits(cli.ExitWait).
+		complains("shop.example.com was not issued", "serve the other sites", "ecpctl rollout status --fleet edge --watch")
 	x.with("sites: {shop.example.com: {delete: true}}", "sites apply").exits(cli.ExitDone).prints("removed  shop.example.com")
 	x.hasCertificates("")
 }

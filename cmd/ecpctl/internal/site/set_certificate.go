@@ -105,6 +105,14 @@ func (r *setRun) unissuedCertificates(ctx context.Context) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
+// unissuedHint says what works although a certificate was not issued.
+func (r *setRun) unissuedHint() string {
+	return "The sites have been applied, and connected proxies serve the other sites. " +
+		"For the state of all certificates, run: ecpctl certificates list\n" +
+		"To wait only for the rollout, omit --wait and then run: " +
+		"ecpctl rollout status --fleet " + wire.ShellWord(r.f.Fleet) + r.TenantFlag() + " --watch"
+}
+
 // awaitCertificates waits until the sites' certificates are issued, and the proxies have them.
 func (r *setRun) awaitCertificates(ctx context.Context) error {
 	names, err := r.unissuedCertificates(ctx)
@@ -113,7 +121,7 @@ func (r *setRun) awaitCertificates(ctx context.Context) error {
 	}
 	for _, name := range names {
 		if _, err := secret.AwaitCertificate(ctx, r.Env, r.c, name, certificateWait(r.f.Wait, r.started)); err != nil {
-			return cli.WithHint(err, "The sites have been applied. For the state of all certificates, run: ecpctl certificates list")
+			return cli.WithHint(err, r.unissuedHint())
 		}
 	}
 	r.Say("certificates that are valid, and renewed automatically: %s", cli.NameSome(names))
