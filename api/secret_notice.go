@@ -17,7 +17,7 @@ import (
 )
 
 // checkCertificate reports a valid certificate that Envoy rejects. Secrets have no rollout that would
-// catch it, and a starting Envoy has no earlier certificate to keep. It is an
+// catch it, and a starting Envoy may also drop the other secrets of the same response. It is an
 // error if a Gateway uses the secret, and otherwise a notice, because earlier releases accept it.
 func (s *Server) checkCertificate(tenant, name string, plain []byte) (notices, errs []wire.FieldError) {
 	reason := whyRejected(plain)
@@ -25,7 +25,7 @@ func (s *Server) checkCertificate(tenant, name string, plain []byte) (notices, e
 		return nil, nil
 	}
 	detail := "Envoy rejects this certificate on a listener, because " + reason +
-		"; after a restart, a proxy would have no certificate for its sites. Use another certificate"
+		"; after a restart, a proxy could lose its other certificates too. Use another certificate"
 	st := s.deps.Cluster.State()
 	for f := range st.Fleets(tenant, "") {
 		for n, res := range st.InService(tenant, f.GetName(), fsm.TypeListener) {

@@ -77,7 +77,8 @@ const (
 	LevelDiscoveredManagers = 26
 	// LevelRetention keeps the baking revision, and the last one that reached all proxies, in memory when
 	// they leave the history. Below this level, a revision can become stable after it has been dropped.
-	// Retained revisions no longer count against the allowance for history.
+	// Retained revisions no longer count against the allowance for history, and a proxy that rejects only
+	// a secret counts as evidence that a revision does not crash proxies.
 	LevelRetention = 27
 	// SupportedLevel is the highest that this binary knows.
 	SupportedLevel = 27

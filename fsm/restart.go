@@ -184,12 +184,20 @@ func (t *transition) judgeRepeatedRestart(f *fsmpb.Fleet, p *fsmpb.Proxy, revisi
 func (t *transition) hasWitness(f *fsmpb.Fleet, p *fsmpb.Proxy, revision uint64) bool {
 	d := t.delivery(f)
 	for q := range t.ProxiesOf(f.Tenant, f.Name) {
-		healthy := len(q.Streams) > 0 && len(q.Rejections) == 0 && !t.restartedWith(q, f, revision) && !t.flapping(q)
+		healthy := len(q.Streams) > 0 && !t.rejectsRevision(q) && !t.restartedWith(q, f, revision) && !t.flapping(q)
 		if healthy && q.Id != p.Id && buildOf(q) == buildOf(p) && d.RevisionFor(q.Id, Place(q.Tenant, q.Fleet, q.Id), q) == revision {
 			return true
 		}
 	}
 	return false
+}
+
+// rejectsRevision reports whether a proxy's rejections may keep it from running its revision. All proxies
+// reject an invalid certificate, and still apply other changes.
+func (t *transition) rejectsRevision(p *fsmpb.Proxy) bool {
+	return slices.ContainsFunc(p.GetRejections(), func(x *fsmpb.Rejection) bool {
+		return x.GetTypeUrl() != TypeSecret || t.level < LevelRetention
+	})
 }
 
 // flapping reports whether a proxy has recently restarted twice on a stable revision.

@@ -238,6 +238,15 @@ func TestOneProxysRestartsNeedConfirmation(t *testing.T) {
 	}
 }
 
+func TestProxyThatRejectsASecretIsAWitness(t *testing.T) {
+	t.Parallel()
+	m := baking(t, 2)
+	m.report(rejected("p01", 1, fsm.TypeSecret, "invalid certificate"))
+	m.restart("p00", 2)
+	m.restart("p00", 3)
+	m.delivers(2, 1, 2)
+}
+
 func TestSecondRestartRollsBack(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

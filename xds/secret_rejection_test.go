@@ -49,9 +49,9 @@ func newTLSSites(t *testing.T) *tlsSites {
 	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	check(t, err)
 	check(t, free.Close())
-	return &tlsSites{
-		fixture: newSocketFixture(t), address: netip.MustParseAddrPort(free.Addr().String()), serials: map[string]int64{},
-	}
+	f := newSocketFixture(t)
+	f.begin("e")
+	return &tlsSites{fixture: f, address: netip.MustParseAddrPort(free.Addr().String()), serials: map[string]int64{}}
 }
 
 // issue stores a site's next certificate. Envoy rejects one whose key may not sign.
@@ -155,6 +155,17 @@ func (s *tlsSites) wantVerdict(revision uint64, want fsmpb.ProxySync_State) {
 	}
 }
 
+// reconnect ends the proxy's stream, and waits for the next one.
+func (s *tlsSites) reconnect() {
+	old := s.server.tracked()
+	for _, st := range old {
+		st.end(status.Error(codes.Unavailable, "reconnect"))
+	}
+	testkit.Until(s.t, "a new stream", func() bool {
+		return slices.ContainsFunc(s.server.tracked(), func(st *stream) bool { return !slices.Contains(old, st) })
+	})
+}
+
 // Envoy stops at the first secret that it rejects, does not name it, and ACKs it when it comes again.
 // XDS_TEST_SITES sets the number of sites.
 func TestEnvoyRejectsSomeSecrets(t *testing.T) {
@@ -166,6 +177,7 @@ func TestEnvoyRejectsSomeSecrets(t *testing.T) {
 		first := s.add(count, valid)
 		envoy := startEnvoy(t, p, s.fixture.address)
 		s.wantVerdict(first, fsmpb.ProxySync_SYNCED)
+		s.advance()
 
 		t.Log("a renewal")
 		s.issue("s10.test", invalid)
@@ -173,9 +185,15 @@ func TestEnvoyRejectsSomeSecrets(t *testing.T) {
 		s.wantVerdict(first, fsmpb.ProxySync_REJECTED)
 
 		t.Log("another site is not held up, and does not hide the rejection")
-		s.wantVerdict(s.add(1, valid), fsmpb.ProxySync_SYNCED)
+		second := s.add(1, valid)
+		s.wantVerdict(second, fsmpb.ProxySync_SYNCED)
 		s.wantServed()
 		s.wantRejected("s10.test")
+
+		t.Log("a new stream does not blame that site")
+		s.reconnect()
+		s.wantRejected("s10.test")
+		s.wantVerdict(second, fsmpb.ProxySync_SYNCED)
 
 		t.Log("a renewal of all sites")
 		for _, name := range s.names {
@@ -196,14 +214,8 @@ func TestEnvoyRejectsSomeSecrets(t *testing.T) {
 		s.wantVerdict(s.add(1, valid), fsmpb.ProxySync_SYNCED)
 
 		t.Log("a new stream")
-		old := s.server.tracked()
-		for _, st := range old {
-			st.end(status.Error(codes.Unavailable, "reconnect"))
-		}
+		s.reconnect()
 		s.issue("s1.test", valid)
-		testkit.Until(t, "a new stream", func() bool {
-			return slices.ContainsFunc(s.server.tracked(), func(st *stream) bool { return !slices.Contains(old, st) })
-		})
 		s.wantServed("s10.test", "s5.test")
 		s.wantRejected("s10.test", "s5.test")
 
@@ -216,49 +228,70 @@ func TestEnvoyRejectsSomeSecrets(t *testing.T) {
 
 		t.Log("a new site with such a certificate fails its rollout")
 		s.wantVerdict(s.add(1, invalid), fsmpb.ProxySync_REJECTED)
+
+		t.Log("neither a change that supersedes it nor a new stream lets it pass")
+		superseding := s.add(1, valid)
+		s.wantVerdict(superseding, fsmpb.ProxySync_REJECTED)
+		s.reconnect()
+		s.wantVerdict(superseding, fsmpb.ProxySync_REJECTED)
 	})
 }
 
-// A secret without inline certificates cannot be validated again, so its ACK proves nothing.
-func TestUnverifiedSecretsStayRejected(t *testing.T) {
+const cannotLoad = "Failed to load certificate chain from <inline>"
+
+// A certificate in the listener causes the same error for the listener's CA, which Envoy ACKs when it is
+// sent again.
+func TestSecretsStayRejectedIfNoneIsInvalid(t *testing.T) {
 	bothProtocols(t, func(t *testing.T, method string) {
 		f := newFixture(t)
 		f.replace(listenerWithSecrets(t, "a", "b"))
 		f.secret("a", "one")
-		f.tlsSecret("b")
+		f.secret("b", "one")
 		c := f.connect(method)
 		c.subscribe(fsm.TypeSecret, "a", "b")
-		c.nack(c.want("secret a b"), "no such file", "a", "b")
+		c.nack(c.want("secret a b"), cannotLoad, "a", "b")
 		c.ack(c.want("secret a"), "a", "b")
 		c.ack(c.want("secret b"), "a", "b")
 		c.wantNothing()
-		if got := f.sync("p1", 0); got.State != fsmpb.ProxySync_REJECTED || got.RejectedDetail != "no such file (secret a)" {
+		if got := f.sync("p1", 0); got.State != fsmpb.ProxySync_REJECTED || got.RejectedDetail != cannotLoad {
 			t.Fatalf("got %v", got)
 		}
 		f.secret("a", "two")
-		c.ack(c.want("secret a"), "a", "b")
+		c.ack(c.want("secret a b"), "a", "b")
 		testkit.Until(t, "the recovery", func() bool { return len(f.proxy("p1").GetRejections()) == 0 })
 	})
 }
 
-func TestBisectionOfSecretsEnds(t *testing.T) {
+func TestCorrectionDuringABisectionEndsTheRejection(t *testing.T) {
 	bothProtocols(t, func(t *testing.T, method string) {
 		f := newFixture(t)
-		var names []string
-		for i := range 200 {
-			names = append(names, fmt.Sprintf("s%03d", i))
-			f.secret(names[i], "one")
-		}
-		f.replace(listenerWithSecrets(t, names...))
+		f.replace(listenerWithSecrets(t, "a"))
+		f.secret("a", "one")
 		c := f.connect(method)
-		c.subscribe(fsm.TypeSecret, names...)
-		for range 100 {
-			c.nack(c.next(), "no", names...)
-			time.Sleep(100 * time.Millisecond)
-			if strings.Contains(f.sync("p1", 0).RejectedDetail, "and 190 more") {
-				break
-			}
-		}
+		c.subscribe(fsm.TypeSecret, "a")
+		first := c.want("secret a")
+		f.secret("a", "two")
 		c.wantNothing()
+		c.nack(first, cannotLoad, "a")
+		c.ack(c.want("secret a"), "a")
+		c.wantNothing()
+		testkit.Until(t, "the recovery", func() bool {
+			return f.server.reporter.idle() && len(f.proxy("p1").GetRejections()) == 0
+		})
+	})
+}
+
+func TestManyInvalidCertificatesHoldBackNoOthers(t *testing.T) {
+	const valid, invalid = x509.KeyUsageDigitalSignature, x509.KeyUsageKeyEncipherment
+	bothEnvoys(t, func(t *testing.T, p content.Protocol) {
+		s := newTLSSites(t)
+		s.add(40, invalid)
+		broken := slices.Clone(s.names)
+		s.add(60, valid)
+		startEnvoy(t, p, s.fixture.address)
+		s.wantServed(broken...)
+		testkit.Until(t, "the rejection names them", func() bool {
+			return strings.Contains(s.settled(0).RejectedDetail, "and 30 more")
+		})
 	})
 }

@@ -2,6 +2,7 @@ package certificates
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -238,7 +239,9 @@ func (g *gate) proxies(ctx context.Context, f *fsmpb.Fleet, revision uint64) hea
 	for _, a := range answers {
 		for _, p := range a.GetFleet().GetProxies() {
 			n.connected++
-			if p.GetState() == fsmpb.ProxySync_SYNCED {
+			// Challenges need no certificate, so one that is rejected must not stop all orders and renewals.
+			rejectsOnlySecret := p.GetRejectedType() == fsm.TypeSecret && p.GetRevision() >= cmp.Or(revision, f.GetRevision())
+			if p.GetState() == fsmpb.ProxySync_SYNCED || rejectsOnlySecret {
 				n.synced++
 			}
 		}

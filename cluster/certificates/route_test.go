@@ -147,6 +147,19 @@ func (g *gateTest) waits(name, want string) {
 	}
 }
 
+func TestRejectedSecretHoldsBackNoOrder(t *testing.T) {
+	g := newGateTest(t)
+	g.put("a.test", "a.test")
+	g.expose("first-key", "a.test")
+	g.spread("edge")
+	g.proxies = []*fsmpb.ProxySync{{State: fsmpb.ProxySync_REJECTED, RejectedType: fsm.TypeSecret}}
+	if ordered, _, _ := g.pass("a.test"); ordered {
+		t.Error("the certificate is ordered before the proxy has the route")
+	}
+	g.proxies[0].Revision = 1
+	g.orders("a.test")
+}
+
 func TestEachOrderWaitsForItsOwnRoute(t *testing.T) {
 	g := newGateTest(t)
 	g.put("a.test", "a.test")

@@ -23,7 +23,7 @@ type FrameKey struct {
 	Forced    *Subscription
 	EvenEmpty bool // encode a response even if nothing changed
 	TTL       bool // the proxy supports times to live
-	// Revalidate makes Envoy validate secrets that it has seen before (revalidate.go).
+	// Revalidate makes Envoy validate certificates that it has seen before (revalidate.go).
 	Revalidate bool
 }
 

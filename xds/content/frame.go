@@ -44,8 +44,6 @@ type Frame struct {
 	OnlyProbes bool
 	// NeedsManagers means that the frame has a listener with discovered managers.
 	NeedsManagers bool
-	// Unverified names the secrets that Envoy does not validate again, despite FrameKey.Revalidate.
-	Unverified []string
 
 	// afterRejections caches what AfterRejection returns; guarded by To.mu.
 	afterRejections map[*Content]*Content

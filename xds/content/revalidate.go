@@ -1,19 +1,20 @@
 package content
 
 import (
-	"cmp"
 	"crypto/rand"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Envoy remembers the hash of a secret before it validates the secret, and ACKs the same hash without
-// another look. A response that must be validated again therefore has a random comment after each PEM
-// text. The versions of the secrets do not change.
+// validating it again. A response that must be validated again therefore has a random comment after each
+// certificate chain. The versions of the secrets do not change.
 
-// encodeForRevalidation encodes a response with secrets, and sets f.Unverified.
+// encodeForRevalidation encodes a response with secrets.
 func (e *Encoder) encodeForRevalidation(f *Frame) []byte {
 	comment := "\n# " + rand.Text() + "\n"
 	commented := *f
@@ -21,11 +22,7 @@ func (e *Encoder) encodeForRevalidation(f *Frame) []byte {
 	for _, i := range e.inClear(f.To.Kind, f.diff.changed) {
 		open := *i
 		open.sealed = nil
-		if body, ok := withComment(i.body, comment); ok {
-			open.body = body
-		} else {
-			f.Unverified = append(f.Unverified, i.Name)
-		}
+		open.body = withComment(i.body, comment)
 		commented.diff.changed = append(commented.diff.changed, &open)
 	}
 	if f.Protocol == Delta {
@@ -34,24 +31,22 @@ func (e *Encoder) encodeForRevalidation(f *Frame) []byte {
 	return e.encodePartial(&commented)
 }
 
-// withComment appends a comment to the certificates in an encoded Secret. It returns false if the
-// secret has no inline certificates.
-func withComment(body []byte, comment string) ([]byte, bool) {
+// withComment appends a comment to the inline certificate chain in an encoded Secret. It returns any
+// other secret unchanged.
+func withComment(body []byte, comment string) []byte {
 	secret := &tlsv3.Secret{}
 	if proto.Unmarshal(body, secret) != nil {
-		return nil, false
+		return body
 	}
-	source := cmp.Or(secret.GetTlsCertificate().GetCertificateChain(), secret.GetValidationContext().GetTrustedCa())
-	switch text := source.GetSpecifier().(type) {
+	switch text := secret.GetTlsCertificate().GetCertificateChain().GetSpecifier().(type) {
 	case *corev3.DataSource_InlineString:
 		text.InlineString += comment
 	case *corev3.DataSource_InlineBytes:
 		text.InlineBytes = append(text.InlineBytes, comment...)
 	default:
-		return nil, false
+		return body
 	}
-	body, err := proto.Marshal(secret)
-	return body, err == nil
+	return encoded.Marshal(secret)
 }
 
 // SentNames returns the sorted names in a response with secrets. The state-of-the-world protocol

@@ -55,8 +55,8 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 	case f.Heartbeat && r.Rejected:
 		s.rejectHeartbeat(t, f, r)
 	case f.Heartbeat:
-	case r.Rejected && t.kind.IsSecret() && len(f.SentNames()) > 0:
-		s.nackSecrets(t, done, r.RejectText, now)
+	case r.Rejected && needsBisection(t, f, r.RejectText):
+		s.bisect(t, done, r.RejectText, now)
 	case r.Rejected:
 		s.nack(t, done, r, now)
 	default:
@@ -76,9 +76,7 @@ func (s *Session) ack(t *typeState, done flight, now time.Time) {
 	if !t.resumed && (t.acked == nil || t.acked.TTL == 0) {
 		t.heartbeats.renewedAt = done.since.UnixNano()
 	}
-	if s.isBisecting(t) {
-		s.bisection.unverified = append(s.bisection.unverified, f.Unverified...)
-	} else if s.acceptsUnused(t, f) {
+	if s.acceptsUnused(t, f) {
 		x := t.earlierRejection
 		t.park(f, &rejection{version: x.Version, detail: x.Detail, at: time.Unix(0, x.At)})
 	}
@@ -163,9 +161,8 @@ func (s *Session) acceptsUnused(t *typeState, f *content.Frame) bool {
 	if r == nil || !hidesRejection(t.kind) || !s.resumed {
 		return false
 	}
-	wasRejected := func(name string) bool { return len(r.Resources) == 0 || slices.Contains(r.Resources, name) }
-	if t.kind.IsSecret() && !slices.ContainsFunc(f.Unverified, wasRejected) {
-		return false // Envoy has validated them again
+	if t.hasInvalidCertificates() {
+		return false // the proxy has rejected them again on this stream
 	}
 	if s.Protocol == content.StateOfTheWorld {
 		return f.Version == r.Version

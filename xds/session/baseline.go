@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -8,8 +9,9 @@ import (
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
-// A secret that was deleted while in use must not block changes to other sites. Envoy applies those
-// changes: a running proxy keeps the secret, and a starting one activates the listener without it.
+// A secret that was deleted while in use, or replaced by a certificate that Envoy cannot load, must not
+// block changes to other sites. Envoy applies those changes: a running proxy keeps the previous secret,
+// and a starting one activates the listener without it.
 
 // secretFetchTimeout is Envoy's default initial_fetch_timeout, which generated resources use for
 // secrets. The state-of-the-world protocol cannot say that a secret does not exist, so a starting
@@ -17,7 +19,7 @@ import (
 const secretFetchTimeout = 15 * time.Second
 
 // WithBaseline returns a Moment that judges only the change from a baseline revision: it ignores a
-// missing secret whose uses the baseline already had. With a nil baseline, it ignores none.
+// missing or invalid secret whose uses the baseline already had. With a nil baseline, it ignores none.
 func (m Moment) WithBaseline(baseline *fsm.Revision) Moment {
 	m.baseline = baseline
 	return m
@@ -38,6 +40,26 @@ func (m Moment) ignoresSecret(name string) bool {
 	// A raw resource may disable the timeout, and then warms until the secret exists.
 	finishesWarming := m.Protocol == content.Delta || use.Generated
 	return use.Unchanged && finishesWarming
+}
+
+// maxIgnoredCertificates is the number of certificates that a proxy may reject while changes to other
+// sites still roll out. With more, rollouts fail until the certificates are replaced.
+const maxIgnoredCertificates = 100
+
+// ignoresRejection reports whether a type's rejection predates the change, or has no verdict yet.
+func (m Moment) ignoresRejection(t *typeState) bool {
+	if m.baseline == nil || m.view == nil || !t.hasInvalidCertificates() {
+		return false
+	}
+	if m.isBisecting(t) {
+		return true // the stream is pending meanwhile
+	}
+	// A certificate that was stored with the revision, or later, must fail a command that waits for it.
+	isPartOfChange := func(name string) bool {
+		isOlder := content.VersionIndex(t.parked.To.VersionOf(name)) < m.view.Source.Info.GetIndex()
+		return !isOlder || !m.view.SecretUse(m.baseline, name).Unchanged
+	}
+	return len(t.rejected.invalid) <= maxIgnoredCertificates && !slices.ContainsFunc(t.rejected.invalid, isPartOfChange)
 }
 
 // secretsTimeOutAt returns when a starting proxy stops waiting for missing secrets. It returns the

@@ -109,8 +109,10 @@ type rejection struct {
 	// backoff is the time from at until the response is sent again. resent means that it has been.
 	backoff time.Duration
 	resent  bool
-
-	secretVerdict
+	// bisected means that the NACK blames a certificate (secret.go). invalid has the sorted names of those
+	// that were found, and is nil until the search ends.
+	bisected bool
+	invalid  []string
 }
 
 // state derives the state from the fields, so that the two cannot disagree.
@@ -139,7 +141,7 @@ func (p *progress) revision() uint64 { return max(p.ackedRevision, p.acked.Revis
 
 // Requests from the proxy. None of these methods changes the state.
 
-// assume records the content that a reconnecting proxy claims to have, or nil if it is unknown.
+// assume records the content that the proxy may have, as when it reconnects, or nil if it is unknown.
 func (p *progress) assume(c *content.Content) { p.sent = c }
 
 // force makes a response with these names due, even if they have not changed.
@@ -273,10 +275,7 @@ func (p *progress) unpark() { p.parked = nil }
 func (p *progress) resend() { p.parked, p.rejected.resent = nil, true }
 
 // unparkAndTrust is like unpark, but also forgets a rejection on an earlier stream.
-func (p *progress) unparkAndTrust() {
-	p.parked, p.earlierRejection = nil, nil
-	p.rejected.trusted = true
-}
+func (p *progress) unparkAndTrust() { p.parked, p.earlierRejection = nil, nil }
 
 // withoutRejected returns the part of a content that may be sent despite the parked response, or
 // nil if no part may. If the rejected resources have changed, it unparks the response and returns
@@ -316,9 +315,6 @@ func (p *progress) distrust(k *content.Kind, sub *content.Subscription, r *fsmpb
 // forgetRevisions discards all revision numbers when a new epoch begins. The state does not change.
 func (p *progress) forgetRevisions() {
 	p.ackedRevision, p.sentRevision = 0, 0
-	if p.rejected != nil {
-		p.rejected.lastRevision = 0
-	}
 	p.acked.ForgetRevisions()
 	p.sent.ForgetRevisions()
 	if p.awaitsAnswer() {

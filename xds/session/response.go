@@ -66,7 +66,7 @@ func (s *Session) unparkNeeded(f *content.Frame) {
 	}
 	for url, names := range f.Needs() {
 		t := s.find(url)
-		mayBeCorrected := t != nil && t.isParked() && !t.hasInvalidSecret()
+		mayBeCorrected := t != nil && t.isParked() && !t.hasInvalidCertificates()
 		if mayBeCorrected && slices.ContainsFunc(names, t.parked.Mentions) {
 			t.unparkAndTrust()
 		}

@@ -1,71 +1,57 @@
 package session
 
 import (
-	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
-// Envoy stops at the first secret of a response that it rejects, drops the rest, and does not say which
-// one it was. So the session bisects the response until the proxy has accepted each secret, or rejected
-// it alone. Only those stay parked. Secrets are encoded so that Envoy validates them again
-// (content.FrameKey.Revalidate); otherwise it would ACK a rejected one without using it.
+// Envoy stops at the first certificate of a response that it cannot load, drops the rest, and does not
+// say which one it was. So the session bisects the response until the proxy has accepted each secret, or
+// has rejected it alone. Only the rejected ones stay parked. Certificates are encoded so that Envoy
+// validates them again (content.FrameKey.Revalidate); otherwise it would ACK one without using it.
+//
+// Any other NACK of secrets may be caused by the listener or cluster that uses them, and parks the whole
+// response.
 
-const (
-	// maxBisected ends a bisection after that many rejected secrets, because each costs several round
-	// trips. A listener with invalid TLS settings makes Envoy reject all of its secrets.
-	maxBisected = 32
-	// maxNamedSecrets is how many secrets the text of a rejection names.
-	maxNamedSecrets = 10
-)
-
-// bisection is the search for the secrets that a proxy rejects.
+// bisection is the search for the certificates that a proxy cannot load.
 type bisection struct {
-	// held is parked, and has the culprits and the groups. The search is void once it is unparked.
+	// first is the rejected response that started the search.
+	first *content.Frame
+	// held is parked, and has the invalid secrets and the groups. Unparking it cancels the search.
 	held *content.Frame
 	// groups are yet to be tried, the last one first.
 	groups [][]string
-	// culprits were NACKed alone. unverified were ACKed, but could not be validated again.
-	culprits, unverified []string
-	// starting means that the proxy had only the stable revision, so the one on trial is not to blame.
-	starting bool
-	// verdict is the rejection so far. Its secrets and lastRevision are those from before the search.
-	verdict rejection
+	// invalid has the certificates that were rejected alone, also before this search. known counts the latter.
+	invalid []string
+	known   int
+	detail  string
 }
 
-// secretVerdict is the part of a rejection that only secrets have.
-type secretVerdict struct {
-	// secrets has the versions of the rejected secrets, by name.
-	secrets map[string]string
-	// invalid means that a secret itself is at fault, not the listener or cluster that uses it. No
-	// revision can correct that, so it counts only against the revisions up to lastRevision.
-	invalid      bool
-	lastRevision uint64
-	// trusted means that the resource that uses a secret has changed since, and Envoy has validated the
-	// secret with it. Validating the secret again would involve the old resource too, which still drains.
-	trusted bool
+// blamesCertificate reports whether Envoy's error is about the content of a certificate. A NACK has no
+// structured cause.
+func blamesCertificate(detail string) bool {
+	return strings.Contains(detail, "Failed to load certificate chain from <inline>")
 }
 
-// blamesSecret reports whether Envoy's error is about the content of a secret, as in "Failed to load
-// certificate chain from <inline>". A NACK has no structured cause.
-func blamesSecret(detail string) bool {
-	return strings.Contains(detail, "Failed to load ") && strings.Contains(detail, "<inline>")
+// needsBisection reports whether a NACK starts or continues a search.
+func needsBisection(t *typeState, f *content.Frame, detail string) bool {
+	return t.kind.IsSecret() && !t.sub.Wildcard && blamesCertificate(detail) && len(f.SentNames()) > 0
 }
 
 func (s *Session) isBisecting(t *typeState) bool {
 	return s.bisection != nil && s.bisection.held == t.parked
 }
 
-// hasInvalidSecret reports whether a secret is parked that only another version can correct.
-func (t *typeState) hasInvalidSecret() bool { return t.isParked() && t.rejected.invalid }
+// hasInvalidCertificates reports whether the parked secrets are being bisected, or are certificates that
+// only another version can correct.
+func (t *typeState) hasInvalidCertificates() bool { return t.isParked() && t.rejected.bisected }
 
-// mustRevalidate reports whether the next response may repeat a secret that the proxy has rejected.
+// mustRevalidate reports whether the next response may repeat a certificate that the proxy has rejected.
 func (s *Session) mustRevalidate(t *typeState) bool {
 	switch {
 	case !t.kind.IsSecret():
@@ -73,58 +59,48 @@ func (s *Session) mustRevalidate(t *typeState) bool {
 	case t.isParked():
 		return s.isBisecting(t)
 	case t.rejected != nil:
-		return !t.rejected.trusted
+		return blamesCertificate(t.rejected.detail)
 	}
-	return s.resumed && t.earlierRejection != nil && !t.answeredOnce
+	return s.resumed && !t.answeredOnce && blamesCertificate(t.earlierRejection.GetDetail())
 }
 
-// nackSecrets processes the NACK of a response with secrets.
-func (s *Session) nackSecrets(t *typeState, done flight, detail string, now time.Time) {
-	begins := !s.isBisecting(t)
-	if begins {
-		s.bisection = newBisection(t, s.host.Starting())
+// bisect processes a NACK for which needsBisection is true.
+func (s *Session) bisect(t *typeState, done flight, detail string, now time.Time) {
+	starts := !s.isBisecting(t)
+	isReported := t.rejected != nil
+	if starts {
+		s.bisection = &bisection{first: done.frame}
+		if t.hasInvalidCertificates() {
+			s.bisection.invalid = t.parked.SentNames()
+			s.bisection.known = len(s.bisection.invalid)
+		}
 	}
 	b := s.bisection
-	b.verdict.detail = detail
-	b.verdict.at = now
-	b.verdict.invalid = b.verdict.invalid || blamesSecret(detail)
+	b.detail = detail
 	switch names := done.frame.SentNames(); {
-	case len(names) == 1:
-		b.culprits = append(b.culprits, names...)
-	case len(b.culprits) >= maxBisected:
-		b.culprits = slices.Concat(b.culprits, names, slices.Concat(b.groups...))
-		b.groups = nil
-	default:
+	case len(names) > 1:
 		b.groups = append(b.groups, t.split(names)...)
+	case starts:
+		// A certificate in the listener causes the same error for its CA. Envoy rejects only a
+		// certificate twice, because no other secret is revalidated.
+		b.groups = append(b.groups, names)
+	default:
+		b.invalid = append(b.invalid, names...)
 	}
-	t.reject(done, &b.verdict)
-	b.park(t, done.frame)
-	if len(b.groups) == 0 {
-		s.endBisection(t)
-	} else if begins {
-		s.reportSecrets(t, nil)
+	t.reject(done, &rejection{version: done.frame.Version, detail: detail, at: now, bisected: true})
+	b.hold(t, done.frame)
+	if !isReported {
+		// If the stream breaks now, the next one must not trust the proxy's versions.
+		s.reportSecrets(t, t.earlierRejection.GetResources())
 	}
-}
-
-func newBisection(t *typeState, starting bool) *bisection {
-	b := &bisection{starting: starting}
-	if t.rejected != nil {
-		b.verdict.secrets = t.rejected.secrets
-		b.verdict.lastRevision = t.rejected.lastRevision
-	}
-	if t.isParked() {
-		b.culprits = slices.Collect(maps.Keys(t.rejected.secrets))
-		b.verdict.invalid = t.rejected.invalid
-	}
-	return b
 }
 
 // split returns two groups. If some of the secrets were rejected before, the others go first, so that
 // they arrive in one round trip.
 func (t *typeState) split(names []string) [][]string {
 	suspects := t.earlierRejection.GetResources()
-	if t.rejected != nil && t.rejected.secrets != nil {
-		suspects = slices.Sorted(maps.Keys(t.rejected.secrets))
+	if t.rejected != nil && t.rejected.invalid != nil {
+		suspects = t.rejected.invalid
 	}
 	if others := content.Without(names, suspects); len(others) > 0 && len(others) < len(names) {
 		return [][]string{content.Without(names, others), others}
@@ -132,11 +108,10 @@ func (t *typeState) split(names []string) [][]string {
 	return [][]string{names[len(names)/2:], names[:len(names)/2]}
 }
 
-// park parks all secrets that are not being tried, with the versions that f was encoded from.
-func (b *bisection) park(t *typeState, f *content.Frame) {
-	b.held = f.Holding(slices.Concat(b.culprits, slices.Concat(b.groups...)))
-	b.verdict.version = b.held.Version
-	t.park(b.held, &b.verdict)
+// hold parks all secrets that are not being tried, with the versions that f was encoded from.
+func (b *bisection) hold(t *typeState, f *content.Frame) {
+	b.held = f.Holding(slices.Concat(b.invalid, slices.Concat(b.groups...)))
+	t.park(b.held, t.rejected)
 }
 
 // continueBisection releases the next group, or ends the search. It is called when no response of the
@@ -151,73 +126,33 @@ func (s *Session) continueBisection(t *typeState) bool {
 		return true
 	}
 	b.groups = b.groups[:len(b.groups)-1]
-	b.park(t, b.held)
+	b.hold(t, b.held)
 	return true
 }
 
-// endBisection parks and reports the rejected secrets. If there are none, the cause has gone.
+// endBisection parks and reports the invalid certificates. If the search has found none, the first
+// response stays parked, as after any other NACK.
 func (s *Session) endBisection(t *typeState) {
 	b := s.bisection
 	s.bisection = nil
-	if len(b.culprits) == 0 {
-		b.culprits = b.unverified
+	x := &rejection{version: b.first.Version, detail: b.detail, at: t.rejected.at}
+	held := b.held
+	if len(b.invalid) == b.known {
+		held = b.first.Holding(slices.Concat(b.invalid, b.first.SentNames()))
+		t.assume(held.AfterRejection(t.sent))
+	} else {
+		x.version = held.Version
+		x.bisected = true
+		x.invalid = held.SentNames()
+		x.detail += xdscluster.NameRejectedSecrets(x.invalid)
 	}
-	if len(b.culprits) == 0 {
-		t.unpark()
-		return
-	}
-	b.park(t, b.held)
-	names := content.SubscriptionTo(b.culprits).Names
-	versions := make(map[string]string, len(names))
-	for _, name := range names {
-		versions[name] = b.held.To.VersionOf(name)
-		if !b.starting && !t.rejectedBefore(name, versions[name]) {
-			b.verdict.lastRevision = s.newestRevision()
-		}
-	}
-	b.verdict.secrets = versions
-	b.verdict.detail += nameSecrets(names)
-	s.reportSecrets(t, names)
+	t.park(held, x)
+	s.reportSecrets(t, held.SentNames())
 }
 
-// rejectedBefore reports whether the proxy had rejected a secret before the current bisection.
-func (t *typeState) rejectedBefore(name, version string) bool {
-	if was, ok := t.rejected.secrets[name]; ok {
-		return was == version
-	}
-	replaced := t.acked.Find(name).Satisfies(t.kind)
-	return !replaced && slices.Contains(t.earlierRejection.GetResources(), name)
-}
-
-// newestRevision returns the newest revision of which the proxy was sent anything. A stream with only
-// secrets cannot tell, so all revisions count.
-func (s *Session) newestRevision() (revision uint64) {
-	if !s.Aggregated() {
-		return math.MaxUint64
-	}
-	for _, t := range s.types {
-		revision = max(revision, t.sentRevision, t.sent.Revision())
-	}
-	return revision
-}
-
-// reportSecrets reports the current rejection. names is nil while they are unknown.
+// reportSecrets reports the current rejection.
 func (s *Session) reportSecrets(t *typeState, names []string) {
-	if t.sub.Wildcard { // the next stream must remove those that are deleted meanwhile
-		names = t.parked.Unsure(t.sent)
-	}
 	s.learn(Rejected{Kind: t.kind, Known: t.earlierRejection != nil, ProxyReport_Rejected: &fsmpb.ProxyReport_Rejected{
 		TypeUrl: t.kind.URL, Version: t.rejected.version, Detail: t.rejected.detail, Resources: names,
 	}})
-}
-
-// nameSecrets returns the text that is appended to the proxy's error.
-func nameSecrets(names []string) string {
-	switch more := len(names) - maxNamedSecrets; {
-	case len(names) == 1:
-		return " (secret " + names[0] + ")"
-	case more > 0:
-		return fmt.Sprintf(" (secrets %s and %d more)", strings.Join(names[:maxNamedSecrets], ", "), more)
-	}
-	return " (secrets " + strings.Join(names, ", ") + ")"
 }

@@ -14,11 +14,12 @@ import (
 // A stream is synced with a revision if
 //
 //   - its proxy has accepted the revision's resources,
-//   - it rejects none of them, and no endpoints or secrets, which belong to no revision. However, an
-//     invalid secret does not count against later revisions, only against the proxy's current status,
+//   - it rejects none of them, and no endpoints or secrets, which belong to no revision,
 //   - it waits for nothing that those resources need. Envoy accepts a listener and then asks for its
-//     routes and secrets, so these must be asked for and exist. A service may be without endpoints,
-//     and a change is not held responsible for a secret that it uses as before (baseline.go).
+//     routes and secrets, so these must be asked for and exist. A service may be without endpoints.
+//
+// A missing secret or an invalid certificate does not count against a change that uses it as before
+// (baseline.go).
 //
 // A proxy is as far as its worst stream. Contents know the newest revision that has them, so a revision
 // that changes nothing for a proxy needs no message.
@@ -41,15 +42,11 @@ func (s *Session) At(view *content.View, now time.Time) Moment {
 // Sync returns how far the proxy is with a revision, 0 for that of the view.
 func (m Moment) Sync(revision uint64) *fsmpb.ProxySync {
 	p := &fsmpb.ProxySync{Revision: m.Revision(), State: fsmpb.ProxySync_SYNCED}
-	current := revision == 0
-	if current && m.view != nil {
+	if revision == 0 && m.view != nil {
 		revision = m.view.Revision
 	}
 	late := m.awaitsTurn()
 	t := m.rejecting(revision)
-	if secrets := m.find(fsm.TypeSecret); current && t == nil && secrets != nil && secrets.isParked() {
-		t = secrets
-	}
 	if t != nil && !late && (!t.kind.Live || !m.arrives(revision)) {
 		p.State, p.WaitingFor = fsmpb.ProxySync_REJECTED, m.WaitingFor()
 		p.RejectedType, p.RejectedDetail = t.kind.URL, t.rejected.detail
@@ -227,11 +224,10 @@ func (m Moment) WaitingFor() string {
 }
 
 // rejecting returns a type with a rejection that keeps the proxy from a revision, nil if there is
-// none. Live types belong to no revision, so their rejections count for all, except
-// that an invalid secret must not block the changes after it.
+// none. Live types belong to no revision, so their rejections count for all.
 func (m Moment) rejecting(revision uint64) *typeState {
 	for _, t := range m.types {
-		if t.hasInvalidSecret() && revision > t.rejected.lastRevision {
+		if m.ignoresRejection(t) {
 			continue
 		}
 		// The proxy may have accepted other names of the same revision before it asked for these.
@@ -290,8 +286,8 @@ func (m Moment) missing() string {
 			if i.Satisfies(t.kind) || !m.view.Needs(t.kind.URL, name) {
 				continue
 			}
-			if t.hasInvalidSecret() && t.parked.Mentions(name) {
-				continue // see rejecting
+			if t.hasInvalidCertificates() && t.parked.Mentions(name) {
+				continue // rejecting decides whether it counts
 			}
 			if t.kind.IsSecret() && !m.Secrets {
 				return t.kind.Name() + ": " + name + ", which is sent only to proxies with a client certificate"

@@ -7,6 +7,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
@@ -33,13 +34,13 @@ func (f fault) addTo(x *wire.SiteTraffic) {
 	x.Health, x.Reason = f.worsen(x.Health), f.reason+x.Reason
 }
 
-// AddRejections takes in the rejections of one connected proxy.
+// AddRejections records the rejections of one connected proxy.
 func (l *Live) AddRejections(rejections []*fsmpb.Rejection) {
 	if len(rejections) > 0 {
 		l.Rejecting++
 	}
 	for _, r := range rejections {
-		if r.GetTypeUrl() != fsm.TypeSecret {
+		if r.GetTypeUrl() != fsm.TypeSecret || !xdscluster.RejectsEachSecret(r.GetDetail(), r.GetResources()) {
 			continue
 		}
 		if l.rejectedSecrets == nil {
@@ -54,8 +55,9 @@ func (l *Live) AddRejections(rejections []*fsmpb.Rejection) {
 func (l *Live) fault(site *explain.Site) fault {
 	for _, name := range site.Secrets {
 		if l.rejectedSecrets[name] {
-			return fault{health: wire.TrafficFailing, reason: fmt.Sprintf(
-				"a proxy rejects secret %s, so TLS handshakes fail once it has no earlier certificate, as after a restart", name)}
+			reason := fmt.Sprintf("a proxy rejects secret %s; TLS handshakes fail unless it still has the previous certificate, "+
+				"which a restart discards", name)
+			return fault{health: wire.TrafficFailing, reason: reason}
 		}
 	}
 	if problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, l.Now); problem != "" {

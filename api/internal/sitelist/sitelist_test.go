@@ -129,6 +129,7 @@ func TestRejectedCertificate(t *testing.T) {
 	l.AddRejections([]*fsmpb.Rejection{
 		{TypeUrl: fsm.TypeSecret, Resources: []string{"shop"}},
 		{TypeUrl: fsm.TypeCluster, Resources: []string{"blog"}},
+		{TypeUrl: fsm.TypeSecret, Resources: []string{"blog", "shop"}}, // a whole response
 	})
 	l.State = fsm.New()
 	if got := l.fault(&explain.Site{Secrets: []string{"shop"}}); got.health != wire.TrafficFailing ||

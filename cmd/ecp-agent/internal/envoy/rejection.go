@@ -107,7 +107,7 @@ func (r *Rejections) observe(stats map[string]uint64, log Log, now time.Time) (c
 		corrected := u.accepted.After(last.at) || all[k.parent].accepted.After(last.at)
 		// The nodes withdraw a rejected probe, and send the rest of its update again.
 		corrected = corrected || strings.Contains(last.reason, probename.Prefix)
-		// Secrets are never resent, so another secret's update must not hide one that is unusable.
+		// A rejected secret is not retried later, so another secret's update must not hide one that is unusable.
 		last.stands = u.rejected > 0 && (!corrected || u.empty && k.name == "secrets")
 		if next[k.name] = last; last.stands {
 			current = append(current, "Envoy rejected its "+k.name+": "+cmp.Or(last.reason, "its log has no reason"))
