@@ -1,11 +1,11 @@
 package xds
 
 import (
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/xds/session"
 )
 
-// goalOf returns the goal that a fleet's proxies reach a revision.
+// goalOf returns the goal for a fleet's revision.
 func (s *Server) goalOf(tenant, fleet string, revision uint64) goal {
 	key := fleetKey{tenant, fleet}
 	return goal{fleet: key, revision: revision, baseline: s.hub.baselineOf(key, revision)}
@@ -14,14 +14,15 @@ func (s *Server) goalOf(tenant, fleet string, revision uint64) goal {
 // baselineOf returns the revision whose missing secrets do not count against a given one (see
 // session.Moment.WithBaseline), or nil. Revision 0 asks for the state of the proxies rather than the
 // progress of a change, so it has no baseline.
-func (h *hub) baselineOf(key fleetKey, revision uint64) *fsm.Revision {
+func (h *hub) baselineOf(key fleetKey, revision uint64) *session.Baseline {
 	h.mu.Lock()
 	state := h.state
 	h.mu.Unlock()
 	if state == nil || revision == 0 {
 		return nil
 	}
-	// A revision that has passed its checks, or that an automatic rollback made, is its own baseline.
+	// A revision that has passed its checks, or that was created by an automatic rollback,
+	// is its own baseline.
 	number := revision
 	rollout, ok := state.Rollout(key.tenant, key.fleet, revision)
 	if ok && rollout.State != fsmpb.Rollout_HEALTHY {
@@ -31,6 +32,10 @@ func (h *hub) baselineOf(key fleetKey, revision uint64) *fsm.Revision {
 	if number == 0 || number > fleet.GetProof().GetSpread() {
 		return nil
 	}
-	baseline, _ := state.Revision(key.tenant, key.fleet, number)
-	return baseline
+	from, hasFrom := state.Revision(key.tenant, key.fleet, number)
+	to, hasTo := state.Revision(key.tenant, key.fleet, revision)
+	if !hasFrom || !hasTo {
+		return nil
+	}
+	return &session.Baseline{Revision: from, ChangeIndex: to.Info.GetIndex()}
 }

@@ -5,11 +5,12 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/xds/session"
 )
 
 // canaries reports the open streams of a rollout's canaries. Unlike the counts in the same answer,
 // it includes starting and replaced proxies.
-func (s *Server) canaries(q *fsmpb.RolloutQuery, baseline *fsm.Revision) (out []*fsmpb.ProxySync) {
+func (s *Server) canaries(q *fsmpb.RolloutQuery, baseline *session.Baseline) (out []*fsmpb.ProxySync) {
 	now := time.Now()
 	for _, st := range s.hub.streamsOf(q.GetTenant(), q.GetCanaries()) {
 		st.mu.Lock()

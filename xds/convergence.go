@@ -155,6 +155,10 @@ func (st *stream) follow(now time.Time) {
 	}
 	at := st.at(now)
 	rejects := at.Rejects()
+	if rejects { // only then is it worth the hub's lock
+		at = at.WithBaseline(st.server.hub.baselineOf(st.fleet.key, v.Revision))
+		rejects = at.Rejects()
+	}
 	if waited {
 		st.fleet.waiters.tell(st, rejects)
 	}

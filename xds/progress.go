@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/xds/session"
 )
 
 // How far the proxies of a fleet are with a revision is counted here, for rollouts and for everybody who waits for a revision. Who waits
@@ -21,7 +22,7 @@ type goal struct {
 	fleet    fleetKey
 	revision uint64
 	// baseline is the revision whose missing secrets do not count, nil for none.
-	baseline *fsm.Revision
+	baseline *session.Baseline
 	// ignores tells which streams do not count, nil for none.
 	ignores func(*stream) bool
 	// liveSentBy keeps a stream pending until it has responded to the endpoints and secrets that were

@@ -251,6 +251,7 @@ func TestSecretsStayRejectedIfNoneIsInvalid(t *testing.T) {
 		c.subscribe(fsm.TypeSecret, "a", "b")
 		c.nack(c.want("secret a b"), cannotLoad, "a", "b")
 		c.ack(c.want("secret a"), "a", "b")
+		c.nack(c.want("secret b"), cannotLoad, "a", "b") // Envoy had stopped at the first one
 		c.ack(c.want("secret b"), "a", "b")
 		c.wantNothing()
 		if got := f.sync("p1", 0); got.State != fsmpb.ProxySync_REJECTED || got.RejectedDetail != cannotLoad {
@@ -259,6 +260,29 @@ func TestSecretsStayRejectedIfNoneIsInvalid(t *testing.T) {
 		f.secret("a", "two")
 		c.ack(c.want("secret a b"), "a", "b")
 		testkit.Until(t, "the recovery", func() bool { return len(f.proxy("p1").GetRejections()) == 0 })
+	})
+}
+
+func TestInvalidCertificateHidesNoOtherRejection(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		f := newFixture(t)
+		f.replace(listenerWithSecrets(t, "a", "b"))
+		f.secret("a", "one")
+		f.secret("b", "one")
+		c := f.connect(method)
+		c.subscribe(fsm.TypeSecret, "a", "b")
+		c.ack(c.want("secret a b"), "a", "b")
+		f.secret("a", "invalid")
+		c.nack(c.want("secret a"), cannotLoad, "a", "b")
+		c.nack(c.want("secret a"), cannotLoad, "a", "b")
+		c.wantNothing()
+
+		f.secret("b", "two")
+		c.nack(c.want("secret b"), "no such file", "a", "b")
+		c.wantNothing()
+		if got := f.sync("p1", 0); got.RejectedDetail != "no such file" {
+			t.Errorf("got %v", got)
+		}
 	})
 }
 

@@ -2,7 +2,6 @@ package certificates
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -151,7 +150,7 @@ func (g *gate) check(ctx context.Context, c *fsmpb.ManagedCertificate, now time.
 		first.transient = true
 		return first
 	}
-	if slices.ContainsFunc(g.raw, func(f *fsmpb.Fleet) bool { return g.proxies(ctx, f, 0).mostlySynced() }) {
+	if slices.ContainsFunc(g.raw, func(f *fsmpb.Fleet) bool { return g.proxies(ctx, f, f.GetRevision()).mostlySynced() }) {
 		return nil
 	}
 	if expectsDocuments {
@@ -224,7 +223,7 @@ func (g *gate) spread(f *fsmpb.Fleet) *fsm.Revision {
 	return rev
 }
 
-// proxies counts the connected proxies of a fleet, and those that have a revision; 0 is the newest.
+// proxies counts the connected proxies of a fleet, and those that have a revision.
 func (g *gate) proxies(ctx context.Context, f *fsmpb.Fleet, revision uint64) headcount {
 	key := fleetRevision{f.GetName(), revision}
 	n, ok := g.counts[key]
@@ -240,7 +239,7 @@ func (g *gate) proxies(ctx context.Context, f *fsmpb.Fleet, revision uint64) hea
 		for _, p := range a.GetFleet().GetProxies() {
 			n.connected++
 			// Challenges need no certificate, so one that is rejected must not stop all orders and renewals.
-			rejectsOnlySecret := p.GetRejectedType() == fsm.TypeSecret && p.GetRevision() >= cmp.Or(revision, f.GetRevision())
+			rejectsOnlySecret := p.GetRejectedType() == fsm.TypeSecret && p.GetRevision() >= revision
 			if p.GetState() == fsmpb.ProxySync_SYNCED || rejectsOnlySecret {
 				n.synced++
 			}

@@ -60,7 +60,7 @@ var limitSections = []struct {
 		"fsm.defaultRevisionHistory", "api.maxHistoryLimit", "fsm.maxRollouts", "fsm.pastContents", "fsm.pastHours", "--proxy-retention",
 		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
 	}},
-	{"Rollouts", []string{"fsm.maxSteps", "fsm.maxWaitMs", "xds/session.maxIgnoredCertificates"}},
+	{"Rollouts", []string{"fsm.maxSteps", "fsm.maxWaitMs", "xds/session.maxIgnoredSecrets"}},
 	{"Proxies", []string{
 		"xds.maxProxyStreams", "xds/session.MaxTypes", "xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize", "xds.maxNode",
 	}},

@@ -50,7 +50,7 @@ func withComment(body []byte, comment string) []byte {
 }
 
 // SentNames returns the sorted names in a response with secrets. The state-of-the-world protocol
-// cannot remove any.
+// cannot remove secrets.
 func (f *Frame) SentNames() []string {
 	if f.Protocol == Delta {
 		return sortedSet(f.names())

@@ -104,7 +104,9 @@ func (s *Session) nack(t *typeState, done flight, r *Request, now time.Time) {
 	if repeated {
 		x.backoff = min(2*t.rejected.backoff, maxResend)
 	}
+	earlier := t.parked
 	t.reject(done, x)
+	t.keepParked(earlier)
 	if repeated {
 		return
 	}

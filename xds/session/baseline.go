@@ -18,9 +18,17 @@ import (
 // proxy warms the listener for this long.
 const secretFetchTimeout = 15 * time.Second
 
+// Baseline describes the change that a Moment judges.
+type Baseline struct {
+	// Revision is the one that the change starts from.
+	Revision *fsm.Revision
+	// ChangeIndex is the log index of the change.
+	ChangeIndex uint64
+}
+
 // WithBaseline returns a Moment that judges only the change from a baseline revision: it ignores a
 // missing or invalid secret whose uses the baseline already had. With a nil baseline, it ignores none.
-func (m Moment) WithBaseline(baseline *fsm.Revision) Moment {
+func (m Moment) WithBaseline(baseline *Baseline) Moment {
 	m.baseline = baseline
 	return m
 }
@@ -28,23 +36,23 @@ func (m Moment) WithBaseline(baseline *fsm.Revision) Moment {
 // triedStable reports whether a starting proxy has accepted or rejected the stable revision, which
 // is its view. A missing secret does not keep it on that revision.
 func (m Moment) triedStable() bool {
-	return m.view != nil && m.WithBaseline(m.view.Source).Sync(0).State != fsmpb.ProxySync_PENDING
+	return m.view != nil && m.WithBaseline(&Baseline{Revision: m.view.Source}).Sync(0).State != fsmpb.ProxySync_PENDING
 }
 
-// ignoresSecret reports whether a missing secret does not keep the change from taking effect.
+// ignoresSecret reports whether the change can take effect without a missing secret.
 func (m Moment) ignoresSecret(name string) bool {
 	if m.baseline == nil {
 		return false
 	}
-	use := m.view.SecretUse(m.baseline, name)
+	use := m.view.SecretUse(m.baseline.Revision, name)
 	// A raw resource may disable the timeout, and then warms until the secret exists.
 	finishesWarming := m.Protocol == content.Delta || use.Generated
 	return use.Unchanged && finishesWarming
 }
 
-// maxIgnoredCertificates is the number of certificates that a proxy may reject while changes to other
-// sites still roll out. With more, rollouts fail until the certificates are replaced.
-const maxIgnoredCertificates = 100
+// maxIgnoredSecrets is the number of missing secrets, and of invalid certificates, despite which changes to
+// other sites still roll out. With more, rollouts pause or fail until the secrets are replaced.
+const maxIgnoredSecrets = 100
 
 // ignoresRejection reports whether a type's rejection predates the change, or has no verdict yet.
 func (m Moment) ignoresRejection(t *typeState) bool {
@@ -56,10 +64,10 @@ func (m Moment) ignoresRejection(t *typeState) bool {
 	}
 	// A certificate that was stored with the revision, or later, must fail a command that waits for it.
 	isPartOfChange := func(name string) bool {
-		isOlder := content.VersionIndex(t.parked.To.VersionOf(name)) < m.view.Source.Info.GetIndex()
-		return !isOlder || !m.view.SecretUse(m.baseline, name).Unchanged
+		isOlder := content.VersionIndex(t.parked.To.VersionOf(name)) < m.baseline.ChangeIndex
+		return !isOlder || !m.view.SecretUse(m.baseline.Revision, name).Unchanged
 	}
-	return len(t.rejected.invalid) <= maxIgnoredCertificates && !slices.ContainsFunc(t.rejected.invalid, isPartOfChange)
+	return len(t.rejected.invalid) <= maxIgnoredSecrets && !slices.ContainsFunc(t.rejected.invalid, isPartOfChange)
 }
 
 // secretsTimeOutAt returns when a starting proxy stops waiting for missing secrets. It returns the

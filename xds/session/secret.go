@@ -29,6 +29,8 @@ type bisection struct {
 	// invalid has the certificates that were rejected alone, also before this search. known counts the latter.
 	invalid []string
 	known   int
+	// retried is the last secret that was rejected alone once.
+	retried string
 	detail  string
 }
 
@@ -38,9 +40,21 @@ func blamesCertificate(detail string) bool {
 	return strings.Contains(detail, "Failed to load certificate chain from <inline>")
 }
 
-// needsBisection reports whether a NACK starts or continues a search.
+// needsBisection reports whether a NACK starts or continues a search. None starts beside secrets that are
+// parked for another reason, because it would resend them, and Envoy would ACK them without using them.
 func needsBisection(t *typeState, f *content.Frame, detail string) bool {
-	return t.kind.IsSecret() && !t.sub.Wildcard && blamesCertificate(detail) && len(f.SentNames()) > 0
+	if !t.kind.IsSecret() || t.sub.Wildcard || !blamesCertificate(detail) {
+		return false
+	}
+	return len(f.SentNames()) > 0 && (!t.isParked() || t.hasInvalidCertificates())
+}
+
+// keepParked adds the secrets of an earlier rejected response, which may be nil, to those that are parked
+// now. Envoy would ACK them if they were sent again, which would hide their rejection.
+func (t *typeState) keepParked(earlier *content.Frame) {
+	if earlier != nil && t.kind.IsSecret() && t.isParked() {
+		t.park(t.parked.Holding(slices.Concat(t.parked.SentNames(), earlier.SentNames())), t.rejected)
+	}
 }
 
 func (s *Session) isBisecting(t *typeState) bool {
@@ -66,9 +80,8 @@ func (s *Session) mustRevalidate(t *typeState) bool {
 
 // bisect processes a NACK for which needsBisection is true.
 func (s *Session) bisect(t *typeState, done flight, detail string, now time.Time) {
-	starts := !s.isBisecting(t)
 	isReported := t.rejected != nil
-	if starts {
+	if !s.isBisecting(t) {
 		s.bisection = &bisection{first: done.frame}
 		if t.hasInvalidCertificates() {
 			s.bisection.invalid = t.parked.SentNames()
@@ -80,9 +93,10 @@ func (s *Session) bisect(t *typeState, done flight, detail string, now time.Time
 	switch names := done.frame.SentNames(); {
 	case len(names) > 1:
 		b.groups = append(b.groups, t.split(names)...)
-	case starts:
-		// A certificate in the listener causes the same error for its CA. Envoy rejects only a
-		// certificate twice, because no other secret is revalidated.
+	case b.retried != names[0]:
+		// A certificate in the listener causes the same error for its CA. Only certificates are
+		// revalidated, so only they can be rejected a second time.
+		b.retried = names[0]
 		b.groups = append(b.groups, names)
 	default:
 		b.invalid = append(b.invalid, names...)
@@ -91,7 +105,7 @@ func (s *Session) bisect(t *typeState, done flight, detail string, now time.Time
 	b.hold(t, done.frame)
 	if !isReported {
 		// If the stream breaks now, the next one must not trust the proxy's versions.
-		s.reportSecrets(t, t.earlierRejection.GetResources())
+		s.reportSecrets(t, done.frame.SentNames())
 	}
 }
 

@@ -81,7 +81,7 @@ type Session struct {
 	types []*typeState
 	// burst is nil unless requests may be delayed (burst.go).
 	burst *burst
-	// bisection is nil unless a response with secrets was rejected (secret.go).
+	// bisection is the search for invalid certificates, or nil. A canceled one may remain (secret.go).
 	bisection *bisection
 	// nameBytes is the size of all names that the stream subscribes to.
 	nameBytes int

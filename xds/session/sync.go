@@ -31,7 +31,7 @@ type Moment struct {
 	view *content.View
 	now  time.Time
 	// baseline is nil unless only a change is judged (baseline.go).
-	baseline *fsm.Revision
+	baseline *Baseline
 }
 
 // At returns the session at a time.
@@ -274,6 +274,7 @@ func (m Moment) stillSubscribing() bool {
 // missing describes what the proxy still waits for after it has accepted a resource; it is empty if
 // that is nothing. For example, Envoy accepts a listener and then asks for its routes and secrets.
 func (m Moment) missing() string {
+	ignored := 0
 	for _, t := range m.types {
 		if m.isBisecting(t) {
 			return t.kind.Name() + ": the remainder of a rejected response"
@@ -293,7 +294,9 @@ func (m Moment) missing() string {
 				return t.kind.Name() + ": " + name + ", which is sent only to proxies with a client certificate"
 			}
 			absent := i != nil && i.State == content.Absent
-			if absent && t.kind.IsSecret() && m.ignoresSecret(name) {
+			isMissingSecret := absent && t.kind.IsSecret()
+			if isMissingSecret && ignored < maxIgnoredSecrets && m.ignoresSecret(name) {
+				ignored++
 				if m.now.Before(m.secretsTimeOutAt()) {
 					return t.kind.Name() + ": " + name + ", until the proxy's request for it times out"
 				}

@@ -40,7 +40,7 @@ func (l *Live) AddRejections(rejections []*fsmpb.Rejection) {
 		l.Rejecting++
 	}
 	for _, r := range rejections {
-		if r.GetTypeUrl() != fsm.TypeSecret || !xdscluster.RejectsEachSecret(r.GetDetail(), r.GetResources()) {
+		if r.GetTypeUrl() != fsm.TypeSecret || !xdscluster.HasSecretNames(r.GetDetail()) {
 			continue
 		}
 		if l.rejectedSecrets == nil {
@@ -55,7 +55,7 @@ func (l *Live) AddRejections(rejections []*fsmpb.Rejection) {
 func (l *Live) fault(site *explain.Site) fault {
 	for _, name := range site.Secrets {
 		if l.rejectedSecrets[name] {
-			reason := fmt.Sprintf("a proxy rejects secret %s; TLS handshakes fail unless it still has the previous certificate, "+
+			reason := fmt.Sprintf("a proxy rejects secret %s; TLS handshakes fail unless that proxy still has the previous certificate, "+
 				"which a restart discards", name)
 			return fault{health: wire.TrafficFailing, reason: reason}
 		}

@@ -127,7 +127,7 @@ func TestCache(t *testing.T) {
 func TestRejectedCertificate(t *testing.T) {
 	l := &Live{}
 	l.AddRejections([]*fsmpb.Rejection{
-		{TypeUrl: fsm.TypeSecret, Resources: []string{"shop"}},
+		{TypeUrl: fsm.TypeSecret, Resources: []string{"shop"}, Detail: "cannot load it (secret shop)"},
 		{TypeUrl: fsm.TypeCluster, Resources: []string{"blog"}},
 		{TypeUrl: fsm.TypeSecret, Resources: []string{"blog", "shop"}}, // a whole response
 	})

@@ -107,7 +107,7 @@ func (r *setRun) unissuedCertificates(ctx context.Context) ([]string, error) {
 
 // unissuedHint says what works although a certificate was not issued.
 func (r *setRun) unissuedHint() string {
-	return "The sites have been applied, and connected proxies serve the other sites. " +
+	return "The sites have been applied, and the other sites do not wait for this certificate. " +
 		"For the state of all certificates, run: ecpctl certificates list\n" +
 		"To wait only for the rollout, omit --wait and then run: " +
 		"ecpctl rollout status --fleet " + wire.ShellWord(r.f.Fleet) + r.TenantFlag() + " --watch"
