@@ -16,14 +16,14 @@ import (
 //
 // It is much cheaper than those in a large fleet, because it leaves the unchanged filter chains and
 // virtual hosts out of its index. So it cannot follow requests to another host, and reports true
-// whenever they might move.
+// whenever they might move. A new site moves none, unless an existing host has matched its name.
 func MayRemove(before, after *fsm.Revision) bool {
 	return mayRemove(before, after, changesBetween(before, after))
 }
 
 func mayRemove(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(change *fsmpb.Change) bool { return !mayChangeProtection(change) })
-	if len(changes) == 0 || before.Len(fsm.TypeListener) == 0 {
+	if len(changes) == 0 || before.Len(fsm.TypeListener) == 0 || onlyAddsSites(before, after, changes) {
 		return false
 	}
 	c := newComparison(changes)

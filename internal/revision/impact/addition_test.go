@@ -1,0 +1,63 @@
+package impact
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+// A new site must not cost a comparison of all sites.
+func TestNewSiteRemovesNothing(t *testing.T) {
+	for _, tls := range []string{plain, secure} {
+		var sites []string
+		for i := range 40 {
+			sites = append(sites, fmt.Sprintf(`s%d.test targets: ["10.0.0.5:80"]`, i)+tls)
+		}
+		sites = append(sites, `*.other.test targets: ["10.0.0.5:80"], allow: [10.0.0.0/8]`+plain)
+		before := revisionOf(t, sites...)
+		after := revisionOf(t, append(sites, `s20a.test targets: ["10.0.0.6:80"]`+tls)...)
+		if MayRemove(before, after) || !MayRemove(after, before) {
+			t.Errorf("%s: only the reverse change removes a rule", tls)
+		}
+		shadowing := revisionOf(t, append(sites, `a.other.test targets: ["10.0.0.6:80"]`+tls)...)
+		if !MayRemove(before, shadowing) {
+			t.Errorf("%s: a site that takes requests from a wildcard may remove its protection", tls)
+		}
+	}
+}
+
+// The shortcut for new sites must agree with the full comparison.
+func TestRandomAdditionsHideNoRemoval(t *testing.T) {
+	random := rand.New(rand.NewPCG(testkit.Seed(t), 2))
+	hosts := []string{"a.test", "b.test", "x.a.test", "y.a.test", "*.a.test", "*.test", "c.example", "d.example"}
+	site := func(host string) string {
+		options := []string{"", "", ", allow: [10.0.0.0/8]", `, path: ["/a=10.0.0.7:80"]`}
+		return host + ` targets: ["10.0.0.5:80"]` + []string{plain, secure}[random.IntN(2)] + options[random.IntN(len(options))]
+	}
+	shortcuts, removals := 0, 0
+	for range 60 {
+		random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+		sites := []string{site(hosts[0]), site(hosts[1]), site(hosts[2])}
+		grown := append(slices.Clip(sites), site(hosts[3]))
+		before, after := revisionOf(t, sites...), revisionOf(t, grown...)
+
+		diff, losses := CompareWithLosses(before, after)
+		removes := losses.Items != nil || slices.ContainsFunc(diff.Changes, func(c Change) bool { return c.New == nil })
+		mayRemove := MayRemove(before, after)
+		if removes && !mayRemove {
+			t.Fatalf("the last of %q removes something: %+v, %+v", grown, diff, losses)
+		}
+		if removes {
+			removals++
+		} else if !mayRemove {
+			shortcuts++
+		}
+	}
+	t.Logf("%d additions took the shortcut, and %d removed something", shortcuts, removals)
+	if shortcuts == 0 {
+		t.Error("no addition took the shortcut")
+	}
+}
