@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// A node is at rest if it allocates less than restBytes in a restInterval.
+	// A node is at rest if it allocates less than restBytes in a restInterval, or less than a quarter of
+	// its live heap, up to maxRestBytes. One metrics report about thousands of sites exceeds restBytes.
 	restInterval = 15 * time.Second
 	restBytes    = 16 << 20
+	maxRestBytes = 64 << 20
 	// releaseBytes must be allocated between two releases, so that a node at rest does not keep collecting.
 	releaseBytes = 128 << 20
 )
@@ -24,9 +26,9 @@ type restDetector struct {
 	observed, released uint64
 }
 
-// shouldRelease takes in the total of allocated bytes, once in each restInterval.
-func (d *restDetector) shouldRelease(allocated uint64) bool {
-	isAtRest := allocated-d.observed < restBytes
+// shouldRelease takes the total of allocated bytes and the size of the live heap, once in each restInterval.
+func (d *restDetector) shouldRelease(allocated, live uint64) bool {
+	isAtRest := allocated-d.observed < max(restBytes, min(live/4, maxRestBytes))
 	d.observed = allocated
 	if !isAtRest || allocated-d.released < releaseBytes {
 		return false
@@ -43,10 +45,10 @@ func releaseMemory(ctx context.Context) {
 		return
 	}
 	var detector restDetector
-	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	for wait.Sleep(ctx, restInterval) {
-		metrics.Read(allocated)
-		if detector.shouldRelease(allocated[0].Value.Uint64()) {
+		metrics.Read(heap)
+		if detector.shouldRelease(heap[0].Value.Uint64(), heap[1].Value.Uint64()) {
 			debug.FreeOSMemory()
 		}
 	}

@@ -51,8 +51,16 @@ func TestMemoryIsReleasedOnceAfterWork(t *testing.T) {
 		want bool
 	}{{20, false}, {1, false}, {500, false}, {50, false}, {1, true}, {1, false}, {50, false}, {1, false}, {100, false}, {1, true}} {
 		allocated += interval.mib << 20
-		if got := d.shouldRelease(allocated); got != interval.want {
+		if got := d.shouldRelease(allocated, 0); got != interval.want {
 			t.Errorf("interval %d, with %d MiB: got %t", i, interval.mib, got)
 		}
+	}
+}
+
+func TestLargeHeapIsReleasedDespiteMetricsReports(t *testing.T) {
+	const work, report, live = 500 << 20, 40 << 20, 200 << 20
+	var d restDetector
+	if d.shouldRelease(work, live) || !d.shouldRelease(work+report, live) {
+		t.Error("memory must be released after the work, and not during it")
 	}
 }
