@@ -155,7 +155,7 @@ func (st *stream) follow(now time.Time) {
 	}
 	at := st.at(now)
 	rejects := at.Rejects()
-	if rejects { // only then is it worth the hub's lock
+	if rejects { // baselineOf takes the hub's lock, so it is called only after a rejection
 		at = at.WithBaseline(st.server.hub.baselineOf(st.fleet.key, v.Revision))
 		rejects = at.Rejects()
 	}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -20,7 +21,7 @@ const secretFetchTimeout = 15 * time.Second
 
 // Baseline describes the change that a Moment judges.
 type Baseline struct {
-	// Revision is the one that the change starts from.
+	// Revision is the revision before the change.
 	Revision *fsm.Revision
 	// ChangeIndex is the log index of the change.
 	ChangeIndex uint64
@@ -34,9 +35,13 @@ func (m Moment) WithBaseline(baseline *Baseline) Moment {
 }
 
 // triedStable reports whether a starting proxy has accepted or rejected the stable revision, which
-// is its view. A missing secret does not keep it on that revision.
+// is its view. A missing or invalid secret does not keep it on that revision.
 func (m Moment) triedStable() bool {
-	return m.view != nil && m.WithBaseline(&Baseline{Revision: m.view.Source}).Sync(0).State != fsmpb.ProxySync_PENDING
+	if m.view == nil {
+		return false
+	}
+	anySecret := &Baseline{Revision: m.view.Source, ChangeIndex: math.MaxUint64}
+	return m.WithBaseline(anySecret).Sync(0).State != fsmpb.ProxySync_PENDING
 }
 
 // ignoresSecret reports whether the change can take effect without a missing secret.
@@ -50,8 +55,8 @@ func (m Moment) ignoresSecret(name string) bool {
 	return use.Unchanged && finishesWarming
 }
 
-// maxIgnoredSecrets is the number of missing secrets, and of invalid certificates, despite which changes to
-// other sites still roll out. With more, rollouts pause or fail until the secrets are replaced.
+// maxIgnoredSecrets is the number of missing secrets, and of invalid certificates, that the rollouts of
+// other sites tolerate. With more, rollouts pause or fail until the secrets are replaced.
 const maxIgnoredSecrets = 100
 
 // ignoresRejection reports whether a type's rejection predates the change, or has no verdict yet.

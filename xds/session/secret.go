@@ -29,8 +29,8 @@ type bisection struct {
 	// invalid has the certificates that were rejected alone, also before this search. known counts the latter.
 	invalid []string
 	known   int
-	// retried is the last secret that was rejected alone once.
-	retried string
+	// retried has the secrets that were resent after being rejected on their own.
+	retried []string
 	detail  string
 }
 
@@ -40,7 +40,7 @@ func blamesCertificate(detail string) bool {
 	return strings.Contains(detail, "Failed to load certificate chain from <inline>")
 }
 
-// needsBisection reports whether a NACK starts or continues a search. None starts beside secrets that are
+// needsBisection reports whether a NACK starts or continues a search. No search starts while secrets are
 // parked for another reason, because it would resend them, and Envoy would ACK them without using them.
 func needsBisection(t *typeState, f *content.Frame, detail string) bool {
 	if !t.kind.IsSecret() || t.sub.Wildcard || !blamesCertificate(detail) {
@@ -50,7 +50,8 @@ func needsBisection(t *typeState, f *content.Frame, detail string) bool {
 }
 
 // keepParked adds the secrets of an earlier rejected response, which may be nil, to those that are parked
-// now. Envoy would ACK them if they were sent again, which would hide their rejection.
+// now. Otherwise they would be resent immediately, and Envoy's ACK would hide their rejection. That still
+// happens once any of the parked secrets changes.
 func (t *typeState) keepParked(earlier *content.Frame) {
 	if earlier != nil && t.kind.IsSecret() && t.isParked() {
 		t.park(t.parked.Holding(slices.Concat(t.parked.SentNames(), earlier.SentNames())), t.rejected)
@@ -93,10 +94,10 @@ func (s *Session) bisect(t *typeState, done flight, detail string, now time.Time
 	switch names := done.frame.SentNames(); {
 	case len(names) > 1:
 		b.groups = append(b.groups, t.split(names)...)
-	case b.retried != names[0]:
+	case !slices.Contains(b.retried, names[0]):
 		// A certificate in the listener causes the same error for its CA. Only certificates are
 		// revalidated, so only they can be rejected a second time.
-		b.retried = names[0]
+		b.retried = append(b.retried, names[0])
 		b.groups = append(b.groups, names)
 	default:
 		b.invalid = append(b.invalid, names...)
@@ -144,14 +145,15 @@ func (s *Session) continueBisection(t *typeState) bool {
 	return true
 }
 
-// endBisection parks and reports the invalid certificates. If the search has found none, the first
-// response stays parked, as after any other NACK.
+// endBisection parks and reports the invalid certificates. If they do not explain every NACK of the
+// search, the first response stays parked, as after any other NACK.
 func (s *Session) endBisection(t *typeState) {
 	b := s.bisection
 	s.bisection = nil
 	x := &rejection{version: b.first.Version, detail: b.detail, at: t.rejected.at}
 	held := b.held
-	if len(b.invalid) == b.known {
+	found := len(b.invalid) - b.known
+	if found == 0 || found < len(b.retried) {
 		held = b.first.Holding(slices.Concat(b.invalid, b.first.SentNames()))
 		t.assume(held.AfterRejection(t.sent))
 	} else {

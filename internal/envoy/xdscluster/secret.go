@@ -23,6 +23,7 @@ func NameRejectedSecrets(names []string) string {
 	return fmt.Sprintf("%ss %s)", secretsPrefix, strings.Join(names, ", "))
 }
 
-// HasSecretNames reports whether the text of a stored rejection has that of [NameRejectedSecrets].
-// Otherwise the rejection lists a whole response, with good secrets too. It has no field for this.
+// HasSecretNames reports whether the text of a stored rejection contains the result of
+// [NameRejectedSecrets]. Otherwise the rejection lists a whole response, with good secrets too. No stored
+// field distinguishes the two cases.
 func HasSecretNames(detail string) bool { return strings.Contains(detail, secretsPrefix) }
