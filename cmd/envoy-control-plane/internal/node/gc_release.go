@@ -16,8 +16,9 @@ const (
 	restInterval = 15 * time.Second
 	restBytes    = 16 << 20
 	maxRestBytes = 64 << 20
-	// releaseBytes must be allocated between two releases, so that a node at rest does not keep collecting.
-	releaseBytes = 128 << 20
+	// releaseFactor times that limit must be allocated between two releases, so that a node at rest does
+	// not keep collecting.
+	releaseFactor = 8
 )
 
 // restDetector decides when a node has come to rest after work.
@@ -26,11 +27,12 @@ type restDetector struct {
 	observed, released uint64
 }
 
-// shouldRelease takes the total of allocated bytes and the size of the live heap, once in each restInterval.
+// shouldRelease is called once per restInterval, with the total bytes allocated and the live heap size.
 func (d *restDetector) shouldRelease(allocated, live uint64) bool {
-	isAtRest := allocated-d.observed < max(restBytes, min(live/4, maxRestBytes))
+	limit := max(restBytes, min(live/4, maxRestBytes))
+	isAtRest := allocated-d.observed < limit
 	d.observed = allocated
-	if !isAtRest || allocated-d.released < releaseBytes {
+	if !isAtRest || allocated-d.released < releaseFactor*limit {
 		return false
 	}
 	d.released = allocated
