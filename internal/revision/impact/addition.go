@@ -17,7 +17,7 @@ import (
 )
 
 // onlyAddsSites reports whether a change only inserts generated filter chains and virtual hosts, for exact
-// names that no host has matched before. No request can then move or lose anything.
+// names that no host has matched before. No HTTP request can then move or lose anything.
 func onlyAddsSites(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
 	var added []string
 	for _, change := range changes {

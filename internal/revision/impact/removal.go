@@ -16,7 +16,7 @@ import (
 //
 // It is much cheaper than those in a large fleet, because it leaves the unchanged filter chains and
 // virtual hosts out of its index. So it cannot follow requests to another host, and reports true
-// whenever they might move. A new site moves none, unless an existing host has matched its name.
+// whenever they might move. A new site moves no HTTP request, unless an existing host matches its name.
 func MayRemove(before, after *fsm.Revision) bool {
 	return mayRemove(before, after, changesBetween(before, after))
 }
