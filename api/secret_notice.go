@@ -64,6 +64,8 @@ func whyRejected(plain []byte) string {
 	}
 	const minRSABits, minECBits, subjectAltName, mustStaple = 2048, 256, "2.5.29.17", "1.3.6.1.5.5.7.1.24"
 	const keyUsage = "2.5.29.15"
+	// A CA's key pair is often stored as a TLS secret that no listener serves, so it gets no notice.
+	const signingUsages = x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign
 	has := func(oid string) bool {
 		return slices.ContainsFunc(leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == oid })
 	}
@@ -71,7 +73,7 @@ func whyRejected(plain []byte) string {
 	switch key, isRSA := leaf.PublicKey.(*rsa.PublicKey); {
 	case isEC && ec.Params().BitSize < minECBits:
 		return "its key is not on the curve P-256, P-384 or P-521"
-	case isEC && has(keyUsage) && leaf.KeyUsage&x509.KeyUsageDigitalSignature == 0:
+	case isEC && has(keyUsage) && leaf.KeyUsage&signingUsages == 0:
 		return "it has an ECDSA key, and its key usage lacks digitalSignature"
 	case isRSA && key.N.BitLen() < minRSABits:
 		return "its RSA key has fewer than 2048 bits"

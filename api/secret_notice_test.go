@@ -60,6 +60,7 @@ func TestCertificatesThatEnvoyRejects(t *testing.T) {
 		{"", 256, &x509.Certificate{DNSNames: names}},
 		{"", 256, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageKeyAgreement}},
 		{"", 2048, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageKeyEncipherment}},
+		{"", 256, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageCertSign}},
 		{"digitalSignature", 256, &x509.Certificate{DNSNames: names, KeyUsage: x509.KeyUsageKeyEncipherment}},
 	} {
 		c.template.NotBefore, c.template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)

@@ -71,7 +71,7 @@ func TestSitesApply(t *testing.T) {
 	x.hasCertificates("shop.example.com@edge")
 	// No CA issues the certificate, so repeating the command must not succeed either.
 	x.with(edited, "sites apply --wait=1s").exits(cli.ExitWait).
-		complains("shop.example.com was not issued", "serve the other sites", "ecpctl rollout status --fleet edge --watch")
+		complains("shop.example.com was not issued", "the other sites do not wait", "ecpctl rollout status --fleet edge --watch")
 	x.with("sites: {shop.example.com: {delete: true}}", "sites apply").exits(cli.ExitDone).prints("removed  shop.example.com")
 	x.hasCertificates("")
 }

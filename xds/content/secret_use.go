@@ -29,8 +29,9 @@ type secretUseKey struct {
 // revision, so all streams share the result.
 func (v *View) SecretUse(baseline *fsm.Revision, secret string) SecretUse {
 	key := secretUseKey{baseline.Info.GetRevision(), secret}
-	if cached, ok := v.secretUses.Load(key); ok {
-		return cached.(SecretUse)
+	cached, _ := v.secretUses.Load(key)
+	if use, ok := cached.(SecretUse); ok {
+		return use
 	}
 	use := SecretUse{Unchanged: true, Generated: true}
 	for _, url := range v.Source.Types() {
