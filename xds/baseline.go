@@ -11,7 +11,7 @@ func (s *Server) goalOf(tenant, fleet string, revision uint64) goal {
 	return goal{fleet: key, revision: revision, baseline: s.hub.baselineOf(key, revision)}
 }
 
-// baselineOf returns the revision whose missing secrets do not count against a given one (see
+// baselineOf returns the baseline against which a revision is judged (see
 // session.Moment.WithBaseline), or nil. Revision 0 asks for the state of the proxies rather than the
 // progress of a change, so it has no baseline.
 func (h *hub) baselineOf(key fleetKey, revision uint64) *session.Baseline {

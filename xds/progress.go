@@ -21,7 +21,7 @@ import (
 type goal struct {
 	fleet    fleetKey
 	revision uint64
-	// baseline is the revision whose missing secrets do not count, nil for none.
+	// baseline determines which missing or invalid secrets are ignored. If it is nil, none are.
 	baseline *session.Baseline
 	// ignores tells which streams do not count, nil for none.
 	ignores func(*stream) bool

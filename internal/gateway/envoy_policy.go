@@ -256,6 +256,7 @@ func (g *generator) policyRoutes(l *listener, x *rule, br branch, e *routev3.Rou
 	return guard(rp.hidePasswords(routes), rp, br.filters.raw)
 }
 
+// editsClusters cannot rely on clusterSuffix, which is empty for the cluster of an authentication URL.
 func (rp *routePolicies) editsClusters() bool {
 	return rp != nil && slices.ContainsFunc(rp.settings, func(s *setting) bool { return s.cluster != nil })
 }

@@ -13,6 +13,9 @@
 //	response.go   computing the next response of a type
 //	resend.go     sending rejected responses again
 //	secret.go     finding the secrets that a proxy rejects
+//	baseline.go   ignoring bad secrets that a change did not cause
+//	burst.go      handling consecutive subscriptions together
+//	manager.go    serving connection managers that a later change has replaced
 //	stale.go      protecting a reconnecting proxy from a node that lags
 //	heartbeat.go  TTL renewal
 //	probe.go      keeping probes out of the proxy's status

@@ -26,12 +26,11 @@ type bisection struct {
 	held *content.Frame
 	// groups are yet to be tried, the last one first.
 	groups [][]string
-	// invalid has the certificates that were rejected alone, also before this search. known counts the latter.
+	// invalid has the certificates that Envoy cannot load. known counts those from earlier searches.
 	invalid []string
 	known   int
 	// retried has the secrets that were resent after being rejected on their own.
 	retried []string
-	detail  string
 }
 
 // blamesCertificate reports whether Envoy's error is about the content of a certificate. A NACK has no
@@ -90,7 +89,6 @@ func (s *Session) bisect(t *typeState, done flight, detail string, now time.Time
 		}
 	}
 	b := s.bisection
-	b.detail = detail
 	switch names := done.frame.SentNames(); {
 	case len(names) > 1:
 		b.groups = append(b.groups, t.split(names)...)
@@ -150,7 +148,7 @@ func (s *Session) continueBisection(t *typeState) bool {
 func (s *Session) endBisection(t *typeState) {
 	b := s.bisection
 	s.bisection = nil
-	x := &rejection{version: b.first.Version, detail: b.detail, at: t.rejected.at}
+	x := &rejection{version: b.first.Version, detail: t.rejected.detail, at: t.rejected.at}
 	held := b.held
 	found := len(b.invalid) - b.known
 	if found == 0 || found < len(b.retried) {

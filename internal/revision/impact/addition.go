@@ -3,7 +3,6 @@ package impact
 import (
 	"bytes"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
-	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
@@ -19,7 +17,7 @@ import (
 // onlyAddsSites reports whether a change only inserts generated filter chains and virtual hosts, for exact
 // names that no host has matched before. No HTTP request can then move or lose anything.
 func onlyAddsSites(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
-	var added []string
+	var added [][]byte
 	for _, change := range changes {
 		from, _ := before.Resource(change.GetTypeUrl(), change.GetName())
 		to, _ := after.Resource(change.GetTypeUrl(), change.GetName())
@@ -33,22 +31,23 @@ func onlyAddsSites(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
 		added = append(added, domains...)
 	}
 	served := servedDomains(before)
-	return !slices.ContainsFunc(added, func(domain string) bool {
-		_, wasServed := served.Find(names.Site(domain))
-		return wasServed || strings.Contains(domain, "*")
+	return !slices.ContainsFunc(added, func(domain []byte) bool {
+		_, wasServed := served.Find(names.Site(string(domain)))
+		return wasServed || bytes.ContainsRune(domain, '*')
 	})
 }
 
 // insertedNames returns the domains or server names that a route configuration or a listener has gained.
 // It reports false if anything else has changed. from is nil for a new resource.
-func insertedNames(from, to *fsmpb.Resource) (inserted []string, ok bool) {
+func insertedNames(from, to *fsmpb.Resource) (inserted [][]byte, ok bool) {
 	old, now := from.GetBody(), to.GetBody()
 	switch to.GetTypeUrl() {
 	case fsm.TypeRoute:
 		hosts, ok := insertedItems(old, now, encoded.TableHosts)
 		for _, body := range hosts {
-			if host := (revision.Host{Body: body, Generated: true}); from != nil || !isMisdirected(host) {
-				inserted = appendText(inserted, slices.Collect(host.Domains()))
+			host := revision.Host{Body: body, Generated: true}
+			if from != nil || !host.IsRepetition() {
+				inserted = slices.AppendSeq(inserted, host.Domains())
 			}
 		}
 		return inserted, ok && (from == nil || bytes.Equal(revision.TableSettings(old), revision.TableSettings(now)))
@@ -57,7 +56,7 @@ func insertedNames(from, to *fsmpb.Resource) (inserted []string, ok bool) {
 		for _, chain := range chains {
 			serverNames := encoded.All(chain, encoded.ChainMatch, encoded.MatchServerNames)
 			ok = ok && (len(serverNames) > 0 || encoded.Text(chain, encoded.ChainName) == xdscluster.Witness)
-			inserted = appendText(inserted, serverNames)
+			inserted = append(inserted, serverNames...)
 		}
 		return inserted, ok && bytes.Equal(encoded.Without(old, encoded.ListenerChains), encoded.Without(now, encoded.ListenerChains))
 	}
@@ -84,7 +83,7 @@ func servedDomains(rev *fsm.Revision) *names.Domains[struct{}] {
 	for _, url := range revision.HostTypes() {
 		for res := range rev.Resources(url) {
 			for _, host := range revision.StoredHosts(res) {
-				if host.IsPlaceholder() || isMisdirected(host) {
+				if host.IsPlaceholder() || host.Generated && host.IsRepetition() {
 					continue
 				}
 				for domain := range host.Domains() {
@@ -94,14 +93,4 @@ func servedDomains(rev *fsm.Revision) *names.Domains[struct{}] {
 		}
 	}
 	return domains
-}
-
-// isMisdirected reports whether a host only responds with 421 to the names of other filter chains.
-func isMisdirected(h revision.Host) bool { return h.Generated && h.Name() == generated.MisdirectedHost }
-
-func appendText(to []string, values [][]byte) []string {
-	for _, value := range values {
-		to = append(to, string(value))
-	}
-	return to
 }
