@@ -77,7 +77,7 @@ func (t *transition) dropAnswer(n uint64) {
 
 // trimAnswers drops the answers that are too old at the log time.
 func (t *transition) trimAnswers() {
-	for k, oldest := range t.answers.order.All() { // of the table as it is now
+	for k, oldest := range allRows(t.answers.order) { // of the table as it is now
 		crowded := t.level < LevelBudget && t.answers.order.Len() > maxRemembered
 		if !crowded && t.stamp-oldest.At < maxRememberedFor {
 			return

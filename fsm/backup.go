@@ -94,7 +94,7 @@ func (t *transition) restoreState(c *fsmpb.RestoreState) (*fsmpb.Result, *Error)
 		ClusterId: t.identity.ClusterId, Epoch: c.Epoch, ParentEpoch: t.identity.Epoch, ParentSeq: t.outbox.seq,
 	}
 	t.outbox.storeAdded()
-	for tenant, seq := range from.outbox.tenantSeqs.All() {
+	for tenant, seq := range allRows(from.outbox.tenantSeqs) {
 		if have, _ := t.outbox.tenantSeqs.Get(tenant); seq > have {
 			t.outbox.tenantSeqs = t.outbox.tenantSeqs.Insert(tenant, seq)
 		}
@@ -116,7 +116,7 @@ func (t *transition) separateOwners(present *table[*fsmpb.Tenant], access *Acces
 	if t.level < LevelBudget {
 		return
 	}
-	tenants := t.tenants.Txn()
+	tenants := beginTxn(t.tenants)
 	for row := range t.Tenants("") {
 		was, _ := present.Get(key(row.Name))
 		if was != nil && was.CreatedIndex == row.CreatedIndex && was.FirstSeq == row.FirstSeq {
@@ -153,7 +153,7 @@ func (t *transition) continueFrom(from *State) {
 	t.outbox = from.outbox
 	t.outbox.settings = settings
 	t.outbox.recount()
-	proxies := from.proxies.Txn()
+	proxies := beginTxn(from.proxies)
 	for p := range from.AllProxies() {
 		if len(p.Streams) > 0 {
 			row := proto.CloneOf(p)

@@ -128,7 +128,7 @@ func (b *budget) replace(tenant string, old, now Usage) {
 // all yields what each tenant uses.
 func (b *budget) all() iter.Seq2[string, Usage] {
 	return func(yield func(string, Usage) bool) {
-		for k, u := range b.tenants.All() {
+		for k, u := range allRows(b.tenants) {
 			if !yield(string(k), u) {
 				return
 			}

@@ -76,7 +76,7 @@ func (r *revisionBuilder) txn(url string) *tableTxn[*storedResource] {
 	if tree == nil {
 		tree = newTable[*storedResource]()
 	}
-	txn := tree.Txn()
+	txn := beginTxn(tree)
 	r.txns[url] = txn
 	return txn
 }

@@ -36,7 +36,7 @@ func revisionKey(tenant, fleet string, n uint64) []byte {
 // given one, in order.
 func values[T any](tree *table[T], under []byte, after string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for _, v := range tree.below(under, after) {
+		for _, v := range rowsBelow(tree, under, after) {
 			if !yield(v) {
 				return
 			}

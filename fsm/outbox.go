@@ -220,7 +220,7 @@ func (o *outbox) storeAdded() {
 	if len(o.added) == 0 {
 		return
 	}
-	events, seqs := o.events.Txn(), o.tenantSeqs.Txn()
+	events, seqs := beginTxn(o.events), beginTxn(o.tenantSeqs)
 	for _, k := range o.added {
 		events.Insert(numberKey(k.Seq), k)
 		if k.Tenant != "" {
@@ -285,8 +285,8 @@ func (o *outbox) removePending(k kept) {
 // trim drops the events that are no longer needed at a log time.
 func (o *outbox) trim(now int64) {
 	o.storeAdded()
-	events, left := o.events.Txn(), o.events.Len()
-	for _, k := range o.events.All() {
+	events, left := beginTxn(o.events), o.events.Len()
+	for _, k := range allRows(o.events) {
 		if !o.droppable(k.Event, left, now) {
 			break
 		}

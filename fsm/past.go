@@ -113,7 +113,7 @@ func (p *past) delete(row *fsmpb.Past) { p.update(nil, row) }
 // update inserts added, unless it is nil, and then deletes the dropped rows. One transaction per
 // tree copies the nodes that the keys share only once.
 func (p *past) update(added *fsmpb.Past, dropped ...*fsmpb.Past) {
-	rows, byAge := p.rows.Txn(), p.byAge.Txn()
+	rows, byAge := beginTxn(p.rows), beginTxn(p.byAge)
 	if added != nil {
 		at, age := pastKeys(added)
 		rows.Insert(at, added)

@@ -159,7 +159,7 @@ func (t *transition) removeProxy(p *fsmpb.Proxy) {
 
 // indexProxies finds proxies by their fleet.
 func (s *State) indexProxies() {
-	byFleet := newTable[*fsmpb.Proxy]().Txn()
+	byFleet := beginTxn(newTable[*fsmpb.Proxy]())
 	for p := range s.AllProxies() {
 		byFleet.Insert(key(p.Tenant, p.Fleet, p.Id), p)
 	}

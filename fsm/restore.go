@@ -150,8 +150,8 @@ type builder struct {
 func newBuilder() *builder {
 	s := blank()
 	return &builder{
-		s: s, tenants: s.tenants.Txn(), fleets: s.fleets.Txn(), revisions: s.revisions.Txn(),
-		endpoints: s.endpoints.Txn(), secrets: s.secrets.Txn(), proxies: s.proxies.Txn(),
+		s: s, tenants: beginTxn(s.tenants), fleets: beginTxn(s.fleets), revisions: beginTxn(s.revisions),
+		endpoints: beginTxn(s.endpoints), secrets: beginTxn(s.secrets), proxies: beginTxn(s.proxies),
 	}
 }
 

@@ -69,8 +69,8 @@ func (t *transition) capTimes(times ...*int64) {
 
 // editRows returns the table with each row replaced by an edited copy.
 func editRows[Row proto.Message](rows *table[Row], edit func(Row)) *table[Row] {
-	edited := rows.Txn()
-	for k, row := range rows.All() {
+	edited := beginTxn(rows)
+	for k, row := range allRows(rows) {
 		next := proto.CloneOf(row)
 		edit(next)
 		if !proto.Equal(row, next) {
@@ -93,8 +93,8 @@ func (t *transition) rewindTenants() {
 // rewindRevisions dates the revisions from the future to now. The deadlines of canaries, the stall check
 // and the site check all count from those dates.
 func (t *transition) rewindRevisions(rows *table[*Revision]) *table[*Revision] {
-	edited := rows.Txn()
-	for k, old := range rows.All() {
+	edited := beginTxn(rows)
+	for k, old := range allRows(rows) {
 		if old.Info.At <= t.stamp {
 			continue
 		}

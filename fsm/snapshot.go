@@ -173,7 +173,7 @@ func (s *State) writeRevisions(w *recordWriter, f *fsmpb.Fleet) {
 }
 
 func (s *State) writeOutbox(w *recordWriter) {
-	for tenant, seq := range s.outbox.tenantSeqs.All() {
+	for tenant, seq := range allRows(s.outbox.tenantSeqs) {
 		w.put(&fsmpb.Record{Record: &fsmpb.Record_TenantSeq{
 			TenantSeq: &fsmpb.TenantSeq{Tenant: string(tenant), Seq: seq},
 		}})

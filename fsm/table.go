@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"iter"
 
 	"github.com/cilium/statedb/part"
@@ -11,11 +10,13 @@ import (
 // table is an immutable map in the order of its keys. A change returns a new one, which shares all other rows with the old one. newTable
 // makes the first one. A nil table yields nothing, and has no other use.
 //
-// The tree holds any instead of T, at a cost of 16 bytes per row. Every package that imports fsm
-// compiles each instantiation of the tree again, so one per row type would triple the build time.
-type table[T any] struct{ tree part.Tree[any] }
+// Every package that imports fsm compiles each method of each table again, along with all generic
+// types that the fields and methods mention. A table therefore hides the type of its tree, and has
+// only a few methods, which call functions that are neither generic nor inlined. Other operations
+// are functions. TestImporterOfFSMStaysSmall checks the effect.
+type table[T any] struct{ tree opaqueTree }
 
-func newTable[T any]() *table[T] { return &table[T]{part.New[any](part.RootOnlyWatch)} }
+func newTable[T any]() *table[T] { return &table[T]{emptyTree()} }
 
 // asRow converts a value of the tree. An absent value becomes the zero row.
 func asRow[T any](value any) T {
@@ -23,66 +24,48 @@ func asRow[T any](value any) T {
 	return row
 }
 
-// maxKey is the length of the longest key in a tree: part counts the bytes of a key in 16 bits. Names are much shorter.
-const maxKey = 1 << 15
-
-// treeKey returns the key in the tree. That of a longer key ends with a hash of the whole.
-func treeKey(k []byte) []byte {
-	if len(k) <= maxKey {
-		return k
-	}
-	sum := sha256.Sum256(k)
-	return append(bytes.Clone(k[:maxKey-len(sum)]), sum[:]...)
-}
-
 // Len returns the number of rows.
-func (t *table[T]) Len() int { return t.tree.Len() }
+func (t *table[T]) Len() int { return treeLen(t.tree) }
 
 // Get returns the row of a key, and whether there is one.
 func (t *table[T]) Get(k []byte) (T, bool) {
-	value, ok := t.tree.Get(treeKey(k))
+	value, ok := treeGet(t.tree, k)
 	return asRow[T](value), ok
 }
 
 // Insert returns a table in which a key has the row. The key must not change afterwards.
 func (t *table[T]) Insert(k []byte, row T) *table[T] {
-	txn := t.Txn()
-	txn.Insert(k, row)
-	return txn.Commit()
+	return &table[T]{treeInsert(t.tree, k, row)}
 }
 
 // Delete returns a table without a key.
 func (t *table[T]) Delete(k []byte) *table[T] {
-	txn := t.Txn()
-	txn.Delete(k)
-	return txn.Commit()
+	return withTree(t, treeDelete(t.tree, k))
 }
 
 // DeletePrefix returns a table without the keys that begin with a prefix.
 func (t *table[T]) DeletePrefix(under []byte) *table[T] {
-	txn := t.Txn()
-	for k := range t.below(under, "") {
-		txn.Delete(k)
-	}
-	return txn.Commit()
+	return withTree(t, treeDeletePrefix(t.tree, under))
 }
 
-// All yields the keys and rows in order.
-func (t *table[T]) All() iter.Seq2[[]byte, T] { return t.below(nil, "") }
+// withTree returns a table with the tree. If the tree is unchanged, that is the old table, because
+// callers detect changes by comparing pointers.
+func withTree[T any](old *table[T], tree opaqueTree) *table[T] {
+	if tree == old.tree {
+		return old
+	}
+	return &table[T]{tree}
+}
 
-// below yields the keys that begin with under and go on with a text after the given one, and their rows, in order.
-func (t *table[T]) below(under []byte, after string) iter.Seq2[[]byte, T] {
+// allRows yields the keys and rows in order.
+func allRows[T any](t *table[T]) iter.Seq2[[]byte, T] { return rowsBelow(t, nil, "") }
+
+// rowsBelow yields, in order, the keys and rows that have the prefix under, and whose remainder
+// sorts after the given text.
+func rowsBelow[T any](t *table[T], under []byte, after string) iter.Seq2[[]byte, T] {
 	return func(yield func([]byte, T) bool) {
-		switch {
-		case t == nil:
-		case after == "":
-			t.tree.Prefix(under).All(func(k []byte, value any) bool { return yield(k, asRow[T](value)) })
-		default:
-			// The smallest key above: the same followed by a zero byte.
-			above := append(append(bytes.Clone(under), after...), 0)
-			t.tree.LowerBound(above).All(func(k []byte, value any) bool {
-				return bytes.HasPrefix(k, under) && yield(k, asRow[T](value))
-			})
+		if t != nil {
+			treeWalk(t.tree, under, after, func(k []byte, value any) bool { return yield(k, asRow[T](value)) })
 		}
 	}
 }
@@ -92,7 +75,7 @@ func (t *table[T]) below(under []byte, after string) iter.Seq2[[]byte, T] {
 func differences[T comparable](from, to *table[T]) iter.Seq2[T, T] {
 	return func(yield func(old, now T) bool) {
 		var absent T
-		a, b := from.cursor(), to.cursor()
+		a, b := newCursor(from), newCursor(to)
 		for more := true; more && (a.valid || b.valid); {
 			switch order := a.compare(b); {
 			case order < 0:
@@ -115,11 +98,11 @@ type cursor[T any] struct {
 	valid bool // false after the last row
 }
 
-// cursor returns a cursor at the first row.
-func (t *table[T]) cursor() *cursor[T] {
+// newCursor returns a cursor at the first row.
+func newCursor[T any](t *table[T]) *cursor[T] {
 	c := &cursor[T]{}
 	if t != nil {
-		c.rest = t.tree.Iterator()
+		c.rest = unwrapTree(t.tree).Iterator()
 		c.take()
 	}
 	return c
@@ -143,44 +126,28 @@ func (c *cursor[T]) compare(other *cursor[T]) int {
 	return bytes.Compare(c.key, other.key)
 }
 
-// Txn begins changes that are made together, which costs less than one after the other.
-func (t *table[T]) Txn() *tableTxn[T] { return &tableTxn[T]{from: t, txn: t.tree.Txn()} }
+// beginTxn begins changes that are made together, which costs less than one after the other.
+func beginTxn[T any](t *table[T]) *tableTxn[T] {
+	return &tableTxn[T]{from: t, txn: beginTreeTxn(t.tree)}
+}
 
 // tableTxn is a table that is being changed.
 type tableTxn[T any] struct {
-	from    *table[T]
-	txn     *part.Txn[any]
-	changed bool
+	from *table[T]
+	txn  treeTxn
 }
 
 // Get is like table.Get.
 func (t *tableTxn[T]) Get(k []byte) (T, bool) {
-	value, ok := t.txn.Get(treeKey(k))
+	value, ok := t.txn.get(k)
 	return asRow[T](value), ok
 }
 
 // Insert stores a row.
-func (t *tableTxn[T]) Insert(k []byte, row T) {
-	t.txn.Insert(treeKey(k), row)
-	t.changed = true
-}
+func (t *tableTxn[T]) Insert(k []byte, row T) { t.txn.insert(k, row) }
 
 // Delete deletes the row of a key if there is one.
-func (t *tableTxn[T]) Delete(k []byte) {
-	if _, had := t.txn.Delete(treeKey(k)); had {
-		t.changed = true
-	}
-}
+func (t *tableTxn[T]) Delete(k []byte) { t.txn.delete(k) }
 
 // Commit returns the new table: the old one if nothing has changed. The transaction cannot be used again.
-//
-// It does not call part's Commit, which keeps the transaction for the next one. All tables that come from one another share that, so
-// the rows of a change that was refused would stay in memory.
-func (t *tableTxn[T]) Commit() *table[T] {
-	txn := t.txn
-	t.txn = nil
-	if !t.changed {
-		return t.from
-	}
-	return &table[T]{txn.Clone()}
-}
+func (t *tableTxn[T]) Commit() *table[T] { return withTree(t.from, t.txn.commit()) }

@@ -20,7 +20,7 @@ import (
 func contents(t *testing.T, rows *table[int]) map[string]int {
 	t.Helper()
 	read, last := map[string]int{}, []byte(nil)
-	for k, v := range rows.All() {
+	for k, v := range allRows(rows) {
 		if last != nil && bytes.Compare(last, k) >= 0 {
 			t.Errorf("%q comes after %q", k, last)
 		}
@@ -53,7 +53,7 @@ func TestTable(t *testing.T) {
 			from := max(r.IntN(len(tables)), len(tables)-3)
 			rows, model := tables[from], maps.Clone(want[from])
 			under := text(2)
-			switch txn := rows.Txn(); r.IntN(4) {
+			switch txn := beginTxn(rows); r.IntN(4) {
 			case 0:
 				rows = rows.DeletePrefix(under)
 				maps.DeleteFunc(model, func(k string, _ int) bool { return strings.HasPrefix(k, string(under)) })
@@ -129,7 +129,7 @@ func TestRefusedRowsAreForgotten(t *testing.T) {
 	rows := newTable[*[1 << 10]byte]().Insert([]byte("a"), nil)
 	refused := func() weak.Pointer[[1 << 10]byte] {
 		row := new([1 << 10]byte)
-		txn := rows.Txn()
+		txn := beginTxn(rows)
 		txn.Insert([]byte("b"), row)
 		txn.Commit()
 		rows.Insert([]byte("c"), row)
