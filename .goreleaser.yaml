@@ -14,7 +14,7 @@ builds:
     main: ./cmd/envoy-control-plane
     binary: envoy-control-plane
     env: [CGO_ENABLED=0]
-    flags: [-trimpath]
+    flags: [-trimpath, -gcflags=all=-dwarf=false]
     tags: [grpcnotrace]
     ldflags:
       - -s -w

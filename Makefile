@@ -30,9 +30,10 @@ PACKAGES  ?= ./...
 RUNS      ?= 10
 
 # Every command uses the same build flags, so that all of them share the build cache. grpcnotrace
-# omits gRPC's trace pages, which would stop the linker from removing unused methods.
+# omits gRPC's trace pages, which would stop the linker from removing unused methods. The binaries
+# are stripped, so generating debug information would only slow down the compiler.
 export CGO_ENABLED := 0
-export GOFLAGS     := $(filter-out -trimpath -tags=%,$(shell $(GO) env GOFLAGS)) -trimpath -tags=grpcnotrace
+export GOFLAGS     := $(filter-out -trimpath -tags=% -gcflags=all=-dwarf=false,$(shell $(GO) env GOFLAGS)) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
 FULL               := -tags full,grpcnotrace
 
 COMMANDS := ./cmd/...

@@ -71,7 +71,7 @@ func buildReleased(ctx context.Context, root, commit, home string) error {
 		{"tar", "-xf", archive, "-C", source},
 		append([]string{
 			"env", "CGO_ENABLED=0", "go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", "grpcnotrace",
-			"-ldflags", "-s -w " + names, "-o", bin + "/",
+			"-gcflags=all=-dwarf=false", "-ldflags", "-s -w " + names, "-o", bin + "/",
 		}, commands...),
 	} {
 		if _, err := output(ctx, c[0], c[1:]...); err != nil {

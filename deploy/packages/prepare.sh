@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 rm -rf bin/packages
 # The man pages show defaults, which must not come from this shell's environment.
 unset "${!ECP_@}"
-export CGO_ENABLED=0 GOFLAGS="-trimpath -tags=grpcnotrace"
+export CGO_ENABLED=0 GOFLAGS="-trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false"
 
 # prepare writes the files for the programs of one package into the directory $1.
 prepare() {

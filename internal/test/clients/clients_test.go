@@ -32,7 +32,7 @@ func TestGeneratedClients(t *testing.T) {
 	t.Run("go", func(t *testing.T) {
 		t.Parallel()
 		// As make builds the commands: so the standard library is compiled already.
-		p := program{t: t, dir: copied(t, "go"), env: []string{"CGO_ENABLED=0", "GOFLAGS=-trimpath"}}
+		p := program{t: t, dir: copied(t, "go"), env: []string{"CGO_ENABLED=0", "GOFLAGS=-trimpath -gcflags=all=-dwarf=false"}}
 		if err := os.Mkdir(filepath.Join(p.dir, "controlplane"), 0o755); err != nil {
 			t.Fatal(err)
 		}

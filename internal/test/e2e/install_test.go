@@ -38,7 +38,7 @@ func install(t *testing.T) *installed {
 	// tests, so that most packages are in the cache of builds.
 	i.env = append(i.env, "GOPRIVATE=github.com/org/envoy-control-plane", "GOSUMDB=off",
 		"GOPROXY=file://"+goEnv(t, "GOMODCACHE")+"/cache/download,"+goEnv(t, "GOPROXY"),
-		"GOPATH="+t.TempDir(), "GOMODCACHE=", "GOBIN="+i.bin, "GOFLAGS=-modcacherw -trimpath -tags=grpcnotrace -ldflags=-s", "CGO_ENABLED=0")
+		"GOPATH="+t.TempDir(), "GOMODCACHE=", "GOBIN="+i.bin, "GOFLAGS=-modcacherw -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false -ldflags=-s", "CGO_ENABLED=0")
 	i.env = append(i.env, "GOGC=400") // speeds up the compiler and the linker
 	i.run("go", "install", "github.com/org/envoy-control-plane/cmd/...@main")
 	i.env = append(os.Environ(), "PATH="+i.bin+":"+os.Getenv("PATH"))

@@ -164,7 +164,7 @@ func TestPrintedCommandsOfInstallGuide(t *testing.T) {
 	s, gopath := newTerminal(t), t.TempDir()
 	// The flags are those of the other tests, so that most packages are in the build cache.
 	s.env = append(s.env, "GOPATH="+gopath, "GOBIN=", "GOMODCACHE="+goEnv(t, "GOMODCACHE"),
-		"GOFLAGS=-trimpath -tags=grpcnotrace -ldflags=-s", "CGO_ENABLED=0")
+		"GOFLAGS=-trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false -ldflags=-s", "CGO_ENABLED=0")
 	for _, step := range guideSteps(t, installGuide) {
 		if err := s.try(step, 0); err != nil {
 			t.Fatal(err)
