@@ -12,7 +12,8 @@
 //   - exceptions.txt lists intentional breaks, each with its reason.
 //
 // releases.txt lists the released commits, oldest first. TestGoAPICompatibility compares the Go API
-// with them, and TestUpgrade upgrades a running cluster from the last.
+// with them. TestUpgrade upgrades a running cluster from the last, and `make compat` runs that
+// release's tests.
 //
 // The bootstraps directory has every form that `ecpctl bootstrap` has printed. The data directory
 // has data stored by released versions; record.sh creates it.
