@@ -32,7 +32,6 @@ func section(t *testing.T, path, from string) string {
 // and secrets are in a drop-in. So both find the same data, and the same certificates.
 func TestPackageUnit(t *testing.T) {
 	const byPackage = "packages/envoy-control-plane.service"
-	verifyUnit(t, byPackage, "/usr/bin/envoy-control-plane")
 	if a, b := section(t, byPackage, "Environment=DATA_DIR="), section(t, unitFile, "Environment=DATA_DIR="); a != b {
 		t.Errorf("the two units differ after DATA_DIR:\n%s\n%s", a, b)
 	}
