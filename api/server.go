@@ -83,7 +83,7 @@ type Server struct {
 	loginLimits *limits
 	// refusedAt is when the log last named a refused request, in Unix nanoseconds.
 	refusedAt atomic.Int64
-	openapi   []byte
+	openapi   func() ([]byte, error) // converted on first use, which costs more than the rest of New
 	http      *http.Server
 
 	bodies       *decode.Budgets
@@ -122,21 +122,17 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if deps.Directories == nil {
 		deps.Directories = []string{wire.LetsEncrypt, wire.LetsEncryptStaging}
 	}
-	doc, err := openapi.JSON()
-	if err != nil {
-		return nil, fmt.Errorf("read the OpenAPI document: %w", err)
-	}
 	hub := feed.NewSummaries(deps.Cluster, encodeEvent, cfg.EventStreams)
 	var m *metrics
 	translations := translation.NewCache(func(took time.Duration) { m.translation.Observe(took.Seconds()) })
-	m, err = newMetrics(deps.Registry, hub, translations)
+	m, err := newMetrics(deps.Registry, hub, translations)
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
 	bundles, _ := lru.New[string, *fsmpb.Certificate](maxCachedBundles) // fails only for a size that is not positive
 	s := &Server{
 		cfg: cfg, deps: deps, log: deps.Log, auth: deps.Auth,
-		router: newRouter(routes()), crossOrigin: http.NewCrossOriginProtection(), metrics: m, openapi: doc,
+		router: newRouter(routes()), crossOrigin: http.NewCrossOriginProtection(), metrics: m, openapi: sync.OnceValues(openapi.JSON),
 		bodies: decode.NewBudgets(), hub: hub, translations: translations, draining: make(chan struct{}), stopped: make(chan struct{}),
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
@@ -278,5 +274,9 @@ func (s *Server) version(*call) (*answer, error) {
 }
 
 func (s *Server) openAPI(*call) (*answer, error) {
-	return &answer{status: http.StatusOK, raw: s.openapi}, nil
+	doc, err := s.openapi()
+	if err != nil {
+		return nil, err
+	}
+	return &answer{status: http.StatusOK, raw: doc}, nil
 }

@@ -98,6 +98,9 @@ func newAPI() (http.Handler, error) {
 	return server.Handler(), nil
 }
 
+// openAPIChecker is shared by all tests, because loading the document is expensive.
+var openAPIChecker = sync.OnceValues(func() (*checker.Checker, error) { return checker.New(context.Background()) })
+
 // rig is the API itself and a client of it. Every exchange is held against the
 // OpenAPI document.
 func rig(t *testing.T) (c *client.Client, transport *fragile, doc *checker.Checker, asked *sync.Map) {
@@ -106,7 +109,7 @@ func rig(t *testing.T) (c *client.Client, transport *fragile, doc *checker.Check
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err = checker.New(t.Context())
+	doc, err = openAPIChecker()
 	if err != nil {
 		t.Fatal(err)
 	}

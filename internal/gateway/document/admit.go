@@ -35,14 +35,19 @@ type Validator struct {
 	schemas map[string]func() (*schema, error)
 }
 
-// NewValidator returns a Validator. It compiles the schema of each kind on first use.
-func NewValidator() *Validator {
-	v := &Validator{schemas: map[string]func() (*schema, error){}}
+// NewValidator returns a Validator. The schema of each kind is compiled on its first use in the process.
+func NewValidator() *Validator { return &Validator{schemas: compiledSchemas()} }
+
+// compiledSchemas is shared by all validators, because compiling the CEL rules is expensive.
+//
+//nolint:gochecknoglobals // derived from embedded files, and never modified
+var compiledSchemas = sync.OnceValue(func() map[string]func() (*schema, error) {
+	schemas := map[string]func() (*schema, error){}
 	for _, kind := range kinds.Names() {
-		v.schemas[kind] = sync.OnceValues(func() (*schema, error) { return compileSchema(kind) })
+		schemas[kind] = sync.OnceValues(func() (*schema, error) { return compileSchema(kind) })
 	}
-	return v
-}
+	return schemas
+})
 
 // Admit returns the stored form of a JSON object, or nil and its errors. Their paths are relative to
 // the object. Admitting a stored form returns the same bytes. A typical route takes a millisecond,

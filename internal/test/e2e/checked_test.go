@@ -1,14 +1,19 @@
 package e2e
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"sync"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/openapi/checker"
 )
+
+// openAPIChecker is shared by all tests, because loading the document is expensive.
+var openAPIChecker = sync.OnceValues(func() (*checker.Checker, error) { return checker.New(context.Background()) })
 
 // checked starts a reverse proxy for a node and returns its URL. The proxy checks every
 // request and response against the OpenAPI document. If the connection to the node breaks,
@@ -19,7 +24,7 @@ func checked(t testing.TB, node string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check, err := checker.New(t.Context())
+	check, err := openAPIChecker()
 	if err != nil {
 		t.Fatal(err)
 	}
