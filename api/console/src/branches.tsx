@@ -7,7 +7,7 @@ import { Advice, cause, figure, HealthBadge, rates, severity } from "./health";
 import { backendName, listenerName } from "./names";
 import { Badge, count, few } from "./parts";
 import { link } from "./route";
-import { duration, percent, SiteHealth } from "./sites";
+import { duration, percent, SiteHealth } from "./siteparts";
 import type { Explanation, FleetTraffic, MappedBackend, MappedHost, MappedListener, MappedRoute, RouteMap, SiteTraffic } from "./wire";
 
 /** stale means that the last read of the map failed, so its figures could claim that all is well. */

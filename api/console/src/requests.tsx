@@ -7,7 +7,7 @@ import { useData } from "./live";
 import { Badge, Command, count, Panel, Trouble, useTitle, word } from "./parts";
 import { link, parameters } from "./route";
 import { Rows } from "./rows";
-import { duration } from "./sites";
+import { duration } from "./siteparts";
 import type { FleetList, LoggedRequest, RequestLog } from "./wire";
 
 /** The API has a log for each fleet. The page merges at most this many, those with the most proxies. */

@@ -11,7 +11,7 @@ import { RevertDialog, RevertOffer } from "./revert";
 import { link } from "./route";
 import { Routes } from "./routes";
 import { Settings } from "./settings";
-import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./sites";
+import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
 import { sitePath } from "./sitewrite";
 import { ChangeText, Timeline } from "./timeline";
 import type { Fleet, FleetTraffic, Site, SiteBackendTraffic, SiteHistoryEntry } from "./wire";

@@ -5,7 +5,7 @@ import type { Data } from "./live";
 import { backendName } from "./names";
 import { count, few, Pager, type Pages, Trouble } from "./parts";
 import { link } from "./route";
-import { Backends, chosenWindow } from "./sites";
+import { Backends, chosenWindow } from "./siteparts";
 import type { StreamRoute, StreamRoutes } from "./wire";
 
 const pageSize = 50;

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { path, query } from "./api";
 import { Ago } from "./parts";
-import { chosenRange, type Range } from "./sites";
+import { chosenRange, type Range } from "./siteparts";
 import { Chart, Numbers, useMeasured } from "./traffic";
 import type { ReportedMetric, Site, SiteHistoryEntry, SiteInterval } from "./wire";
 
