@@ -36,6 +36,10 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(filter-out -trimpath -tags=% -gcflags=all=-dwarf=false,$(shell $(GO) env GOFLAGS)) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
 FULL               := -tags full,grpcnotrace
 
+# The compiler, the linker and the tests spend much of their time collecting garbage. These settings
+# collect less often while a process uses less than the limit.
+LAZY_GC := GOGC=400 GOMEMLIMIT=1GiB
+
 COMMANDS := ./cmd/...
 
 # The protobuf messages of released versions.
@@ -62,7 +66,7 @@ run: build envoy ## Build and start a local cluster with Postgres, Envoy and a s
 .PHONY: build
 build: ## Build the binaries into bin/
 	@mkdir -p bin
-	$(GO) build -ldflags '-s -w -X $(MODULE)/cmd/build.version=$(VERSION) -X $(MODULE)/cmd/build.commit=$(COMMIT)' -o bin/ $(COMMANDS)
+	$(LAZY_GC) $(GO) build -ldflags '-s -w -X $(MODULE)/cmd/build.version=$(VERSION) -X $(MODULE)/cmd/build.commit=$(COMMIT)' -o bin/ $(COMMANDS)
 
 # One MB is left for the image's other files.
 .PHONY: size-check
@@ -102,14 +106,26 @@ RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
 RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -race -cpu 1
 
 # These targets build first, so the test packages need not (see local.Binaries).
-test test-race test-long test-rare flakes ingress-nginx-record: export ECP_BUILT := 1
+test test-thorough test-race test-long test-rare flakes ingress-nginx-record: export ECP_BUILT := 1
 
 # The Kubernetes emulator has no tests, and compiling it would compile Kubernetes' whole client.
 QUICK_PACKAGES = $(filter-out $(MODULE)/internal/test/internal/emulator%,$(shell $(GO) list -e ./...))
 
-.PHONY: test test-race
+# Linking the tests costs almost as much as running them, and Go reuses a test binary only if -o keeps
+# it. Go names those files after their packages, so a package whose name is taken runs separately.
+UNIQUE_PACKAGES = $(shell printf '%s\n' $(QUICK_PACKAGES) | awk -F/ '!seen[$$NF]++')
+SHORT_TEST      = $(LAZY_GC) $(TEST) -short -p 3 -parallel 8
+
+# The packages whose tests do less with -short; see internal/test/short.
+SHORTENED_FILES = $(shell git grep -lE --untracked 'internal/test/short"|testing\.Short\(|rapid\.Check\(' -- '*_test.go')
+
+.PHONY: test test-thorough test-race
 test: build envoy ## Run the tests against real clusters, Envoy and Postgres
-	@$(TEST) -p 3 -parallel 8 $(QUICK_PACKAGES)
+	@$(SHORT_TEST) -ldflags='-s -w' -o dist/tests/ $(UNIQUE_PACKAGES)
+	@$(SHORT_TEST) $(filter-out $(UNIQUE_PACKAGES),$(QUICK_PACKAGES))
+
+test-thorough: build envoy ## Run all random cases, variants and released records that make test omits
+	@$(TEST) -p 3 -parallel 8 -timeout 30m $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
 
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
 	@$(RACE_TEST) -parallel 4 $(RACE_PACKAGES)
@@ -136,7 +152,7 @@ SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/kubernetes/ ./internal/test
 SOLO_SUITES  := ./internal/test/controller/
 
 .PHONY: test-all
-test-all: test test-race coverage test-long ## Run the quick and the long tests
+test-all: test test-thorough test-race coverage test-long ## Run the quick and the long tests
 
 .PHONY: test-long
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
@@ -188,6 +204,13 @@ test-rare: build envoy ## Test go install, ecpbench, the recording of ingress-ng
 	$(TEST) $(FULL) -timeout 1h -parallel 4 ./cmd/ecpbench
 	$(INGRESS_NGINX_TEST)
 
+# The suites in internal/test that start the programs in bin.
+SUITES ?= e2e gateway clients scripts files nginx monitoring controller kubernetes statefulset faults
+
+.PHONY: compat
+compat: build test-tools ## Run the latest release's black-box tests against today's programs (SUITES, TESTS=regexp); needs root
+	@MAKEFLAGS= $(GO) run ./internal/test/compat -root '$(CURDIR)' -tests '$(value TESTS)' $(SUITES)
+
 # Each run draws a new seed and prints it; ECP_SEED=n repeats the schedules of an earlier run.
 .PHONY: soak
 soak: export ECP_SEED := $(or $(ECP_SEED),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))))
@@ -196,6 +219,7 @@ soak: SCHEDULES = 20000
 soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULTS=30m, KILLS=100, SCHEDULES=20000, ECP_SEED)
 	@echo "ECP_SEED=$(ECP_SEED)"
 	@$(MAKE) --no-print-directory test-rare
+	@$(MAKE) --no-print-directory compat
 	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain|DiscoveredManagers' -v ./internal/test/e2e
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'Keycloak|Gitea' ./internal/test/e2e
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller

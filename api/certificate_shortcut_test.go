@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/certguard"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // certificateWrites makes random writes of certificates, and of the listeners and routes that use them.
@@ -88,7 +89,7 @@ func (w *certificateWrites) write() (secrets []string) {
 
 func TestCertificateShortcutAgreesWithExactCheck(t *testing.T) {
 	t.Parallel()
-	const writes = 300
+	writes := short.Count(300)
 	w := newCertificateWrites(t, 1)
 	sitesOf := func(st *fsm.State) (*explain.SiteList, error) {
 		rev, _ := st.Revision("default", "edge", 0)

@@ -13,9 +13,9 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/apitest"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 const (
@@ -495,7 +495,7 @@ func TestRevertProperties(t *testing.T) {
 		`{"path":["/api=10.0.0.7:80"]}`, `{"access_log":["stdout"]}`, `{"tls":{"mode":"auto"},"accept_terms":true}`, `{"tls":{"mode":"none"}}`,
 	}
 	var older, conflicts int
-	for seed := range testkit.Seeds(t, 4) {
+	for seed := range short.Seeds(t, 4) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newSitesRig(t, withoutNetwork)
 		siteOf := map[uint64]string{}

@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/site"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // siteGenerator makes valid sites with random options. Its values are in their normal form.
@@ -185,7 +186,7 @@ func TestRandomSiteSets(t *testing.T) {
 	}
 	g := siteGenerator{rand.New(rand.NewPCG(testkit.Seed(t), 0)), chain}
 	var previous []wire.SiteEntry
-	for round := range 12 * testkit.Scale(t) {
+	for round := range short.Count(12 * testkit.Scale(t)) {
 		set := wire.SiteSet{Bind: g.maybe("::", "0.0.0.0"), AccessLog: g.some("stdout|none"), TrustedProxies: g.some("10.1.0.0/16|none")}
 		for _, host := range []string{":9000", "a.example.com", "b.example.com"} {
 			set.Sites = append(set.Sites, g.entry(host))

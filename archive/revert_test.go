@@ -15,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // revertible is a cluster whose disks can be copied and put back. While no writer runs, the
@@ -392,7 +393,7 @@ func (r *revertible) restoreInPlace() {
 // copies that an earlier revert has abandoned.
 func TestRandomReverts(t *testing.T) {
 	t.Parallel()
-	for seed := range testkit.Seeds(t, 3) {
+	for seed := range short.Seeds(t, 3) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // reasonOf returns why the report of one site calls a node unhealthy, "" if it is healthy.
@@ -37,7 +38,7 @@ func requireNoLeaderError(t *testing.T, s *site, want string) {
 }
 
 func TestBlockedLeaderHandsOver(t *testing.T) {
-	for name, c := range map[string]struct {
+	variants := map[string]struct {
 		nodes int
 		rule  firewall
 	}{
@@ -47,7 +48,8 @@ func TestBlockedLeaderHandsOver(t *testing.T) {
 		"reject new connections": {3, firewall{reject: true, keepExisting: true}},
 		"behind a proxy":         {3, firewall{reject: true, proxy: true}},
 		"five nodes":             {5, firewall{}},
-	} {
+	}
+	for name, c := range short.Cases(variants) {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t *testing.T) {
 				w, sites := probingSites(t, c.nodes, 0)

@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // clockOffsets are the errors of a recovered node's clock that must not change any verdict.
@@ -191,7 +192,7 @@ func TestReturningNodesFormNoSecondCluster(t *testing.T) {
 // The returning nodes have had a quorum for a long time, but not during the recovery. They do not know
 // the address of the recovered node, so it has to tell them.
 func TestNodesThatLearnOfARecoveryLateAreFenced(t *testing.T) {
-	for name, offset := range clockOffsets {
+	for name, offset := range short.Cases(clockOffsets) {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t *testing.T) {
 				d := newDisaster(t, 3, 1)
@@ -292,7 +293,7 @@ func TestClusterWithAQuorumIgnoresATrial(t *testing.T) {
 	for name, offset := range clockOffsets {
 		variants[name] = func(_ *testing.T, s *site) { s.offsetClock(offset) }
 	}
-	for name, vary := range variants {
+	for name, vary := range short.Cases(variants) {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t *testing.T) {
 				sites, copied := clusterWithCopy(t, 3)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // statusesOf reads one server from each word: V voter, N non-voter, L leader, in lower
@@ -257,7 +259,7 @@ func checkRest(t *testing.T, servers []serverStatus) {
 // For random servers each step keeps the invariants, the order of the servers does not
 // matter, and the steps end in a good configuration.
 func TestPlanComesToRest(t *testing.T) {
-	for seed := range uint64(20000) {
+	for seed := range short.Count(uint64(20000)) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		servers := randomStatuses(rng)
 		for step := 0; ; step++ {

@@ -61,6 +61,7 @@ func (h *simHost) start() error {
 		Log: slog.New(&simLog{trace: h.sim.trace, host: h.id}), Observers: []Observer{x},
 		partBytes: []int{0, 60}[h.sim.seed%2], // with odd seeds most writes come in parts
 		now:       h.clock.now,
+		reserve:   256 << 10,
 		env: environment{
 			files: h.disk.Load().open,
 			listen: func(context.Context, string, string) (net.Listener, error) {

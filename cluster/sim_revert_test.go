@@ -14,6 +14,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/history"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // revertDisks is the fault that copies disks while the nodes run, and puts the copies back at its
@@ -242,7 +243,7 @@ func TestSimulatedReverts(t *testing.T) {
 	}
 	seed := testkit.Seed(t)
 	for _, hosts := range []int{1, 3, 5} {
-		for name, f := range forms {
+		for name, f := range short.Cases(forms) {
 			if hosts == 1 && f.epochs == 1 {
 				continue
 			}

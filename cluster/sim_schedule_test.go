@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // scenario runs a fixed schedule on three nodes.
@@ -124,7 +125,7 @@ func TestStartOnAFailedDisk(t *testing.T) {
 // longer timer of Raft, and candidates do not split the votes.
 func TestLostLeaderIsReplacedAtOnce(t *testing.T) {
 	scenario(t, func(s *simulation) error {
-		for range 100 {
+		for range short.Count(100) {
 			lead := s.target(simLeader)
 			away := linksBetween([]string{lead.id}, s.ids())
 			s.net.change(away, func(w *simWeather) { w.cut = true })

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // simulation is a cluster of real nodes with a simulated network and simulated disks, in
@@ -297,7 +297,7 @@ func simulate(t *testing.T, seed uint64, plan simPlan, artifacts string) (err er
 // trace of all messages, faults, calls and log lines is in simArtifacts. make simulate
 // SCHEDULES=n runs more schedules.
 func TestSimulation(t *testing.T) {
-	for seed := range testkit.Seeds(t, 5) {
+	for seed := range short.Seeds(t, 5) {
 		t.Run("seed="+strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			if err := simulate(t, seed, planOf(seed), simArtifacts()); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 const hour = int64(3600e9)
@@ -179,6 +180,7 @@ func TestPastAgreesWithModel(t *testing.T) {
 
 // The past gives way to what is there now, and never refuses a write.
 func TestThePastIsBounded(t *testing.T) {
+	short.Skip(t)
 	m := newMachine(t)
 	m.ok(setBudget(8 << 20))
 	m.ok(putFleet("default", "edge"))

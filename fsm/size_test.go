@@ -13,9 +13,9 @@ import (
 
 	"google.golang.org/protobuf/runtime/protoimpl"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // memory adds up what values take, each shared one once.
@@ -98,7 +98,7 @@ func (m *memory) within(v reflect.Value) {
 // table counts the rows of a table that no other table has. Its nodes have types that only their package knows: a table has a root of
 // its own, and each row at most one node of four places, and its leaf.
 func (m *memory) table(t reflect.Value) {
-	m.bytes += 64 + 8*uint64(min(t.MethodByName("Len").Call(nil)[0].Int(), 256))
+	m.bytes += 80 + 8*uint64(min(t.MethodByName("Len").Call(nil)[0].Int(), 256))
 	for key, row := range t.MethodByName("All").Call(nil)[0].Seq2() {
 		if k := key.Bytes(); len(k) == 0 || m.allocate(key.UnsafePointer(), uint64(len(k))) {
 			m.bytes += 80 + 40 + uint64(row.Type().Size())
@@ -303,7 +303,7 @@ func TestRowsAreCountedWhole(t *testing.T) {
 	for kind, row := range rows {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			for seed := range testkit.Seeds(t, 6) {
+			for seed := range short.Seeds(t, 6) {
 				m := newMachine(t)
 				empty := stateBytes(m.state)
 				r := rand.New(rand.NewPCG(seed, 0))

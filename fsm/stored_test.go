@@ -15,6 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // hostTable returns a generated resource with about 300 bytes and a reference for each host.
@@ -103,7 +104,7 @@ func randomTableCommand(r *rand.Rand, m *machine, hosts *[]int) *fsmpb.Command {
 // TestChunksAreInvisible applies the same commands to a cluster without chunks, and to two nodes of
 // one that is upgraded on the way. One of these keeps restarting from snapshots.
 func TestChunksAreInvisible(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range short.Count(uint64(4)) {
 		r, hosts := rand.New(rand.NewPCG(seed, 0)), hostRange(0, 150)
 		plain, chunked, restarted := edgeAt(t, fsm.LevelChunks-1), edgeAt(t, fsm.LevelChunks-1), edgeAt(t, fsm.LevelChunks-1)
 		all, backups, upgrade := []*machine{plain, chunked, restarted}, map[*machine][][]byte{}, r.IntN(20)
@@ -147,6 +148,7 @@ func TestChunksAreInvisible(t *testing.T) {
 
 // TestChunksAreCounted compares the usage with the memory that revisions and their events take.
 func TestChunksAreCounted(t *testing.T) {
+	short.Skip(t)
 	live := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()

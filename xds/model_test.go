@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -389,7 +389,7 @@ func TestModel(t *testing.T) {
 	seeds := []uint64{ // these have found bugs
 		203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 32999, 791038571, 900002921,
 	}
-	seeds = slices.AppendSeq(seeds, testkit.Seeds(t, 50))
+	seeds = slices.AppendSeq(seeds, short.Seeds(t, 50))
 	for _, seed := range seeds {
 		t.Run("seed="+strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()

@@ -48,7 +48,7 @@ jobs:
         with:
           path: ~/.cache/envoy-control-plane
           key: tools-test-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*requirements*.txt') }}
-      - run: make test test-race
+      - run: make test test-thorough test-race
 
   # Runs as root, because the tests create network namespaces and install Debian packages.
   test-long:

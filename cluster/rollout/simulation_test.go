@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestSimulation checks the guarantee in docs/reference/rollout-guarantees.md under random changes and faults, and that
@@ -17,7 +17,7 @@ import (
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	fleets := []string{"a", "aa", "aaa", "aaaaa", "ab", "aab", "aaabbb", "aaaaaaabbbcc"}
-	for seed := range testkit.Seeds(t, 40) {
+	for seed := range short.Seeds(t, 40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, seed, fleets[seed%uint64(len(fleets))], func(w *world) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // shape has the dimensions of a fleet that the translator could multiply. All of its documents are
@@ -149,6 +150,7 @@ func (s shape) check(t *testing.T, multiple int) (refused bool) {
 }
 
 func TestKnownMultipliers(t *testing.T) {
+	short.Skip(t)
 	for name, c := range map[string]struct {
 		change  func(*shape)
 		refused bool
@@ -175,7 +177,7 @@ func TestKnownMultipliers(t *testing.T) {
 
 // TestAllocationsFollowInputAndOutputLimit makes each dimension minimal, maximal or something between.
 func TestAllocationsFollowInputAndOutputLimit(t *testing.T) {
-	for seed := range testkit.Seeds(t, 4) {
+	for seed := range short.Seeds(t, 4) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		size := func(least, most int) int {
 			return []int{least, least, most, least + random.IntN(most-least)}[random.IntN(4)]

@@ -8,11 +8,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // cachedVariants returns versions of the Gateway and of the first site's Service, which change the
@@ -42,7 +42,7 @@ func TestCachedResourcesFollowTheirDocuments(t *testing.T) {
 	sites := httpsSites(t, maxInlineSites+2)[1:]
 	gateways, services := cachedVariants(t)
 	translator := &Translator{}
-	for seed := range testkit.Seeds(t, 100) {
+	for seed := range short.Seeds(t, 100) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		docs := append(slices.Clip(sites), gateways[random.IntN(len(gateways))])
 		if i := random.IntN(len(services) + 1); i < len(services) {

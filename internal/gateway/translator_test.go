@@ -23,6 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // validator is shared, because compiling the schemas is slow.
@@ -143,7 +144,7 @@ func TestOrderAndReplayDoNotMatter(t *testing.T) {
 	eachExample(t, func(t *testing.T, _ string, docs []*document.Document) {
 		first := translate(t, Input{Documents: docs})
 		want := describe(t, docs, first)
-		for seed := range testkit.Seeds(t, 10) {
+		for seed := range short.Seeds(t, 10) {
 			rand.New(rand.NewPCG(seed, 0)).Shuffle(len(docs), func(i, j int) { docs[i], docs[j] = docs[j], docs[i] })
 			again := translate(t, Replay(docs, first.Inputs))
 			sameResource := func(x, y *fsmpb.Resource) bool { return proto.Equal(x, y) }
@@ -175,7 +176,7 @@ func (e flakyEnvironment) FilterType(name string) string {
 func TestCacheDoesNotChangeResults(t *testing.T) {
 	eachExample(t, func(t *testing.T, _ string, docs []*document.Document) {
 		translator := &Translator{}
-		for seed := range testkit.Seeds(t, 200) {
+		for seed := range short.Seeds(t, 200) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			in := Input{
 				Documents:           slices.DeleteFunc(slices.Clone(docs), func(*document.Document) bool { return random.IntN(6) == 0 }),

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
@@ -23,7 +23,7 @@ func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	results := map[fsmpb.SiteCheck_Result]int{}
-	for seed := range testkit.Seeds(t, 1000) {
+	for seed := range short.Seeds(t, 1000) {
 		synctest.Test(t, func(bubble *testing.T) { // its own failure would skip the other seeds
 			r, hazards := goodChange(bubble, seed)
 			results[r.Sites.Result]++
@@ -194,7 +194,7 @@ func addHazards(w *world, changeAt time.Duration, has func(hazard string) bool) 
 // TestDetection logs how many bad changes are rolled back at each rate of random requests.
 func TestDetection(t *testing.T) {
 	t.Parallel()
-	seeds := slices.Collect(testkit.Seeds(t, 20))
+	seeds := slices.Collect(short.Seeds(t, 20))
 	for _, rate := range []float64{.05, .1, .2, .5, 1, 2, 10} {
 		line := fmt.Sprintf("%v requests/s:", rate)
 		for _, backend := range []string{"closed", "404", "500", "grpc"} {
@@ -224,7 +224,7 @@ func TestDetection(t *testing.T) {
 // The README's reader tries a site, reads on, and sends visitors only shortly before the change.
 func TestVisitorsAfterAnIdleTimeAreNoFlood(t *testing.T) {
 	t.Parallel()
-	for seed := range testkit.Seeds(t, 20) {
+	for seed := range short.Seeds(t, 20) {
 		synctest.Test(t, func(bubble *testing.T) {
 			w := newWorld(bubble, seed, 1, route{"shop", "/", "old"})
 			const firstVisit = 30 * time.Second

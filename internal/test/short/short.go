@@ -1,0 +1,47 @@
+// Package short reduces the work of expensive tests under go test -short, which "make test" uses.
+// "make test-thorough" runs them in full.
+package short
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+// divisor is the same as that of the rapid library, which also observes -short.
+const divisor = 5
+
+// Count returns the number of random cases or repetitions: full, or with -short a fifth, rounded up.
+func Count[N int | uint64](full N) N {
+	if !testing.Short() {
+		return full
+	}
+	return (full + divisor - 1) / divisor
+}
+
+// Seeds is like testkit.Seeds, but reduces the count as Count does.
+func Seeds(t testkit.TB, full uint64) iter.Seq[uint64] {
+	t.Helper()
+	return testkit.Seeds(t, Count(full))
+}
+
+// Cases returns the variants of a scenario: all, or with -short the first fifth by name.
+func Cases[T any](all map[string]T) map[string]T {
+	names := slices.Sorted(maps.Keys(all))
+	chosen := map[string]T{}
+	for _, name := range names[:Count(len(names))] {
+		chosen[name] = all[name]
+	}
+	return chosen
+}
+
+// Skip skips a test with -short. It is for tests that need their full size, such as those of a limit.
+func Skip(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too expensive for -short")
+	}
+}
