@@ -58,6 +58,7 @@ archives:
     name_template: "ecp-agent_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
     files: *manual
 
+# "make host-packages" also reads this list; see deploy/packages/nfpmconfig.
 nfpms:
   - id: packages
     ids: [envoy-control-plane, ecpctl]
@@ -144,6 +145,7 @@ nfpms:
       - {src: bin/packages/agent/zsh/*, dst: /usr/share/zsh/site-functions/, packager: rpm}
 
 # The version from "make packages" sorts after the last release and before the next one.
+# deploy/packages/host.sh computes the same version.
 snapshot:
   version_template: "{{ incpatch .Version }}-dev.{{ .CommitTimestamp }}"
 

@@ -306,6 +306,11 @@ deploy-test: image-test compose-test packages-test ## Test the image, the Compos
 packages: $(GORELEASER) ## Build release archives and .deb and .rpm packages into dist/
 	$(GORELEASER) release --snapshot --clean --skip sign,sbom
 
+.PHONY: host-packages
+host-packages: COMMANDS := ./cmd/envoy-control-plane ./cmd/ecpctl ./cmd/ecp-agent
+host-packages: build $(NFPM) ## Build only this machine's two .deb or .rpm packages into dist/host/
+	deploy/packages/host.sh $(NFPM)
+
 # Needs root; installs Debian's mmdebstrap.
 .PHONY: packages-test
 packages-test: $(GORELEASER) envoy ## Install, upgrade and remove the .deb packages in a clean Debian system

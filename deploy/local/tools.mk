@@ -14,6 +14,7 @@ KEYCLOAK_VERSION         := 26.4.0
 KEYCLOAK_SHA256          := 9fe5f9213ecf83f24b53b27409f3e0f20e10edce36aaa0828778a57c80f07a87
 KUBECTL_VALIDATE_VERSION := v0.0.4
 KUBE_SCORE_VERSION       := v1.20.0
+NFPM_VERSION             := v2.47.0
 OAPI_CODEGEN_VERSION     := v2.9.0
 OPERATOR_VERSION         := v0.90.1
 VERSITYGW_VERSION        := v1.8.0
@@ -36,6 +37,7 @@ HELM             := $(TOOLS)/helm/$(HELM_VERSION)/helm
 KEYCLOAK         := $(TOOLS)/keycloak/$(KEYCLOAK_VERSION)
 KUBE_SCORE       := $(TOOLS)/kube-score/$(KUBE_SCORE_VERSION)/kube-score
 KUBECTL_VALIDATE := $(TOOLS)/kubectl-validate/$(KUBECTL_VALIDATE_VERSION)/kubectl-validate
+NFPM             := $(TOOLS)/nfpm/$(NFPM_VERSION)/nfpm
 OAPI_CODEGEN     := $(TOOLS)/oapi-codegen/$(OAPI_CODEGEN_VERSION)/oapi-codegen
 DEFINITIONS      := $(TOOLS)/kubernetes-definitions/$(OPERATOR_VERSION)-$(GATEWAY_API_VERSION)
 POLICY_CRDS      := $(TOOLS)/policy-crds/$(ENVOY_GATEWAY_VERSION)
@@ -192,6 +194,10 @@ $(HELM):
 
 $(KUBE_SCORE):
 	GOBIN=$(@D) $(GO) install github.com/zegl/kube-score/cmd/kube-score@$(KUBE_SCORE_VERSION)
+
+# Keep NFPM_VERSION at the version that goreleaser embeds.
+$(NFPM):
+	GOBIN=$(@D) $(GO) install -ldflags '-s -w' github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 $(OAPI_CODEGEN):
 	GOBIN=$(@D) $(GO) install -ldflags '-s -w' github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@$(OAPI_CODEGEN_VERSION)

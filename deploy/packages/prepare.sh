@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Writes the shell completions and man pages of the packages into bin/packages.
-# goreleaser calls it, see .goreleaser.yaml.
+# goreleaser (see .goreleaser.yaml) and host.sh call it.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -14,7 +14,7 @@ prepare() {
   local to="$1" program
   shift
   mkdir -p "$to"/{man,bash,zsh,fish}
-  ECP_MANUALS="$to/man" go test -count=1 -run 'Manuals$' "${@/#/./cmd/}" >/dev/null
+  ECP_MANUALS="$to/man" go test -count=1 -vet=off -run 'Manuals$' "${@/#/./cmd/}" >/dev/null
   gzip --best --no-name "$to"/man/*
   for program; do
     go build -o "$to/$program" "./cmd/$program"

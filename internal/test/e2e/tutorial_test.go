@@ -166,6 +166,8 @@ func TestPrintedCommandsOfInstallGuide(t *testing.T) {
 	s.env = append(s.env, "GOPATH="+gopath, "GOBIN=", "GOMODCACHE="+goEnv(t, "GOMODCACHE"),
 		"GOFLAGS=-trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false -ldflags=-s", "CGO_ENABLED=0")
 	for _, step := range guideSteps(t, installGuide) {
+		// This test must not change the machine. internal/test/packages installs Envoy in /usr/bin.
+		step.command = strings.NewReplacer("sudo ", "", "/usr/bin/", gopath+"/bin/").Replace(step.command)
 		if err := s.try(step, 0); err != nil {
 			t.Fatal(err)
 		}

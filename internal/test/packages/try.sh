@@ -21,6 +21,8 @@ fail() { printf '%s: %s\n' "$0" "$*" >&2; exit 1; }
 # shellcheck source=/dev/null
 source "$(dirname "$self")/agent.sh"
 # shellcheck source=/dev/null
+source "$(dirname "$self")/from_source.sh"
+# shellcheck source=/dev/null
 source "$(dirname "$self")/init.sh"
 # shellcheck source=/dev/null
 source "$(dirname "$self")/one_machine.sh"
@@ -32,7 +34,10 @@ main() {
   trap cleanup EXIT
   clean_debian
   package="${1-}" agent_package="${2-}"
-  [[ -n "$package" ]] || build
+  if [[ -z "$package" ]]; then
+    build
+    from_source_steps
+  fi
   [[ -z "$agent_package" ]] || one_machine_steps
   unpack
   boot
@@ -303,4 +308,5 @@ by_hand() {
 }
 
 if [[ "${1-}" == first ]]; then first "$2"; fi
+if [[ "${1-}" == online ]]; then online "$2" "$3"; fi
 main "$@"
