@@ -92,14 +92,23 @@ func guideSteps(t *testing.T, file string) (steps []guideStep) {
 			continue
 		}
 		for line := range strings.SplitSeq(strings.TrimSpace(block), "\n") {
-			if command, prompt := strings.CutPrefix(line, "$ "); prompt || !strings.HasPrefix(block, "\n$ ") {
+			command, prompt := strings.CutPrefix(line, "$ ")
+			switch {
+			case len(steps) > 0 && steps[len(steps)-1].hasOpenQuote():
+				steps[len(steps)-1].command += "\n" + line
+			case prompt || !strings.HasPrefix(block, "\n$ "):
 				steps = append(steps, guideStep{command: command})
-			} else {
+			default:
 				steps[len(steps)-1].output = append(steps[len(steps)-1].output, line)
 			}
 		}
 	}
 	return steps
+}
+
+// hasOpenQuote reports whether the command continues on the next line, inside single quotes.
+func (g guideStep) hasOpenQuote() bool {
+	return strings.Count(comment.ReplaceAllString(g.command, ""), "'")%2 == 1
 }
 
 func (g guideStep) check(out string, err error) error {

@@ -46,6 +46,8 @@ func TestPrintedCommands(t *testing.T) {
 		"../../../docs/kubernetes/self-managed-proxies.md", "../../../docs/kubernetes/ingress.md", "../../../docs/deploy/compose.md",
 	}
 	all = slices.DeleteFunc(all, func(p printed) bool { return slices.Contains(walkthroughs, p.where) && !p.sentence })
+	// TestPrintedCommandsOfRESTGuide runs the other commands of that guide.
+	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == restGuide && !readsEvents(p.text) })
 	// TestVMGuide runs the commands that need machines of their own.
 	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == vmGuide && strings.Contains(p.text, "join-tokens") })
 	if len(all) == 0 {

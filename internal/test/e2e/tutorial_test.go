@@ -24,7 +24,11 @@ const (
 	readme       = "../../../README.md"
 	tutorial     = "../../../docs/start/tutorial.md"
 	installGuide = "../../../docs/start/install.md"
+	restGuide    = "../../../docs/reference/rest-api.md"
 )
+
+// curlWrite matches the curl commands that write, which must succeed at the first attempt.
+var curlWrite = regexp.MustCompile(`^curl (.* )?-[dTX] `)
 
 // terminal is a newcomer's shell. It starts in an empty directory, and clones the last commit.
 type terminal struct {
@@ -41,7 +45,9 @@ func newTerminal(t *testing.T) *terminal {
 }
 
 func (s *terminal) command(text string) *exec.Cmd {
-	cmd := exec.CommandContext(s.t.Context(), "bash", "-ec", s.state+text)
+	// On a real terminal, curl does not mix a progress meter into the response.
+	const quietCurl = `curl() { command curl --no-progress-meter "$@"; }` + "\n"
+	cmd := exec.CommandContext(s.t.Context(), "bash", "-ec", quietCurl+s.state+text)
 	cmd.Dir, cmd.Env = s.dir, s.env
 	return cmd
 }
@@ -61,11 +67,12 @@ func (s *terminal) try(step guideStep, code int) error {
 }
 
 // abridgedRows returns those of a guide's lines whose cells all occur, in order, in one line of out.
-// A guide may thus leave out some columns of a table.
+// A guide may thus leave out some columns of a table. It may also replace any part of a line with "...".
 func abridgedRows(out string, lines []string) string {
 	var rows strings.Builder
 	for _, line := range lines {
 		cells := regexp.MustCompile(` {2,}`).ReplaceAllString(regexp.QuoteMeta(line), ` (.* )?`)
+		cells = strings.ReplaceAll(cells, regexp.QuoteMeta("..."), ".*")
 		if regexp.MustCompile(`(^|\s)` + cells).MatchString(out) {
 			rows.WriteString(line + "\n")
 		}
@@ -118,11 +125,6 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 	defer postgres.Close()
 
 	first, second := guideSteps(t, readme), guideSteps(t, tutorial)
-	// internal/test/packages runs the commands for one machine, as the guide prints them.
-	forOneMachine := guideSteps(t, "../../../docs/deploy/one-machine.md")
-	first = slices.DeleteFunc(first, func(step guideStep) bool {
-		return slices.ContainsFunc(forOneMachine, func(other guideStep) bool { return other.command == step.command })
-	})
 	const setup = 3 // clone, cd and make run, which a reader of the README does not repeat
 	for i := range setup {
 		if want := comment.ReplaceAllString(first[i].command, ""); second[i].command != want {
@@ -144,16 +146,49 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 			err = s.try(guideStep{command: text, output: []string{"HEALTH", "DETAIL", "shop.localhost"}}, 0)
 		case strings.Contains(text, ":10088"):
 			// A proxy sends no probe until it has accepted the previous change.
-			probe := guideStep{command: "bin/ecpctl sites probe app.localhost"}
+			host := strings.Fields(text)[2]
+			probe := guideStep{command: "bin/ecpctl sites probe " + host}
 			testkit.Eventually(t, probe.command, func() error { return s.try(probe, 0) })
-			err = step.check(decline(t, s.command(text)), nil)
-		case strings.Contains(text, "--wait"), strings.HasPrefix(text, "git "):
+			out := decline(t, s.command(text))
+			err = step.check(out+abridgedRows(out, step.output), nil)
+		case strings.Contains(text, "--wait"), strings.HasPrefix(text, "git "), curlWrite.MatchString(text):
 			err = s.try(step, 0)
 		default: // a read, which a person would not type within milliseconds
 			testkit.Eventually(t, text, func() error { return s.try(step, 0) })
 		}
 		if err != nil {
 			t.Fatal(err)
+		}
+	}
+	// The README's snapshot is a valid backup.
+	if out, err := s.command("ecpctl restore backup.snapshot --dry-run").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// readsEvents reports whether a command of the REST guide reads events. Those commands have
+// placeholders or never exit, so TestPrintedCommands runs them.
+func readsEvents(command string) bool {
+	return strings.Contains(command, "events")
+}
+
+// TestPrintedCommandsOfRESTGuide follows the REST guide on a new cluster like that of `make run`.
+func TestPrintedCommandsOfRESTGuide(t *testing.T) {
+	t.Parallel()
+	if !onDefaultPorts(t) {
+		return
+	}
+	runDevAt(t, 0, exec.Command(filepath.Join(bin, "envoy-control-plane")))
+	s := &terminal{t: t, dir: t.TempDir(), env: os.Environ()}
+	for _, step := range guideSteps(t, restGuide) {
+		switch {
+		case readsEvents(step.command):
+		case curlWrite.MatchString(step.command):
+			if err := s.try(step, 0); err != nil {
+				t.Fatal(err)
+			}
+		default:
+			testkit.Eventually(t, step.command, func() error { return s.try(step, 0) })
 		}
 	}
 }
