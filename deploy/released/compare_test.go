@@ -1,9 +1,12 @@
 package released_test
 
 import (
+	"encoding/json"
 	"math"
 	"strings"
 	"time"
+
+	"github.com/org/envoy-control-plane/deploy/released"
 )
 
 // place is where a node of the test has its data from.
@@ -26,11 +29,80 @@ func (p place) has(path string) bool {
 	if strings.HasSuffix(path, "/join-tokens") { // a new cluster drops them
 		return p == inFolder
 	}
+	if _, resource := splitTenant(path); strings.HasPrefix(resource, "secrets/") && p == inBackup {
+		return true // including the history, to which a renewal moves the recorded version
+	}
 	archived := false
 	for _, part := range []string{"/reports/", "/audit", "/history", "/events", "/fleets/deleted"} {
 		archived = archived || strings.Contains(path, part)
 	}
 	return archived == (p == inArchive)
+}
+
+// comparison has the circumstances of one response of a node that has opened a record.
+type comparison struct {
+	record *record
+	in     place
+	path   string
+	// started is just before the node started, and received just after it responded.
+	started, received time.Time
+	// secret is set for the history of a secret. It is the current version, read before the history.
+	secret object
+}
+
+// differences returns the recorded values that a response has lost. It modifies the response.
+func (c comparison) differences(now object) []string {
+	old := c.record.response(c.path)
+	if c.in == inBackup {
+		eachPair(old, now, c.rewind)
+	}
+	_, resource := splitTenant(c.path)
+	collection, rest, _ := strings.Cut(resource, "/")
+	switch collection {
+	case "agents":
+		eachPair(old, now, silentAgent)
+	case "proxies":
+		eachPair(old, now, silentAgent)
+		eachPair(old, now, c.expireProxy)
+	case "join-tokens", "fleets":
+		eachPair(old, now, c.expireJoinToken)
+	case "certificates":
+		eachPair(old, now, c.ageCertificate)
+	case "secrets":
+		eachPair(old, now, c.renewSecret)
+		if name, ok := strings.CutSuffix(rest, "/history"); ok {
+			c.renewHistory(name, old, now)
+		}
+	case "reports":
+		eachPair(old, now, c.futurePresence)
+	case "expiries":
+		c.ageExpiries(old, now)
+	}
+	c.in.settle(c.path, old, now)
+	return released.Missing(old, now)
+}
+
+const tenantsPath = "/api/v1/tenants/"
+
+// splitTenant returns the tenant of a path and the part after it, or nothing for other paths.
+func splitTenant(path string) (tenant, resource string) {
+	if rest, ok := strings.CutPrefix(path, tenantsPath); ok {
+		tenant, resource, _ = strings.Cut(rest, "/")
+	}
+	return tenant, resource
+}
+
+// recorded returns another recorded response of the same tenant, or nil.
+func (c comparison) recorded(resource string) object {
+	tenant, _ := splitTenant(c.path)
+	return c.record.response(tenantsPath + tenant + resource)
+}
+
+// response returns a copy of a recorded response, or nil.
+func (r *record) response(path string) object {
+	var response object
+	_ = json.Unmarshal(r.answers[path], &response) // fails only for a path that was not recorded
+	return response
 }
 
 // settle removes from both answers what depends on the time of the question, and what a restore changes.
@@ -51,9 +123,6 @@ func (p place) settle(path string, old, now map[string]any) {
 				for _, name := range []string{"state", "detail", "since"} { // the leader cannot reach it
 					delete(status, name)
 				}
-			}
-			if strings.Contains(path, "/agents") && fields["state"] == "departed" { // only after two minutes of uptime
-				fields["state"] = "offline"
 			}
 			if strings.Contains(path, "/events") { // Postgres keeps microseconds, the node's memory has more for some minutes
 				fields["at"] = at(fields["at"]).Truncate(time.Microsecond)
@@ -85,6 +154,50 @@ func presence(fields map[string]any) {
 		fields["connected_seconds"] = math.Round(100*connected*to.Sub(from).Seconds()) / 100
 		for _, name := range []string{"to", "connected", "disconnected", "availability"} {
 			delete(fields, name)
+		}
+	}
+}
+
+// object is a decoded JSON object.
+type object = map[string]any
+
+// child returns the object in a field, or nil.
+func child(parent object, name string) object {
+	o, _ := parent[name].(object)
+	return o
+}
+
+// children returns the objects of the array in a field.
+func children(parent object, name string) []object {
+	var objects []object
+	items, _ := parent[name].([]any)
+	for _, item := range items {
+		if o, ok := item.(object); ok {
+			objects = append(objects, o)
+		}
+	}
+	return objects
+}
+
+func setItems(list object, objects []object) {
+	items := make([]any, len(objects))
+	for i, o := range objects {
+		items[i] = o
+	}
+	list["items"] = items
+}
+
+// eachPair visits the objects that have the same position in two responses, parents first.
+func eachPair(old, now object, visit func(old, now object)) {
+	if old == nil || now == nil {
+		return
+	}
+	visit(old, now)
+	for name := range old {
+		eachPair(child(old, name), child(now, name), visit)
+		was, is := children(old, name), children(now, name)
+		for i := range min(len(was), len(is)) {
+			eachPair(was[i], is[i], visit)
 		}
 	}
 }

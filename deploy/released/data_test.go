@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -17,6 +18,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	discovery "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
@@ -25,11 +27,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/released"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/migrations"
 )
+
+var uptime = flag.Duration("uptime", 0, "how long TestData lets each node run before it compares the responses")
 
 // record is what record.sh has made of a version.
 type record struct {
@@ -89,13 +92,18 @@ func (r *record) read(t *testing.T, name string) []byte {
 }
 
 // TestData opens what earlier versions have stored with today's programs. Every field of the answers of
-// then must be there, with the same value.
+// then must be there, with the same value, unless a rule in clock_test.go explains the change. With
+// -short, it opens only the oldest and the newest record.
 func TestData(t *testing.T) {
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range records(t) {
+	all := records(t)
+	if testing.Short() {
+		all = []record{all[0], all[len(all)-1]}
+	}
+	for _, r := range all {
 		t.Run(filepath.Base(r.dir), func(t *testing.T) {
 			t.Parallel()
 			t.Run("folder", func(t *testing.T) {
@@ -128,6 +136,7 @@ func TestData(t *testing.T) {
 				n.compare(t, inBackup)
 				n.secret(t)
 				n.documents(t)
+				n.loseEndpoints(t)
 			})
 			t.Run("archive", func(t *testing.T) {
 				t.Parallel()
@@ -218,7 +227,8 @@ func (r *record) database(t *testing.T) string {
 // opened is a node with recorded data.
 type opened struct {
 	*local.Node
-	record *record
+	record  *record
+	started time.Time
 }
 
 // open starts a node of today. Prepare gives it its data.
@@ -228,17 +238,22 @@ func (r *record) open(t *testing.T, bin string, prepare func(*local.NodeOptions)
 	if err != nil {
 		t.Fatal(err)
 	}
+	started := time.Now()
 	c := local.TestCluster(t, local.ClusterOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), Nodes: 1, Dir: t.TempDir(),
 		Each: func(_ int, o *local.NodeOptions) {
 			o.Args = []string{"--secrets-key-file", key, "--proxy-retention", "0", "--proxy-metrics-retention", "0"}
+			// Whatever is due, the node may contact no recorded CA or registry. It checks the directory
+			// before it orders, so it calls no DNS provider either.
+			o.Env = []string{"ACME_DIRECTORIES=https://127.0.0.1:1/unused", "SOURCE_NETWORKS="}
 			if r.token != "" {
-				o.Env = []string{"JWT_SECRET=of-a-test-and-not-that-of-the-recorded-node"}
+				o.Env = append(o.Env, "JWT_SECRET=of-a-test-and-not-that-of-the-recorded-node")
 			}
 			prepare(o)
 		},
 	})
-	return &opened{c.Nodes[0], r}
+	time.Sleep(*uptime)
+	return &opened{Node: c.Nodes[0], record: r, started: started}
 }
 
 // errLater is the answer of a node that has not all yet.
@@ -297,34 +312,71 @@ func (n *opened) compare(t *testing.T, in place) {
 			continue
 		}
 		asked++
-		old := parse(t, n.record.answers[path])
-		var now map[string]any
-		var refused error
-		testkit.Eventually(t, path, func() error {
-			answer, err := n.ask(t.Context(), http.MethodGet, path, "")
-			if errors.Is(err, errLater) {
-				return err
-			}
-			if refused = err; err == nil {
-				now = parse(t, answer)
-			}
-			if as := at(now["as_of"]); err == nil && as.Before(at(old["as_of"])) {
-				return fmt.Errorf("the report is complete up to %s", as)
-			}
-			return nil
-		})
-		if refused != nil {
-			t.Errorf("GET %s: %v", path, refused)
-			continue
-		}
-		in.settle(path, old, now)
-		if lost := released.Missing(old, now); len(lost) > 0 {
+		if lost := n.differences(t, in, path); len(lost) > 0 {
 			t.Errorf("GET %s answers differently:\n  %s", path, strings.Join(lost, "\n  "))
 		}
 	}
 	if asked == 0 {
 		t.Error("nothing was asked")
 	}
+}
+
+// differences repeats one request, and returns the recorded values that the response lacks.
+func (n *opened) differences(t *testing.T, in place, path string) []string {
+	t.Helper()
+	c := comparison{record: n.record, in: in, path: path, started: n.started}
+	var err error
+	if secret, ok := strings.CutSuffix(path, "/history"); ok && strings.Contains(path, "/secrets/") {
+		if c.secret, err = n.get(t, secret); err != nil {
+			return []string{err.Error()}
+		}
+	}
+	now, err := n.get(t, path)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	c.received = time.Now()
+	return c.differences(now)
+}
+
+// get repeats a recorded request until the response is complete.
+func (n *opened) get(t *testing.T, path string) (object, error) {
+	t.Helper()
+	complete := at(parse(t, n.record.answers[path])["as_of"])
+	if complete.After(n.started) { // a report never extends beyond the clock
+		complete = n.started
+	}
+	var now object
+	var refused error
+	testkit.Eventually(t, path, func() error {
+		answer, err := n.ask(t.Context(), http.MethodGet, path, "")
+		if errors.Is(err, errLater) {
+			return err
+		}
+		refused = err
+		if err == nil {
+			now = parse(t, answer)
+			return incomplete(now, complete)
+		}
+		return nil
+	})
+	return now, refused
+}
+
+// incomplete returns an error if a response declares itself partial, as it may on a busy machine.
+func incomplete(response object, until time.Time) error {
+	// Every recorded list fits on one page, but the list of fleets ends early if the first translation of
+	// their documents is slow. The node caches the translations, so each attempt gets further.
+	if response["next"] != nil {
+		return errors.New("the page has ended early")
+	}
+	if nodes := children(response, "missing"); len(nodes) > 0 {
+		return fmt.Errorf("nodes are missing: %v", nodes)
+	}
+	if as := at(response["as_of"]); as.Before(until) {
+		return fmt.Errorf("the report is complete up to %s", as)
+	}
+	return nil
 }
 
 func parse(t *testing.T, text []byte) map[string]any {
@@ -334,6 +386,18 @@ func parse(t *testing.T, text []byte) map[string]any {
 		t.Fatalf("%s: %v", text, err)
 	}
 	return answer
+}
+
+// loseEndpoints deletes stored data from a restored node, and checks that the comparison reports it.
+func (n *opened) loseEndpoints(t *testing.T) {
+	t.Helper()
+	const list = tenantsPath + "acme/endpoints"
+	if _, err := n.ask(t.Context(), http.MethodDelete, list+"/ledger", ""); err != nil {
+		t.Fatalf("delete endpoints: %v", err)
+	}
+	if len(n.differences(t, inBackup, list)) == 0 {
+		t.Error("the comparison does not report deleted endpoints")
+	}
 }
 
 // secret checks that the node can decrypt the recorded secrets: it sends one to a proxy.
