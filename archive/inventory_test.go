@@ -36,8 +36,9 @@ func lines(table wire.ArchiveTable) []string {
 
 func TestInventory(t *testing.T) {
 	t.Parallel()
+	avoidMidnight()
 	dsn := local.TestDatabase(t)
-	l := newLogAt(t, "c", "e", time.Date(2026, 9, 30, 23, 0, 0, 0, time.UTC))
+	l := newLogAt(t, "c", "e", monthStart(-2).Add(-time.Hour))
 	registry := prometheus.NewRegistry()
 	w := l.start(dsn, 7, with(func(c *archive.Config) { c.MonthsAhead = 1 }), func(_ *archive.Config, d *archive.Deps, _ *archive.Archive) {
 		d.Registry = registry
@@ -50,22 +51,22 @@ func TestInventory(t *testing.T) {
 		t.Errorf("cursor %+v", c)
 	}
 	events := have.Tables[0]
-	first, now := events.Partitions[0], time.Now().UTC()
-	if events.Name != "fleet_events" || events.DefaultRows != 0 || first.Name != "fleet_events_2026_09" || first.Bytes == 0 ||
-		*first.From != time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC) || *first.To != time.Date(2026, 10, 1, 0, 0, 0, 0, time.UTC) {
+	first := events.Partitions[0]
+	if events.Name != "fleet_events" || events.DefaultRows != 0 || first.Name != monthName("fleet_events", -3) || first.Bytes == 0 ||
+		*first.From != monthStart(-3) || *first.To != monthStart(-2) {
 		t.Errorf("%+v", events)
 	}
 	if last := events.Partitions[len(events.Partitions)-1]; last.Name != "fleet_events_default" || last.From != nil {
 		t.Errorf("last %+v", last)
 	}
-	if want := (now.Year()-2026)*12 + int(now.Month()) - 9 + 3; len(events.Partitions) != want {
+	if want := 6; len(events.Partitions) != want { // three past months, this one, the next, and the default
 		t.Errorf("%d partitions of %d: %q", len(events.Partitions), want, lines(events))
 	}
 
 	// A gap, rows outside of all months, and what Postgres counts itself.
 	d := open(t, dsn)
 	d.run("INSERT INTO archive_gaps VALUES ('c', 'e', 5, 9, 'n1')")
-	d.run(`INSERT INTO fleet_events SELECT 'x', 'x', n, '', 0, 0, '2031-01-01', '', 'k', '', '{}' FROM generate_series(1, 3) n`)
+	d.run(`INSERT INTO fleet_events SELECT 'x', 'x', n, '', 0, 0, now() + interval '4 years', '', 'k', '', '{}' FROM generate_series(1, 3) n`)
 	d.run(`INSERT INTO archive_quarantine (cluster, epoch, seq, log_index, at, tenant, kind, sqlstate, reason, content, node)
 		VALUES ('c', 'e', 4, 4, now(), '', 'k', '22P05', 'r', '', 'n1')`)
 	d.run("ANALYZE fleet_events")

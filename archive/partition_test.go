@@ -6,18 +6,32 @@ import (
 
 	"github.com/org/envoy-control-plane/archive"
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 const partitionsOf = `SELECT string_agg(c.relname, ' ' ORDER BY c.relname) FROM pg_inherits i
 	JOIN pg_class c ON c.oid = i.inhrelid WHERE i.inhparent = $1::text::regclass`
 
-func monthName(table string, offset int) string {
-	now := time.Now().UTC()
-	return time.Date(now.Year(), now.Month()+time.Month(offset), 1, 0, 0, 0, 0, time.UTC).Format(table + "_2006_01")
+// avoidMidnight waits for the next day in UTC if it could begin during the test. The test, the writer
+// and Postgres each read the clock, and must agree on the current partition.
+func avoidMidnight() {
+	const day = 24 * time.Hour
+	if left := time.Until(time.Now().Truncate(day).Add(day)); left < testkit.Patience {
+		time.Sleep(left + time.Second)
+	}
 }
+
+// monthStart returns the start of a month, counted from the current one.
+func monthStart(offset int) time.Time {
+	now := time.Now().UTC()
+	return time.Date(now.Year(), now.Month()+time.Month(offset), 1, 0, 0, 0, 0, time.UTC)
+}
+
+func monthName(table string, offset int) string { return monthStart(offset).Format(table + "_2006_01") }
 
 func TestPartitionsAreMadeAhead(t *testing.T) {
 	t.Parallel()
+	avoidMidnight()
 	dsn, l := local.TestDatabase(t), newLog(t, "c", "e")
 	w := l.start(dsn, 1, with(func(c *archive.Config) { c.MonthsAhead = 2 }))
 	l.drained()
@@ -59,13 +73,14 @@ func TestDefaultRowsMove(t *testing.T) {
 func TestRetentionDropsWhatHasEnded(t *testing.T) {
 	t.Parallel()
 	dsn := local.TestDatabase(t)
-	l := newLogAt(t, "c", "e", time.Now().Add(-65*24*time.Hour))
+	began := monthStart(-2)
+	l := newLogAt(t, "c", "e", began)
 	w := l.start(dsn, 1)
 	l.putFleet("default", "edge", "ann")
 	l.drained()
 	w.stop()
 	d := open(t, dsn)
-	old := time.Now().UTC().Add(-65 * 24 * time.Hour).Format("fleet_events_2006_01")
+	old := began.Format("fleet_events_2006_01")
 	d.want(old, "SELECT DISTINCT tableoid::regclass FROM fleet_events")
 
 	// The cluster's own time has not moved: nothing is dropped, whatever the
@@ -76,7 +91,7 @@ func TestRetentionDropsWhatHasEnded(t *testing.T) {
 	w.stop()
 	d.want("true", "SELECT count(*) > 0 FROM fleet_events")
 
-	l.advance(65 * 24 * time.Hour)
+	l.advance(time.Since(began))
 	l.putFleet("default", "edge", "ann")
 	w = l.start(dsn, 3, keep)
 	l.drained()

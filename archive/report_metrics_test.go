@@ -223,6 +223,7 @@ func TestQuantiles(t *testing.T) {
 // partition move into them.
 func TestMetricsByDay(t *testing.T) {
 	t.Parallel()
+	avoidMidnight()
 	url, l := local.TestDatabase(t), newLog(t, "c", "e")
 	if err := archive.Migrate(t.Context(), url); err != nil {
 		t.Fatal(err)

@@ -188,7 +188,7 @@ func TestLeastPrivilege(t *testing.T) {
 		`CREATE TABLE mine (n int)`, `CREATE ROLE mine`,
 	)
 	r.refuses(r.writer, owns, `DROP TABLE fleet_events`, `ALTER TABLE fleet_events DETACH PARTITION fleet_events_default`)
-	r.run(r.owner, `UPDATE archive_policy SET min_retention = '10 years'`)
+	r.run(r.owner, `UPDATE archive_policy SET min_retention = '1000 years'`)
 	r.run(r.writer, `SELECT archive_make_partition('fleet_events', '2024-01-01T00:00:00Z')`)
 	r.refuses(r.writer, "is kept", `SELECT archive_drop_partition('fleet_events', '2024-01-01T00:00:00Z')`)
 	r.refuses(r.reader, denied,
