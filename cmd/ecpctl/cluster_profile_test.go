@@ -8,8 +8,9 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
+// TestClusterProfile is not parallel. A heap profile calls runtime.GC, which yields after each span that
+// it sweeps, so other busy tests in this process can delay it beyond the request's timeout.
 func TestClusterProfile(t *testing.T) {
-	t.Parallel()
 	server, _ := startAPI(t, "")
 	dir := t.TempDir()
 	file := filepath.Join(dir, "a.pprof")
