@@ -161,7 +161,7 @@ func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 	rt.trans = transport.NewRaft(transport.RaftConfig{
 		Streams: rt.streams, ID: raft.ServerID(n.ident.ServerID()), Timeout: raftTimeout, Log: hlog,
 		Diverged: func() { n.fail(errDiverged) }, PreVoteDelay: n.preVoteDelay, Carrier: n.deps.env.carrier(rt.streams),
-		GiveWay: n.giveWay,
+		GiveWay: n.giveWay, Snapshot: rt.stores.VerifiedSnapshot,
 	})
 	if err := n.pruneBackups(rt.stores.Log); err != nil {
 		return nil, err

@@ -116,14 +116,20 @@ func (n *simNet) pause(d time.Duration) bool {
 	}
 }
 
-// twice draws whether a message is repeated, and how much later.
-func (n *simNet) twice(l simLink) (later time.Duration, again bool) {
+// repetitions returns the delays after which a message is sent again. Snapshots are rare, and late
+// ones are dangerous, so each is repeated twice at about the same time, even on a sound link.
+func (n *simNet) repetitions(m *simMessage) []time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.rand.IntN(1000) >= n.on(l).again {
-		return 0, false
+	isSnapshot := m.body != nil
+	if !isSnapshot && n.rand.IntN(1000) >= n.on(m.link).again {
+		return nil
 	}
-	return time.Duration(n.rand.Int64N(int64(simLate))), true
+	later := time.Duration(n.rand.Int64N(int64(simLate)))
+	if isSnapshot {
+		return []time.Duration{later, later + time.Millisecond}
+	}
+	return []time.Duration{later}
 }
 
 // travel carries a message over a link. It reports false if the message is lost.

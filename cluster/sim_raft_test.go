@@ -89,7 +89,7 @@ func (c *simCarrier) call(target raft.ServerAddress, command any, body []byte) (
 	c.x.sim.checks.sent(m)
 	answer := make(chan simAnswer, 1)
 	n.wg.Go(func() { c.send(m, answer) })
-	if later, again := n.twice(m.link); again {
+	for _, later := range n.repetitions(m) {
 		n.wg.Go(func() {
 			if n.pause(later) {
 				n.trace.message("again", m)

@@ -180,6 +180,17 @@ func (s *Stores) NewestSnapshot() (index, size uint64, err error) {
 	return all[0].Index, uint64(all[0].Size), nil
 }
 
+// VerifiedSnapshot returns the last entry of the newest snapshot that was read completely, or zeros if
+// there is none. It does not read the disk.
+func (s *Stores) VerifiedSnapshot() (index, term uint64) {
+	s.snapshots.mu.Lock()
+	defer s.snapshots.mu.Unlock()
+	if newest := s.snapshots.newest; newest != nil {
+		return newest.Index, newest.Term
+	}
+	return 0, 0
+}
+
 // DropSnapshotsBefore removes the snapshots before an index. It fails if that would leave
 // none.
 func (s *Stores) DropSnapshotsBefore(index uint64) error {

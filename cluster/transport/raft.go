@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -47,13 +46,12 @@ type Raft struct {
 	follower     atomic.Pointer[Follower]
 	header       raft.RPCHeader
 	diverged     func()
+	snapshot     func() (index, term uint64)
 	preVoteDelay func() time.Duration
 	giveWay      func() time.Duration
 	campaign     campaign
 	idle         idleFollowers
 	sealed       bool // pump refuses everything: Raft is about to be restarted
-	// doubted is the last snapshot that mayBeLate has refused. Only pump uses it.
-	doubted shorterSnapshot
 
 	rpcs chan raft.RPC
 	done chan struct{}
@@ -83,6 +81,8 @@ type RaftConfig struct {
 	GiveWay func() time.Duration
 	// Carrier replaces the connections of Streams; nil: it does not.
 	Carrier Carrier
+	// Snapshot returns the last entry of the server's newest verified snapshot; nil: it has none.
+	Snapshot func() (index, term uint64)
 }
 
 // NewRaft starts a transport; Raft closes it when it shuts down.
@@ -96,9 +96,13 @@ func NewRaft(c RaftConfig) *Raft {
 	if c.GiveWay == nil {
 		c.GiveWay = func() time.Duration { return GiveWay }
 	}
+	if c.Snapshot == nil {
+		c.Snapshot = func() (index, term uint64) { return 0, 0 }
+	}
 	t := &Raft{
 		Carrier:      c.Carrier,
 		diverged:     c.Diverged,
+		snapshot:     c.Snapshot,
 		preVoteDelay: c.PreVoteDelay,
 		giveWay:      c.GiveWay,
 		streams:      c.Streams,
@@ -138,9 +142,12 @@ func (t *Raft) pump() {
 				t.wg.Go(func() { refuse(rpc, err) })
 				continue
 			}
+			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+				rpc.Command = t.ownSnapshot().trim(req)
+			}
 			switch req := rpc.Command.(type) {
 			case *raft.InstallSnapshotRequest:
-				t.install(rpc, req)
+				t.receiveSnapshot(rpc, req)
 			case *raft.RequestPreVoteRequest:
 				t.answerPreVote(rpc, req)
 			default:
@@ -154,56 +161,6 @@ func (t *Raft) pump() {
 			return
 		}
 	}
-}
-
-var errSealed = errors.New("raft is being restarted")
-
-// install passes a snapshot to Raft, and checks the result before Raft gets another
-// message.
-//
-// If the follower's log had diverged and was longer than the snapshot, the store clears
-// it, but Raft still believes in its old last entry: it votes by that, and refuses the
-// entries after the snapshot, so that the leader sends the snapshot again and again. Only
-// a restart makes Raft read the store again.
-func (t *Raft) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
-	if t.mayBeLate(req) {
-		t.wg.Go(func() { refuse(rpc, errMayBeLate) })
-		return
-	}
-	r, ok := t.ask(rpc)
-	if !ok {
-		return
-	}
-	resp, ok := r.Response.(*raft.InstallSnapshotResponse)
-	if f := t.follower.Load(); ok && resp.Success && f != nil && (*f).LastIndex() > req.LastLogIndex {
-		t.sealed = true
-		t.diverged()
-	}
-	rpc.RespChan <- r
-}
-
-var errMayBeLate = errors.New("the snapshot is shorter than this node's log, and is accepted only if it is sent again")
-
-// shorterSnapshot is a snapshot, together with the longer log that it would replace.
-type shorterSnapshot struct {
-	term, index uint64
-	logIndex    uint64
-}
-
-// mayBeLate reports whether a snapshot must be refused, because the leader may have given up on it.
-//
-// Raft clears the whole log for every snapshot. If a request that has timed out arrives after its retry
-// and after further entries, that would erase entries which this node has acknowledged. The leader
-// repeats a snapshot that it really wants to send, so one that is shorter than the log must come twice.
-func (t *Raft) mayBeLate(req *raft.InstallSnapshotRequest) bool {
-	f := t.follower.Load()
-	if f == nil || (*f).LastIndex() <= req.LastLogIndex {
-		return false
-	}
-	offered := shorterSnapshot{term: req.Term, index: req.LastLogIndex, logIndex: (*f).LastIndex()}
-	repeated := offered == t.doubted
-	t.doubted = offered
-	return !repeated
 }
 
 // refuse answers with an error, after reading the bytes that follow a snapshot.

@@ -247,6 +247,8 @@ func TestSnapshotOverALongerLogSealsRaft(t *testing.T) {
 		case *raft.InstallSnapshotRequest:
 			_, _ = io.Copy(io.Discard, rpc.Reader) // zeros
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: 5, Success: true}, nil)
+		case *raft.AppendEntriesRequest: // the log has diverged
+			rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil)
 		default:
 			rpc.Respond(&raft.RequestVoteResponse{Term: 5, Granted: true}, nil)
 		}
@@ -263,12 +265,8 @@ func TestSnapshotOverALongerLogSealsRaft(t *testing.T) {
 	if err := errors.Join(install(7), vote()); err != nil || b.diverged.Load() {
 		t.Fatalf("an ordinary snapshot: %v", err)
 	}
-	// The first one may be a request that the leader abandoned before it sent entries 6 and 7.
-	if err := install(5); err == nil || b.diverged.Load() {
-		t.Fatalf("a late snapshot has erased the log: %v", err)
-	}
 	if err := install(5); err != nil {
-		t.Fatalf("a repeated snapshot: %v", err)
+		t.Fatalf("a shorter snapshot: %v", err)
 	}
 	if err := vote(); err == nil || !b.diverged.Load() {
 		t.Errorf("it votes by what it no longer has: %v", err)

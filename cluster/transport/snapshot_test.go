@@ -1,0 +1,55 @@
+package transport
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestTrim(t *testing.T) {
+	// request has one entry for each term after the first, which is that of the previous entry.
+	request := func(previous uint64, terms ...uint64) *raft.AppendEntriesRequest {
+		req := &raft.AppendEntriesRequest{Term: 9, PrevLogEntry: previous, PrevLogTerm: terms[0], LeaderCommitIndex: 12}
+		for i, term := range terms[1:] {
+			req.Entries = append(req.Entries, &raft.Log{Index: previous + 1 + uint64(i), Term: term})
+		}
+		return req
+	}
+	loaded := coverage{index: 10, term: 3, end: 10}
+	notLoaded := coverage{index: 10, term: 3, end: 5}
+
+	for name, c := range map[string]struct {
+		own     coverage
+		req     *raft.AppendEntriesRequest
+		dropped int
+		commit  uint64
+	}{
+		"directly after the snapshot": {loaded, request(10, 3, 3, 4, 4), 0, 12},
+		"overlapping":                 {loaded, request(8, 2, 3, 3, 4), 2, 11},
+		"inside":                      {loaded, request(4, 2, 2), 1, 5},
+		"from the start of the log":   {loaded, request(0, 0, 1), 1, 1},
+		"without entries":             {loaded, request(10, 3), 0, 10},
+		"up to the applied index":     {notLoaded, request(4, 2, 2, 2), 1, 6},
+	} {
+		want := &raft.AppendEntriesRequest{Term: 9, Entries: c.req.Entries[c.dropped:], LeaderCommitIndex: c.commit}
+		if got := c.own.trim(c.req); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+
+	for name, c := range map[string]struct {
+		own coverage
+		req *raft.AppendEntriesRequest
+	}{
+		"no snapshot":                  {coverage{}, request(0, 0, 1)},
+		"after the snapshot":           {loaded, request(11, 3, 3)},
+		"after the applied index":      {notLoaded, request(10, 3, 3)},
+		"another last entry":           {loaded, request(10, 2, 4)},
+		"an entry of a different fork": {loaded, request(7, 3, 4)},
+	} {
+		if got := c.own.trim(c.req); got != c.req {
+			t.Errorf("%s: the request became %+v", name, got)
+		}
+	}
+}
