@@ -96,6 +96,9 @@ func (n *Node) whyNoLeader() string {
 	if rt == nil {
 		return none
 	}
+	if n.failedAsOnlyVoter() {
+		return "the only voter has lost its storage: " + rescueAdvice
+	}
 	leader := n.leaderServer()
 	if leader != "" && rt.reach.failing(leader) {
 		return fmt.Sprintf("node %s cannot connect to the Raft port of the leader, %s (check the firewall)", n.cfg.NodeID, nodeOf(leader))

@@ -3,12 +3,14 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/store"
 )
 
 // watchEvery is the time between two checks of the stores.
@@ -50,11 +52,44 @@ func (n *Node) watchStore(ctx context.Context) error {
 	}
 }
 
+const checkFilesEvery = time.Second
+
+// watchFiles makes an idle node notice that its files were deleted or replaced. It is separate from
+// watchStore, which must not wait for a hanging disk.
+func (n *Node) watchFiles(ctx context.Context) error {
+	rt := n.rt.Load()
+	for pause(ctx, checkFilesEvery) {
+		rt.stores.Watch.CheckFiles()
+	}
+	return nil
+}
+
+const rescueAdvice = "its memory may have the only copy of the state, so run `ecpctl backup FILE` before you stop it"
+
+// failedAsOnlyVoter reports whether the node has left Raft, and its memory has all acknowledged writes.
+// That stays true, because no other node can commit without it.
+func (n *Node) failedAsOnlyVoter() bool {
+	return n.failed.Load() != nil && n.hasAllWrites(n.rt.Load())
+}
+
+// hasAllWrites reports whether the node is the only voter, and has replayed its log.
+func (n *Node) hasAllWrites(rt *runtime) bool {
+	return rt != nil && n.Ready() && onlyVoter(rt.servers(), n.ident.ServerID())
+}
+
 // leaveRaft ends the node's part in Raft, but not the node.
 func (n *Node) leaveRaft(rt *runtime, err error) {
-	reason := fmt.Sprintf("the disk holding %s failed (%v): the node has left Raft and serves its state from memory; replace the disk", n.cfg.DataDir, err)
+	advice := "replace the disk"
+	switch {
+	case n.hasAllWrites(rt):
+		advice = rescueAdvice
+	case errors.Is(err, store.ErrFileLost):
+		advice = "run `ecpctl backup FILE`, and if the other nodes have a leader, restart this one with an empty data directory"
+	}
+	reason := fmt.Sprintf("the disk holding %s failed (%v): the node has left Raft and serves its state from memory; %s",
+		n.cfg.DataDir, err, advice)
 	n.failed.Store(&reason)
-	n.log.Error("the disk failed; leaving Raft permanently", "error", err)
+	n.log.Error("the disk failed; leaving Raft permanently", "error", err, "advice", advice)
 	_ = rt.streams.Close() // the node must not answer Raft any more
 	rt.raft.Shutdown()
 	rt.stores.Watch.Release()

@@ -384,6 +384,7 @@ func (p *proposer) awaitCommits() {
 			p.n.metrics.commitSeconds.Observe(time.Since(f.began).Seconds())
 			answerResults(f)
 		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout),
+			errors.Is(err, store.ErrFileLost),
 			errors.Is(err, store.ErrFull): // the reserved space is used up too, so Raft steps down
 			answerAll(f.proposals, errNotLeader)
 		default:

@@ -177,6 +177,9 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 		if by := n.fence.fencedBy(); by != nil {
 			return 0, fencedError(by)
 		}
+		if n.failedAsOnlyVoter() {
+			return n.State().Index(), nil
+		}
 		index, err := n.readIndexOnce(ctx)
 		if err == nil {
 			return index, nil

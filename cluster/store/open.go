@@ -89,6 +89,11 @@ func Open(dir string, o Options) (_ *Stores, err error) {
 		return nil, err
 	}
 	s.closer = closer
+	if s.options.Files == nil {
+		if s.Watch.files, err = identifyFiles(dir); err != nil {
+			return nil, err
+		}
+	}
 	s.Stable = NewStable(stable, s.Watch)
 	room, keeps := below.(keeper)
 	if o.Slow != nil {

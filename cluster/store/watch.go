@@ -10,6 +10,9 @@ import (
 
 // Watch measures the writes to disk, and remembers whether the disk has failed.
 type Watch struct {
+	// files never changes after Open. It is empty if the stores are not in files.
+	files openFiles
+
 	mu     sync.Mutex
 	began  map[uint64]time.Time
 	next   uint64
@@ -93,7 +96,7 @@ func (w *Watch) write(do func() error) error {
 	w.began[id] = began
 	w.mu.Unlock()
 
-	err := do()
+	err := w.files.guard(do)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

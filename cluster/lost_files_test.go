@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+func TestOnlyVoterLosesItsFiles(t *testing.T) {
+	for name, lose := range map[string]func(dir string) error{
+		"directory deleted": os.RemoveAll,
+		"vote deleted":      func(dir string) error { return os.Remove(filepath.Join(dir, "vote.db")) },
+		"log replaced": func(dir string) error {
+			next := filepath.Join(dir, "next")
+			return errors.Join(os.WriteFile(next, nil, 0o600), os.Rename(next, filepath.Join(dir, "raft.db")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				s := newSites(t, 1, nil)[0]
+				s.up()
+				awaitReady(t, s)
+				kept := propose(t, s.node, "kept")
+				must(t, lose(s.cfg.DataDir))
+				if _, err := s.node.Propose(t.Context(), putTenant("lost")); err == nil {
+					t.Fatal("a write into a deleted file was acknowledged")
+				}
+				time.Sleep(time.Minute)
+
+				_, err := s.node.Propose(t.Context(), putTenant("refused"))
+				if fsm.CodeOf(err) != fsm.CodeNoLeader || !strings.Contains(err.Error(), "ecpctl backup") {
+					t.Errorf("a later write: %v", err)
+				}
+				if health := healthText(s); !s.node.Ready() || !strings.Contains(health, "ecpctl backup") {
+					t.Errorf("ready is %t, and the health is %q", s.node.Ready(), health)
+				}
+				if index, err := s.node.ReadIndex(t.Context()); err != nil || index < kept.GetIndex() {
+					t.Errorf("a strong read has index %d: %v", index, err)
+				}
+			})
+		})
+	}
+}
+
+func TestIdleLeaderLosesItsFiles(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites := newSites(t, 3, nil)
+		upAll(sites)
+		awaitReady(t, sites...)
+		time.Sleep(5 * time.Second)
+		lead := leader(t, sites)
+		must(t, os.RemoveAll(lead.cfg.DataDir))
+		time.Sleep(3 * time.Second)
+		if health := healthText(lead); lead.node.IsLeader() || !strings.Contains(health, "deleted or replaced") {
+			t.Fatalf("the node has not left Raft; its health is %q", health)
+		}
+		later := propose(t, others(sites, lead)[0].node, "later")
+		if index, err := lead.node.ReadIndex(t.Context()); err == nil && index < later.GetIndex() {
+			t.Error("a strong read misses a write")
+		}
+	})
+}
+
+func TestOtherStatErrorsStopNoNode(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		s := newSites(t, 1, nil)[0]
+		s.up()
+		awaitReady(t, s)
+		// A link to itself makes stat fail even for root, which permissions do not.
+		vote := filepath.Join(s.cfg.DataDir, "vote.db")
+		must(t, os.Symlink(vote, vote+".loop"))
+		must(t, os.Rename(vote+".loop", vote))
+		time.Sleep(3 * time.Second)
+		propose(t, s.node, "accepted")
+	})
+}
