@@ -53,6 +53,13 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, indexes []index) error {
 	return nil
 }
 
+// tryLockBuild returns a row if it gets the lock. Its snapshot ends with the statement only under
+// READ COMMITTED and the simple protocol. It is sent through pgconn, because pgx refuses that
+// protocol unless the client encoding is UTF8.
+const tryLockBuild = `BEGIN ISOLATION LEVEL READ COMMITTED;
+SET LOCAL idle_in_transaction_session_timeout = 0;
+SELECT 1 WHERE pg_try_advisory_xact_lock(hashtext('envoy-control-plane/indexes'))`
+
 // lockBuild allows one build at a time. The lock is held by a transaction without a snapshot, on a
 // connection of its own: a build waits for every transaction that has a snapshot, even if that
 // one waits itself.
@@ -63,12 +70,8 @@ func lockBuild(ctx context.Context, conn *pgx.Conn) (release func(), err error) 
 	}
 	release = func() { _ = holder.Close(context.WithoutCancel(ctx)) } // which ends the transaction
 	for {
-		var got bool
-		if _, err = holder.Exec(ctx, `BEGIN; SET LOCAL idle_in_transaction_session_timeout = 0`); err == nil {
-			err = holder.QueryRow(ctx, `SELECT pg_try_advisory_xact_lock(hashtext('envoy-control-plane/indexes'))`,
-				pgx.QueryExecModeSimpleProtocol).Scan(&got)
-		}
-		if err == nil && got {
+		results, err := holder.PgConn().Exec(ctx, tryLockBuild).ReadAll()
+		if err == nil && len(results[len(results)-1].Rows) > 0 {
 			return release, nil
 		}
 		if err == nil {
@@ -160,14 +163,17 @@ const (
 
 // execLocking runs a statement that needs a lock which conflicts with writers.
 func execLocking(ctx context.Context, conn *pgx.Conn, sql string) error {
-	return retryLock(ctx, func() error {
-		_, err := conn.Exec(ctx, "BEGIN; SET LOCAL lock_timeout = '"+lockTimeout+"'; "+sql+"; COMMIT")
-		if err != nil {
-			_, undo := conn.Exec(ctx, "ROLLBACK")
-			err = errors.Join(err, undo)
-		}
-		return err
-	})
+	return retryLock(ctx, func() error { return tryLocking(ctx, conn, sql) })
+}
+
+// tryLocking is a single attempt of execLocking.
+func tryLocking(ctx context.Context, conn *pgx.Conn, sql string) error {
+	_, err := conn.Exec(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '"+lockTimeout+"'; "+sql+"; COMMIT")
+	if err != nil {
+		_, undo := conn.Exec(ctx, "ROLLBACK")
+		err = errors.Join(err, undo)
+	}
+	return err
 }
 
 // retryLock repeats f until it gets its lock.

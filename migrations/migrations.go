@@ -53,7 +53,7 @@ func load(from fs.FS) ([]Migration, error) {
 // begin opens the transaction of one migration. Only one runs at a time: its lock belongs to the
 // transaction, so it also works behind a pooler. Locks of tables have a short timeout, because
 // writers wait meanwhile.
-const begin = `BEGIN;
+const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
 SET LOCAL lock_timeout = '60s';
 SET LOCAL statement_timeout = '10min';
 SET LOCAL idle_in_transaction_session_timeout = '60s';
@@ -70,13 +70,21 @@ const table = `CREATE TABLE IF NOT EXISTS schema_migrations (
 // Apply brings the database to the newest version, each migration in a transaction of its own, and
 // returns how many it applied. Several nodes may call it at once. A database of a newer release is no
 // error, because nodes of the older release still write to it during an upgrade. If nothing is missing,
-// Apply only reads, so the user of the nodes needs no right to change the schema.
+// the user of the nodes needs no permission to change the schema. For the owner of the tables, Apply
+// also sets the replica identities that a publication requires.
 func Apply(ctx context.Context, conn *pgx.Conn) (int, error) {
 	all, err := All()
 	if err != nil {
 		return 0, err
 	}
-	return apply(ctx, conn, all)
+	applied, err := apply(ctx, conn, all)
+	if err != nil {
+		return applied, err
+	}
+	if err := setReplicaIdentities(ctx, conn); err != nil {
+		return applied, fmt.Errorf("migrate: set replica identities: %w", err)
+	}
+	return applied, nil
 }
 
 func apply(ctx context.Context, conn *pgx.Conn, all []Migration) (applied int, err error) {
@@ -126,6 +134,9 @@ func checksums(ctx context.Context, conn *pgx.Conn) (map[int]string, error) {
 	if err := conn.QueryRow(ctx, "SELECT to_regclass('schema_migrations') IS NOT NULL").Scan(&exists); err != nil || !exists {
 		return done, err
 	}
+	if err := checkConflict(ctx, conn); err != nil {
+		return nil, err
+	}
 	rows, err := conn.Query(ctx, "SELECT version, checksum FROM schema_migrations")
 	if err != nil {
 		return nil, err
@@ -137,6 +148,22 @@ func checksums(ctx context.Context, conn *pgx.Conn) (map[int]string, error) {
 		return nil
 	})
 	return done, err
+}
+
+// checkConflict fails if the existing table schema_migrations is not the archive's. Rails,
+// golang-migrate and others use the same name.
+func checkConflict(ctx context.Context, conn *pgx.Conn) error {
+	var schema string
+	var ours bool
+	err := conn.QueryRow(ctx, `SELECT relnamespace::regnamespace::text,
+		ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid) @> '{version,name,checksum,applied_at}'
+		FROM pg_class c WHERE oid = to_regclass('schema_migrations')`).Scan(&schema, &ours)
+	if err != nil || ours {
+		return err
+	}
+	return fmt.Errorf("the table %s.schema_migrations belongs to another program, so nothing was changed; "+
+		"give the archive its own database, or its own schema: run CREATE SCHEMA ecp, and set search_path=ecp "+
+		"in the database URLs or, behind a pooler, with ALTER ROLE", schema)
 }
 
 // apply applies a migration unless another node has, and reports whether it did.
