@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/archive/internal/pgtext"
 	"github.com/org/envoy-control-plane/archive/postgres"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/wait"
@@ -70,7 +70,7 @@ func (a *Archive) copyRefusals(ctx context.Context, rows [][]any) error {
 	if err != nil {
 		return err
 	}
-	_, err = conn.CopyFrom(ctx, pgx.Identifier{"refusals"}, refusalColumns, pgx.CopyFromRows(rows))
+	err = pgtext.Copy(ctx, conn, begin, "refusals", refusalColumns, rows)
 	_ = conn.Close(ctx) // the rows are stored, or the error says why not
 	return err
 }
@@ -114,12 +114,12 @@ func (a *Archive) Audit(ctx context.Context, q wire.AuditQuery) (*wire.Audit, er
 		return nil, err
 	}
 	out := &wire.Audit{Items: []wire.AuditEntry{}}
-	err = a.onPool(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		clusters, until, err := clustersOf(ctx, pool, a.cluster.State().Identity())
+	err = a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) error {
+		clusters, until, err := clustersOf(ctx, tx, a.cluster.State().Identity())
 		if err != nil {
 			return err
 		}
-		rows, err := pool.Query(ctx, audit, clusters, q.Tenant, q.Fleet, q.By, q.Since.UTC(), q.Until.UTC(),
+		rows, err := tx.Query(ctx, audit, clusters, q.Tenant, q.Fleet, q.By, q.Since.UTC(), q.Until.UTC(),
 			before, id, q.Outcome, limit+1, until)
 		if err != nil {
 			return err

@@ -180,7 +180,7 @@ func (d *digest) readStatus(ctx context.Context, keys []proxyKey, tenantsOf []st
 	tenants, ids := columns(keys)
 	rows, err := d.tx.Query(ctx, `SELECT s.tenant, s.proxy, fleet, build, connected, since FROM `+statusOfKeys+`
 		UNION SELECT tenant, proxy, fleet, build, connected, since FROM proxy_status
-		WHERE cluster = $1 AND epoch = $2 AND tenant = ANY($5) AND cardinality($5) > 0`,
+		WHERE cluster = $1 AND epoch = $2 AND tenant = ANY($5) AND cardinality($5::text[]) > 0`,
 		d.span.clusterID, d.span.epoch, tenants, ids, tenantsOf)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -71,8 +70,8 @@ func (a *Archive) NumberAt(ctx context.Context, tenant string, index uint64) (nu
 
 // withSpans calls read with the spans of the present history, the newest first.
 func (a *Archive) withSpans(ctx context.Context, read func(context.Context, *reader, []span) error) error {
-	return a.onPool(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		r := &reader{pool: pool, st: a.cluster.State()}
+	return a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) error {
+		r := &reader{tx: tx, st: a.cluster.State()}
 		spans, _, err := r.lineage(ctx)
 		if err != nil {
 			return err
@@ -105,7 +104,7 @@ func (r *reader) bisect(ctx context.Context, sp span, tenant, column string, val
 // above a sequence, zeros when there is none.
 func (r *reader) from(ctx context.Context, sp span, tenant, column string, at uint64) (seq, value uint64, err error) {
 	var s, v int64
-	err = r.pool.QueryRow(ctx, `SELECT seq, `+column+` FROM fleet_events
+	err = r.tx.QueryRow(ctx, `SELECT seq, `+column+` FROM fleet_events
 		WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND seq BETWEEN $4 AND $5 ORDER BY seq LIMIT 1`,
 		sp.clusterID, sp.epoch, tenant, int64(at), int64(sp.through)).Scan(&s, &v)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -116,7 +115,7 @@ func (r *reader) from(ctx context.Context, sp span, tenant, column string, at ui
 
 // ascending returns a span's events of a tenant above a sequence.
 func (r *reader) ascending(ctx context.Context, sp span, tenant string, after uint64, limit int) ([]event, error) {
-	rows, err := r.pool.Query(ctx, `SELECT epoch, seq, tenant_seq, log_index, at, tenant, fleet, kind, by, data FROM fleet_events
+	rows, err := r.tx.Query(ctx, `SELECT epoch, seq, tenant_seq, log_index, at, tenant, fleet, kind, by, data FROM fleet_events
 		WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND seq BETWEEN $4 AND $5 ORDER BY seq LIMIT $6`,
 		sp.clusterID, sp.epoch, tenant, int64(max(sp.first, after+1)), int64(sp.through), limit)
 	if err != nil {
@@ -133,7 +132,7 @@ func (r *reader) gapless(ctx context.Context, spans []span, after uint64) (uint6
 	}
 	for _, sp := range spans {
 		var first *int64
-		err := r.pool.QueryRow(ctx, `SELECT min(from_seq) FROM archive_gaps WHERE cluster = $1 AND epoch = $2 AND to_seq > $3`,
+		err := r.tx.QueryRow(ctx, `SELECT min(from_seq) FROM archive_gaps WHERE cluster = $1 AND epoch = $2 AND to_seq > $3`,
 			sp.clusterID, sp.epoch, int64(after)).Scan(&first)
 		if err != nil {
 			return 0, err

@@ -13,7 +13,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -52,8 +51,8 @@ func (a *Archive) History(ctx context.Context, tenant string, q wire.HistoryQuer
 		return nil, err
 	}
 	out := &wire.History{Source: wire.SourceArchive}
-	err = a.onPool(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		r := &reader{tenant: tenant, query: q, pool: pool, st: a.cluster.State()}
+	err = a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) error {
+		r := &reader{tenant: tenant, query: q, tx: tx, st: a.cluster.State()}
 		events, next, err := r.page(ctx)
 		out.Items, out.Next = plainEvents(events), next
 		return err
@@ -69,9 +68,14 @@ func pageLimit(limit int) (int, error) {
 	return cmp.Or(limit, wire.DefaultLimit), nil
 }
 
-// onPool runs f with the connections of the read URL, within Timeout. An error that is not
+// beginLookup opens a transaction for reads that need no common snapshot. Without it they would use
+// the default isolation, and a standby refuses SERIALIZABLE.
+const beginLookup = `BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY;
+SET LOCAL idle_in_transaction_session_timeout = '30s'`
+
+// onPool runs f in a transaction on the read URL, within Timeout. An error that is not
 // a refusal becomes one: the database refuses a value, or does not answer.
-func (a *Archive) onPool(ctx context.Context, f func(context.Context, *pgxpool.Pool) error) error {
+func (a *Archive) onPool(ctx context.Context, beginQuery string, f func(context.Context, pgx.Tx) error) error {
 	a.mu.Lock()
 	pool := a.pool
 	a.mu.Unlock()
@@ -80,7 +84,7 @@ func (a *Archive) onPool(ctx context.Context, f func(context.Context, *pgxpool.P
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timeout)
 	defer cancel()
-	err := f(ctx, pool)
+	err := pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: beginQuery}, func(tx pgx.Tx) error { return f(ctx, tx) })
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(pg.Code, "22") { // data exception
 		return fsm.Refusal(fsm.CodeInvalid, "the query or its cursor contains an invalid value: %s", pg.Message)
 	}
@@ -94,7 +98,7 @@ func (a *Archive) onPool(ctx context.Context, f func(context.Context, *pgxpool.P
 type reader struct {
 	tenant string
 	query  wire.HistoryQuery
-	pool   *pgxpool.Pool
+	tx     pgx.Tx
 	st     *fsm.State
 	events []event // of the page, newest first
 	bytes  int     // of their data
@@ -174,7 +178,7 @@ FROM l JOIN archive_cursor c USING (cluster, epoch) ORDER BY l.depth`
 // lineage returns the spans of the present history, newest first, and how far
 // the present epoch is stored.
 func (r *reader) lineage(ctx context.Context) (spans []span, stored uint64, err error) {
-	spans, err = presentLineage(ctx, r.pool, r.st)
+	spans, err = presentLineage(ctx, r.tx, r.st)
 	if len(spans) > 0 {
 		stored = spans[0].through
 	}
@@ -270,7 +274,7 @@ func (r *reader) stored(ctx context.Context, sp span, before uint64) error {
 	if !r.query.Until.IsZero() {
 		where("at <", r.query.Until)
 	}
-	rows, err := r.pool.Query(ctx, sql+" ORDER BY seq DESC LIMIT $6", args...)
+	rows, err := r.tx.Query(ctx, sql+" ORDER BY seq DESC LIMIT $6", args...)
 	if err != nil {
 		return err
 	}

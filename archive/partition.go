@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/migrations"
 )
 
 // partitioned lists the tables with monthly partitions, by their column "at". Revisions,
@@ -61,11 +63,21 @@ func (s *session) maintain(ctx context.Context, st *fsm.State) {
 		}
 		err = errors.Join(err, s.dropMonths(ctx, now.Add(-s.cfg.Retention)))
 	}
+	if lacksReplicaIdentity(err) {
+		_, repair := migrations.Apply(ctx, s.conn) // sets the identity if this user owns the tables
+		err = fmt.Errorf("%w; if this persists, run envoy-control-plane migrate as the schema's owner", errors.Join(err, repair))
+	}
 	if err != nil {
 		s.maintained = time.Now().Add(maintainAgain)
 		s.noteError(err)
 		s.log.Error("archive: partitions", "error", err)
 	}
+}
+
+// lacksReplicaIdentity reports whether Postgres refused to delete from a published table.
+func lacksReplicaIdentity(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pg.Code == "55000" // object_not_in_prerequisite_state
 }
 
 // countDefaults counts the rows of the default partitions for the metrics, when that is

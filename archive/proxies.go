@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/org/envoy-control-plane/archive/internal/pgtext"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -158,7 +159,7 @@ func (s *session) upsertProxies(ctx context.Context, tx pgx.Tx, st *fsm.State, r
 		if err != nil {
 			return fmt.Errorf("store proxies: %w", err)
 		}
-		_, err = tx.Exec(ctx, upsertProxies, s.clusterID, s.epoch, int64(st.Seq()), cleanJSON(text))
+		_, err = tx.Exec(ctx, upsertProxies, s.clusterID, s.epoch, int64(st.Seq()), pgtext.JSON(text))
 		if err != nil {
 			return fmt.Errorf("store proxies: %w", err)
 		}

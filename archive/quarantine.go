@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/archive/internal/pgtext"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -105,7 +106,8 @@ func (s *session) setAside(ctx context.Context, tx pgx.Tx, b *batch, reason *pgc
 	if reason.Detail != "" {
 		said += " (" + reason.Detail + ")"
 	}
-	said = clean(said[:min(len(said), maxReason)])
+	// A truncated character is dropped, because not every encoding has U+FFFD.
+	said = strings.ToValidUTF8(said[:min(len(said), maxReason)], "")
 	_, err = tx.Exec(ctx, `INSERT INTO archive_quarantine
 		(cluster, epoch, seq, log_index, at, tenant, kind, sqlstate, reason, content, node)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
@@ -118,7 +120,7 @@ func (s *session) setAside(ctx context.Context, tx pgx.Tx, b *batch, reason *pgc
 	if err != nil {
 		return err
 	}
-	place := &rowSet{events: []row{func() []any { return s.event(ev, cleanJSON(data)) }}}
+	place := &rowSet{events: []row{func() []any { return s.event(ev, pgtext.JSON(data)) }}}
 	stored, err := attempt(ctx, tx, func(tx pgx.Tx) error { return copyRows(ctx, tx, place) })
 	if err == nil && !stored {
 		err = s.noteGap(ctx, tx, ev.Seq, ev.Seq)

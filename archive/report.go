@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -75,28 +74,28 @@ type reading struct {
 }
 
 // beginReading opens it. Postgres plans for the actual times, so that it opens only the
-// partitions that it needs.
+// partitions that it needs. The output formats matter if the URL makes the driver read values as text.
 const beginReading = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
 SET LOCAL statement_timeout = '10s';
 SET LOCAL idle_in_transaction_session_timeout = '30s';
 SET LOCAL plan_cache_mode = force_custom_plan;
+SET LOCAL bytea_output = hex;
+SET LOCAL extra_float_digits = 3;
 SET LOCAL jit = off;
 SET LOCAL max_parallel_workers_per_gather = 0`
 
 // read runs f in one transaction on the read URL, see onPool. The spans are those of a tenant's
 // own history.
 func (a *Archive) read(ctx context.Context, tenant string, f func(context.Context, *reading) error) error {
-	return a.onPool(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		return pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: beginReading}, func(tx pgx.Tx) error {
-			r := &reading{tx: tx, st: a.cluster.State()}
-			var err error
-			r.spans, err = presentLineage(ctx, tx, r.st)
-			if err != nil {
-				return err
-			}
-			dropBelow(r.spans, firstOf(r.st, tenant))
-			return f(ctx, r)
-		})
+	return a.onPool(ctx, beginReading, func(ctx context.Context, tx pgx.Tx) error {
+		r := &reading{tx: tx, st: a.cluster.State()}
+		var err error
+		r.spans, err = presentLineage(ctx, tx, r.st)
+		if err != nil {
+			return err
+		}
+		dropBelow(r.spans, firstOf(r.st, tenant))
+		return f(ctx, r)
 	})
 }
 

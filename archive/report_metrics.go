@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/archive/internal/pgtext"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -117,7 +118,7 @@ func labelsJSON(text string) (string, error) {
 		labels[clean(name)] = clean(value)
 	}
 	out, _ := json.Marshal(labels) // strings always marshal
-	return string(out), nil
+	return string(pgtext.JSON(out)), nil
 }
 
 // metricsReader reads a page.

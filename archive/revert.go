@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -62,10 +63,9 @@ func (t timeline) cursorOf(ctx context.Context, q querier) (divergence.Cursor, e
 }
 
 // selectMarks selects the marks of events, and one for the end of each gap. A gap of a single event
-// is left out, because the quarantine records those too (setAside). So is a request ID in which
-// clean has replaced a character.
+// is left out, because the quarantine records those too (setAside).
 const selectMarks = `
-SELECT seq, log_index, at, kind, CASE WHEN strpos(request_id, $5) = 0 THEN request_id ELSE '' END FROM fleet_events
+SELECT seq, log_index, at, kind, coalesce(request_id, '') FROM fleet_events
 WHERE cluster = $1 AND epoch = $2 AND seq BETWEEN $3 AND $4
 UNION ALL
 SELECT to_seq, 0, noticed_at, '', '' FROM archive_gaps
@@ -74,11 +74,19 @@ WHERE cluster = $1 AND epoch = $2 AND to_seq BETWEEN $3 AND $4 AND from_seq < to
 // marks returns a reader of the timeline's stored events.
 func (t timeline) marks(q querier) divergence.Marks {
 	return func(ctx context.Context, first, last uint64) ([]divergence.Mark, error) {
-		rows, err := q.Query(ctx, selectMarks, t.clusterID, t.epoch, int64(first), int64(last), "\uFFFD")
+		rows, err := q.Query(ctx, selectMarks, t.clusterID, t.epoch, int64(first), int64(last))
 		if err != nil {
 			return nil, err
 		}
-		return pgx.CollectRows(rows, pgx.RowToStructByPos[divergence.Mark])
+		marks, err := pgx.CollectRows(rows, pgx.RowToStructByPos[divergence.Mark])
+		for i := range marks {
+			// An ID that clean has changed cannot be compared. The query cannot test for that,
+			// because not every encoding has U+FFFD.
+			if strings.Contains(marks[i].RequestID, "\uFFFD") {
+				marks[i].RequestID = ""
+			}
+		}
+		return marks, err
 	}
 }
 

@@ -1,13 +1,13 @@
 package archive
 
 import (
-	"bytes"
 	"encoding/json"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/archive/internal/pgtext"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -117,15 +117,18 @@ func (s *session) endpoints(r *rowSet, ev *fsmpb.Event, service, version string)
 // data returns an event's data for jsonb.
 func (s *session) data(ev *fsmpb.Event) json.RawMessage {
 	data, err := fsm.EventData(ev)
+	// This also applies to the text form, in which an escape would hide a character that the digest
+	// cannot store.
+	data = pgtext.JSON(data)
 	if err == nil && !s.withoutJSON {
-		return cleanJSON(data)
+		return data
 	}
 	held := map[string]string{"text": clean(string(data))}
 	if err != nil {
 		held["error"] = clean(err.Error())
 	}
 	text, _ := json.Marshal(held) // strings always marshal
-	return text
+	return pgtext.JSON(text)
 }
 
 // content returns a resource as JSON, nil when it has none.
@@ -142,7 +145,7 @@ func (s *session) content(typeURL string, body []byte, exists bool) json.RawMess
 		s.log.Warn("archive: cannot convert a resource to JSON; storing its raw bytes instead", "type", typeURL, "error", err)
 		return nil
 	}
-	return cleanJSON(out)
+	return pgtext.JSON(out)
 }
 
 // documentJSON returns the Kubernetes object in a document, so that SQL can query its fields.
@@ -162,21 +165,4 @@ func timeOf(ns int64) time.Time { return time.Unix(0, ns).UTC().Truncate(time.Mi
 // clean replaces characters that Postgres' text cannot hold.
 func clean(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
-}
-
-// cleanJSON replaces the escaped zero character, which jsonb cannot hold.
-func cleanJSON(in json.RawMessage) json.RawMessage {
-	if !bytes.Contains(in, []byte(`\u0000`)) {
-		return in
-	}
-	out := bytes.Clone(in)
-	for i := 0; i+1 < len(out); i++ {
-		if out[i] != '\\' {
-			continue
-		}
-		if i++; out[i] == 'u' && bytes.HasPrefix(out[i+1:], []byte("0000")) {
-			copy(out[i+1:], "fffd")
-		}
-	}
-	return out
 }

@@ -61,7 +61,7 @@ type session struct {
 // also hold behind a pooler. A writer that stops within a transaction loses its locks after
 // 30 s. But while Postgres waits for the data of a COPY, no timeout applies, see endHolder.
 // Plans are not cached, because one that was made for a small table would scan it after it has grown.
-const begin = `BEGIN;
+const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
 SET LOCAL plan_cache_mode = force_custom_plan;
 SET LOCAL lock_timeout = '5s';
 SET LOCAL statement_timeout = '30s';

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -71,23 +70,23 @@ const MaxDefaultRows = 10_000
 // database, on the read URL.
 func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) {
 	out := &wire.ArchiveDatabase{}
-	err := a.onPool(ctx, func(ctx context.Context, pool *pgxpool.Pool) (err error) {
+	err := a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) (err error) {
 		id := a.cluster.State().Identity()
 		here := timeline{id.GetClusterId(), id.GetEpoch()}
-		if out.Cursor, out.ReportsAsOf, err = readCursor(ctx, pool, here); err != nil {
+		if out.Cursor, out.ReportsAsOf, err = readCursor(ctx, tx, here); err != nil {
 			return err
 		}
-		err = pool.QueryRow(ctx, `SELECT count(*), coalesce(sum(to_seq - from_seq + 1), 0), max(noticed_at) AT TIME ZONE 'UTC',
+		err = tx.QueryRow(ctx, `SELECT count(*), coalesce(sum(to_seq - from_seq + 1), 0), max(noticed_at) AT TIME ZONE 'UTC',
 			(SELECT count(*) FROM archive_quarantine) FROM archive_gaps`).Scan(&out.Gaps, &out.GapEvents, &out.LastGapAt, &out.Quarantined)
 		if err != nil {
 			return err
 		}
 		for _, name := range inventoried() {
 			t := wire.ArchiveTable{Name: name}
-			if t.Partitions, err = readPartitions(ctx, pool, name); err != nil {
+			if t.Partitions, err = readPartitions(ctx, tx, name); err != nil {
 				return err
 			}
-			if t.DefaultRows, err = countDefault(ctx, pool, name); err != nil {
+			if t.DefaultRows, err = countDefault(ctx, tx, name); err != nil {
 				return err
 			}
 			out.Tables = append(out.Tables, t)

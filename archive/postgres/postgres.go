@@ -3,6 +3,7 @@ package postgres
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,6 +15,9 @@ import (
 // name several servers: with one limit for all of them, the first that accepts and says nothing would use it up.
 const addressTimeout = 5 * time.Second
 
+// settingsTimeout limits a connection's first statement, for which a pooler may have to find a server.
+const settingsTimeout = 30 * time.Second
+
 // Connect connects to the first server of a URL that answers and is of the wanted kind (target_session_attrs). program is
 // the name that the server shows for the connection, unless the URL has one.
 func Connect(ctx context.Context, url, program string) (*pgx.Conn, error) {
@@ -21,7 +25,7 @@ func Connect(ctx context.Context, url, program string) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	limit(&cfg.Config)
+	prepare(&cfg.Config)
 	if cfg.RuntimeParams["application_name"] == "" {
 		cfg.RuntimeParams["application_name"] = program
 	}
@@ -34,11 +38,16 @@ func Pool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	limit(&cfg.ConnConfig.Config)
+	prepare(&cfg.ConnConfig.Config)
 	return pgxpool.NewWithConfig(ctx, cfg)
 }
 
-func limit(cfg *pgconn.Config) {
+// prepare configures every connection to the archive.
+//
+// It leaves client_encoding alone, because text reads back unchanged only with the encoding that
+// stored it. By default Postgres converts nothing, so LATIN1 and SQL_ASCII hold any UTF-8 bytes.
+func prepare(cfg *pgconn.Config) {
+	cfg.AfterConnect = overrideDefaults
 	if cfg.ConnectTimeout == 0 {
 		cfg.ConnectTimeout = addressTimeout
 	}
@@ -48,4 +57,26 @@ func limit(cfg *pgconn.Config) {
 		defer cancel()
 		return lookup(ctx, host)
 	}
+}
+
+// overrideDefaults changes the session settings that differ from those the driver and the schema's
+// functions expect. Only settings that PgBouncer tracks for each client belong here. Any other
+// would leak to other clients in transaction mode, so set it in the transaction that needs it.
+func overrideDefaults(ctx context.Context, conn *pgconn.PgConn) error {
+	var statements []string
+	for _, setting := range []struct{ name, value string }{
+		{"DateStyle", "ISO, MDY"},
+		{"TimeZone", "UTC"},
+		{"standard_conforming_strings", "on"},
+	} {
+		if conn.ParameterStatus(setting.name) != setting.value {
+			statements = append(statements, "SET "+setting.name+" = '"+setting.value+"'")
+		}
+	}
+	if len(statements) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	defer cancel()
+	return conn.Exec(ctx, strings.Join(statements, "; ")).Close()
 }

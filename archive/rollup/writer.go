@@ -10,13 +10,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/org/envoy-control-plane/archive/internal/pgtext"
 	"github.com/org/envoy-control-plane/archive/postgres"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // begin opens a transaction with short timeouts, so that it delays neither the queue nor the
 // making and dropping of partitions.
-const begin = `BEGIN;
+const begin = `BEGIN ISOLATION LEVEL READ COMMITTED;
 SET LOCAL lock_timeout = '2s';
 SET LOCAL statement_timeout = '5s';
 SET LOCAL idle_in_transaction_session_timeout = '5s'`
@@ -136,10 +137,7 @@ func (w *writer) copy(ctx context.Context, cluster string, rows []row) error {
 	for i := range rows {
 		values[i] = rows[i].values(cluster, w.cfg.Node)
 	}
-	return pgx.BeginTxFunc(ctx, w.conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
-		_, err := tx.CopyFrom(ctx, pgx.Identifier{"proxy_metrics"}, columns, pgx.CopyFromRows(values))
-		return err
-	})
+	return pgtext.Copy(ctx, w.conn, begin, "proxy_metrics", columns, values)
 }
 
 // values are the row's columns.
@@ -153,8 +151,9 @@ func (r *row) values(cluster, node string) []any {
 	default:
 		le, counts = r.le, r.counts
 	}
+	labels := pgtext.JSON(json.RawMessage(r.labels))
 	return []any{
-		cluster, r.at, r.proxy.tenant, r.proxy.fleet, r.proxy.id, node, r.name, json.RawMessage(r.labels), r.kind.String(), r.count, r.sum,
+		cluster, r.at, r.proxy.tenant, r.proxy.fleet, r.proxy.id, node, r.name, labels, r.kind.String(), r.count, r.sum,
 		low, high, last, le, counts,
 	}
 }
