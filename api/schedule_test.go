@@ -21,7 +21,6 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestEventSchedules has subscribers disconnect, change nodes and read slowly at
@@ -31,7 +30,7 @@ import (
 func TestEventSchedules(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	for seed := range short.Seeds(t, 30) {
+	for seed := range testkit.Seeds(t, 30) {
 		w.schedule(seed)
 		if t.Failed() {
 			t.Fatalf("that was seed %d", seed)

@@ -177,7 +177,12 @@ func (s *socket) message() (delivery, error) {
 			return delivery{}, io.EOF
 		}
 		code, detail, _ := strings.Cut(end.Reason, ": ")
-		return delivery{}, &wire.Problem{Code: wire.Code(code), Detail: detail, Status: int(end.Code) - 4000}
+		p := &wire.Problem{Code: wire.Code(code), Detail: detail, Status: int(end.Code) - 4000}
+		// A close frame has no fields, so it names the oldest event only in its text.
+		if _, number, ok := strings.Cut(detail, "the oldest is event "); ok {
+			_, _ = fmt.Sscanf(number, "%d", &p.Oldest)
+		}
+		return delivery{}, p
 	}
 	return delivery{raw: string(raw)}, err
 }
