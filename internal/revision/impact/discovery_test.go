@@ -122,7 +122,7 @@ func TestDiscoveredManagersReadLikeInlineOnes(t *testing.T) {
 		}
 		discovered += c.After.Len(fsm.TypeExtension) - c.InlineAfter.Len(fsm.TypeExtension)
 	}
-	if discovered < 10 {
+	if discovered < short.Count(10) {
 		t.Errorf("only %d managers were discovered", discovered)
 	}
 }
