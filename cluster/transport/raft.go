@@ -52,6 +52,7 @@ type Raft struct {
 	campaign     campaign
 	idle         idleFollowers
 	sealed       bool // pump refuses everything: Raft is about to be restarted
+	fork         fork // the latest that trim has found; only pump uses it
 
 	rpcs chan raft.RPC
 	done chan struct{}
@@ -143,7 +144,7 @@ func (t *Raft) pump() {
 				continue
 			}
 			if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-				rpc.Command = t.ownSnapshot().trim(req)
+				rpc.Command = t.trim(req)
 			}
 			switch req := rpc.Command.(type) {
 			case *raft.InstallSnapshotRequest:

@@ -32,7 +32,7 @@ func (t *Raft) receiveSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	case !ok:
 		t.wg.Go(func() { refuse(rpc, errors.Join(errMalformed, r.Error)) })
 	// The log is checked first, because compaction can move the entry to a snapshot at any time.
-	case inLog.Success, t.ownSnapshot().covers(req.LastLogIndex, req.LastLogTerm):
+	case inLog.Success, t.ownSnapshot(req.Term).covers(req.LastLogIndex, req.LastLogTerm):
 		t.wg.Go(func() { t.acknowledge(rpc, req, inLog.Term) })
 	default:
 		t.install(rpc, req)
@@ -81,12 +81,24 @@ type coverage struct {
 	end uint64
 }
 
-func (t *Raft) ownSnapshot() coverage {
+// applier is implemented by Raft. It is separate because Follower, a released interface, cannot grow.
+type applier interface{ AppliedIndex() uint64 }
+
+var _ applier = (*raft.Raft)(nil)
+
+// fork records that the log of a term's leader contradicts one of the server's snapshots.
+type fork struct{ leaderTerm, index, term uint64 }
+
+// ownSnapshot returns the coverage that is valid for the leader of a term.
+func (t *Raft) ownSnapshot(leaderTerm uint64) coverage {
 	index, term := t.snapshot()
+	if t.fork == (fork{leaderTerm, index, term}) {
+		return coverage{}
+	}
 	c := coverage{index: index, term: term, end: index}
 	// Before Attach, the snapshot is the one that Raft loads when it starts.
 	if f := t.follower.Load(); f != nil {
-		if r, ok := (*f).(interface{ AppliedIndex() uint64 }); ok {
+		if r, ok := (*f).(applier); ok {
 			c.end = min(index, r.AppliedIndex())
 		}
 	}
@@ -94,8 +106,8 @@ func (t *Raft) ownSnapshot() coverage {
 }
 
 // covers reports whether the snapshot includes one of the leader's entries. Committed entries are the
-// same everywhere, so the index normally suffices. After a recovery or a revert of disks, however, a
-// snapshot can belong to another history. If the terms show that, the leader's snapshot must replace it.
+// same everywhere, so the index normally suffices. If only some disks were reverted, however, the
+// snapshot can belong to another history, which the terms may reveal.
 func (c coverage) covers(index, term uint64) bool {
 	switch {
 	case c.end == 0 || index > c.end:
@@ -107,16 +119,21 @@ func (c coverage) covers(index, term uint64) bool {
 }
 
 // trim applies the second rule. It returns the request without the entries that the snapshot covers.
-func (c coverage) trim(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	if !c.covers(req.PrevLogEntry, req.PrevLogTerm) {
+func (t *Raft) trim(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	own := t.ownSnapshot(req.Term)
+	if own.end == 0 || req.PrevLogEntry > own.end {
 		return req
 	}
+	index, term := req.PrevLogEntry, req.PrevLogTerm
 	rest := req.Entries
-	for len(rest) > 0 && rest[0].Index <= c.end {
-		if !c.covers(rest[0].Index, rest[0].Term) {
-			return req
-		}
+	for len(rest) > 0 && rest[0].Index <= own.end {
+		index, term = rest[0].Index, rest[0].Term
 		rest = rest[1:]
+	}
+	if !own.covers(index, term) {
+		// The entries before the fork must be rejected too, or the leader would never send its snapshot.
+		t.fork = fork{req.Term, own.index, own.term}
+		return req
 	}
 	trimmed := *req
 	trimmed.Entries = rest

@@ -7,6 +7,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+type appliedFollower struct {
+	Follower
+	applied uint64
+}
+
+func (f appliedFollower) AppliedIndex() uint64 { return f.applied }
+
+func withSnapshot(c coverage) *Raft {
+	r := &Raft{snapshot: func() (index, term uint64) { return c.index, c.term }}
+	r.Attach(appliedFollower{applied: c.end})
+	return r
+}
+
 func TestTrim(t *testing.T) {
 	// request has one entry for each term after the first, which is that of the previous entry.
 	request := func(previous uint64, terms ...uint64) *raft.AppendEntriesRequest {
@@ -33,7 +46,7 @@ func TestTrim(t *testing.T) {
 		"up to the applied index":     {notLoaded, request(4, 2, 2, 2), 1, 6},
 	} {
 		want := &raft.AppendEntriesRequest{Term: 9, Entries: c.req.Entries[c.dropped:], LeaderCommitIndex: c.commit}
-		if got := c.own.trim(c.req); !reflect.DeepEqual(got, want) {
+		if got := withSnapshot(c.own).trim(c.req); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, want)
 		}
 	}
@@ -48,8 +61,19 @@ func TestTrim(t *testing.T) {
 		"another last entry":           {loaded, request(10, 2, 4)},
 		"an entry of a different fork": {loaded, request(7, 3, 4)},
 	} {
-		if got := c.own.trim(c.req); got != c.req {
+		if got := withSnapshot(c.own).trim(c.req); got != c.req {
 			t.Errorf("%s: the request became %+v", name, got)
 		}
+	}
+
+	forked := withSnapshot(loaded)
+	forked.trim(request(7, 3, 4))
+	shared := request(4, 2, 2)
+	if forked.trim(shared) != shared {
+		t.Error("entries before a known fork are accepted, so the leader never sends its snapshot")
+	}
+	shared.Term++
+	if forked.trim(shared) == shared {
+		t.Error("the fork also applies to the next leader")
 	}
 }
