@@ -52,7 +52,6 @@ func main() {
 	}
 }
 
-// run runs the suites one after the other, because some check availability and need idle CPUs.
 func (r *runner) run(ctx context.Context, suites []string) error {
 	if len(suites) == 0 {
 		return errors.New("name at least one suite in " + suitesDir)
@@ -78,12 +77,25 @@ func (r *runner) run(ctx context.Context, suites []string) error {
 		return fmt.Errorf("check out release %s, which needs the full git history: %w", release, err)
 	}
 
+	return r.runSuites(ctx, dir, release, suites, excused)
+}
+
+// runSuites runs one suite after the other, because some check availability and need idle CPUs.
+func (r *runner) runSuites(ctx context.Context, dir, release string, suites []string, excused map[string][]string) error {
+	for _, suite := range suites {
+		if _, err := os.Stat(filepath.Join(dir, suitesDir, suite)); err != nil {
+			return fmt.Errorf("release %s has no suite %q in %s", release, suite, suitesDir)
+		}
+	}
 	var failed []string
+	anyRan := false
 	for _, suite := range suites {
 		fmt.Fprintf(r.out, "== %s of release %s\n", suite, release)
-		if err := r.runSuite(ctx, dir, suite, excused[suite]); err != nil {
-			failed = append(failed, suite)
+		ran, err := r.runSuite(ctx, dir, suite, excused[suite])
+		if err != nil {
+			failed = append(failed, fmt.Sprintf("%s (%v)", suite, err))
 		}
+		anyRan = anyRan || ran
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -91,6 +103,9 @@ func (r *runner) run(ctx context.Context, suites []string) error {
 	if len(failed) > 0 {
 		return fmt.Errorf("these suites failed: %s. Restore the released behaviour, or, for a permitted change, "+
 			`add "compat: %s SUITE TEST" and the reason to %s`, strings.Join(failed, ", "), release, exceptionsFile)
+	}
+	if !anyRan {
+		return fmt.Errorf("no test of release %s matches %q", release, r.tests)
 	}
 	return nil
 }
@@ -129,7 +144,7 @@ func (r *runner) checkOut(ctx context.Context, release, dir string) error {
 	return nil
 }
 
-func (r *runner) runSuite(ctx context.Context, dir, suite string, excused []string) error {
+func (r *runner) runSuite(ctx context.Context, dir, suite string, excused []string) (ran bool, err error) {
 	for _, test := range excused {
 		fmt.Fprintln(r.out, "excused:", test)
 	}
@@ -137,7 +152,11 @@ func (r *runner) runSuite(ctx context.Context, dir, suite string, excused []stri
 		"-run="+r.tests, "-skip="+skipPattern(append(excused, peerTest)), "./"+suitesDir+"/"+suite)
 	// Without this variable, the tests would replace today's programs with the release's.
 	cmd.Env = append(cmd.Environ(), "ECP_BUILT=1")
-	return cmd.Run()
+	var output strings.Builder
+	cmd.Stdout = io.MultiWriter(r.out, &output)
+	cmd.Stderr = cmd.Stdout
+	err = cmd.Run()
+	return !strings.Contains(output.String(), "[no tests to run]"), err
 }
 
 func (r *runner) command(ctx context.Context, dir string, args ...string) *exec.Cmd {

@@ -86,4 +86,11 @@ func TestOnlyAnExceptionExcusesABreak(t *testing.T) {
 			t.Errorf("%s: got %v\n%s", c.name, err, &out)
 		}
 	}
+
+	r.tests = "Mistyped"
+	for suite, want := range map[string]string{"e2e": "no test of release", "e3e": "has no suite"} {
+		if err := r.run(t.Context(), []string{suite}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }
