@@ -37,7 +37,8 @@ export GOFLAGS     := $(filter-out -trimpath -tags=% -gcflags=all=-dwarf=false,$
 FULL               := -tags full,grpcnotrace
 
 # The compiler, the linker and the tests spend much of their time collecting garbage. These settings
-# collect less often while a process uses less than the limit.
+# collect less often while a process uses less than the limit. They also replace a node's own tuning,
+# which the long tests cover.
 LAZY_GC := GOGC=400 GOMEMLIMIT=1GiB
 
 COMMANDS := ./cmd/...

@@ -23,5 +23,9 @@ func TestMain(m *testing.M) {
 // run runs one command line and returns the exit code. Unlike main, it ignores an installed node.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	env := cli.NewEnv(stdin, stdout, stderr)
-	return env.Execute(ctx, rootCommand(env), args)
+	root := rootCommand(env)
+	// Cobra keeps flag completions in a global map. They refer to env, and through it to all commands,
+	// which would add up to a gigabyte over these tests.
+	defer root.ResetCommands()
+	return env.Execute(ctx, root, args)
 }
