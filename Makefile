@@ -109,8 +109,15 @@ RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -ra
 # These targets build first, so the test packages need not (see local.Binaries).
 test test-thorough test-race test-long test-rare flakes ingress-nginx-record: export ECP_BUILT := 1
 
+# These directories are left to make test-thorough: the optional programs, the analysis of revisions,
+# and the project's own tools. Most of their tests are costly to compile and link.
+THOROUGH_ONLY := cmd/ecp-agent internal/agent internal/kubernetes cmd/envoy-control-plane/internal/migration \
+  cmd/envoy-control-plane/internal/setup internal/revision/explain internal/revision/impact \
+  cmd/ecpbench internal/test/flakes internal/test/imports
+
 # The Kubernetes emulator has no tests, and compiling it would compile Kubernetes' whole client.
-QUICK_PACKAGES = $(filter-out $(MODULE)/internal/test/internal/emulator%,$(shell $(GO) list -e ./...))
+OMITTED        := $(addprefix $(MODULE)/,$(THOROUGH_ONLY) internal/test/internal/emulator)
+QUICK_PACKAGES  = $(filter-out $(OMITTED) $(addsuffix /%,$(OMITTED)),$(shell $(GO) list -e ./...))
 
 # Linking the tests costs almost as much as running them, and Go reuses a test binary only if -o keeps
 # it. Go names those files after their packages, so a package whose name is taken runs separately.
@@ -125,8 +132,8 @@ test: build envoy ## Run the tests against real clusters, Envoy and Postgres
 	@$(SHORT_TEST) -ldflags='-s -w' -o dist/tests/ $(UNIQUE_PACKAGES)
 	@$(SHORT_TEST) $(filter-out $(UNIQUE_PACKAGES),$(QUICK_PACKAGES))
 
-test-thorough: build envoy ## Run all random cases, variants and released records that make test omits
-	@$(TEST) -p 3 -parallel 8 -timeout 30m $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
+test-thorough: build envoy ## Run the packages, random cases and released records that make test omits
+	@$(TEST) -p 3 -parallel 8 -timeout 30m $(THOROUGH_ONLY:%=./%/...) $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
 
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
 	@$(RACE_TEST) -parallel 4 $(RACE_PACKAGES)

@@ -16,7 +16,6 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // sharedRoutes returns a fleet whose listeners, from port 80 on, all use the hosts h0.test, h1.test and so
@@ -117,8 +116,7 @@ func TestReserveCanEndTheWork(t *testing.T) {
 
 // TestMapAllocationsAreBounded repeats large routes for many listeners.
 func TestMapAllocationsAreBounded(t *testing.T) {
-	short.Skip(t)
-	for seed := range short.Seeds(t, 4) {
+	for seed := range testkit.Seeds(t, 4) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		listeners, routes := 100+random.IntN(50), 1<<random.IntN(6)
 		fleet := sharedRoutes(t, listeners, 4, pathRoutes(routes, strings.Repeat("N", 1<<20/routes)))

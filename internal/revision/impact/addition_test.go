@@ -9,7 +9,6 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/gateway"
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // A new site must not cost a comparison of all sites.
@@ -35,7 +34,6 @@ func TestNewSiteRemovesNothing(t *testing.T) {
 
 // The shortcut for new sites must agree with the full comparison.
 func TestRandomAdditionsHideNoRemoval(t *testing.T) {
-	short.Skip(t)
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 2))
 	hosts := []string{"a.test", "b.test", "x.a.test", "y.a.test", "*.a.test", "*.test", "c.example", "d.example"}
 	site := func(host string) string {

@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 var siteHosts = []string{"a.test", "b.test", "x.a.test", "*.a.test"}
@@ -91,7 +91,7 @@ func RandomChanges(t *testing.T, count uint64) (changes []RandomChange) {
 		Features:    append([]string{wire.FeatureDiscoveredManagers}, inline.Features...),
 		InlineSites: append(slices.Repeat([]string{"-"}, 100), "gateway/tcp-443/b.test"), // a full list
 	}
-	for seed := range short.Seeds(t, count) {
+	for seed := range testkit.Seeds(t, count) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		choices := random.Perm(300)[:30]
 		edited := slices.Clone(choices)
@@ -122,7 +122,7 @@ func TestDiscoveredManagersReadLikeInlineOnes(t *testing.T) {
 		}
 		discovered += c.After.Len(fsm.TypeExtension) - c.InlineAfter.Len(fsm.TypeExtension)
 	}
-	if discovered < short.Count(10) {
+	if discovered < 10 {
 		t.Errorf("only %d managers were discovered", discovered)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // A change has a loss exactly if explain finds a request that no longer needs its token. MayRemove
@@ -23,7 +22,7 @@ func TestLossesAgreeWithExplain(t *testing.T) {
 		return e.Outcome == wire.ExplainForward, len(e.PolicyFeatures) > 0
 	}
 	losing := 0
-	for range short.Count(150) {
+	for range 150 {
 		choices := random.Perm(300)[:27]
 		edited := slices.Clone(choices)
 		for range 1 + random.IntN(6) {
@@ -51,7 +50,7 @@ func TestLossesAgreeWithExplain(t *testing.T) {
 			losing++
 		}
 	}
-	if losing < short.Count(5) {
+	if losing < 5 {
 		t.Errorf("only %d changes lost a protection", losing)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // randomFleet builds a fleet from a list of choices, so that changing one choice is a small edit.
@@ -42,7 +41,7 @@ func TestSafeChangesKeepAccess(t *testing.T) {
 		return explain.Explain(explain.Fleet{Revision: revision, HasSecret: environment{}.HasSecret, Endpoints: func(string) []byte { return nil }}, req)
 	}
 	access := func(e wire.Explanation) string { return fmt.Sprint(e.Outcome, e.Status, e.PolicyFeatures, e.Filters) }
-	for range short.Count(300) {
+	for range 300 {
 		choices := random.Perm(300)[:27]
 		edited := slices.Clone(choices)
 		for range 1 + random.IntN(3) {
@@ -73,7 +72,7 @@ func TestSafeChangesKeepAccess(t *testing.T) {
 			}
 		}
 	}
-	if safe < short.Count(15) {
+	if safe < 15 {
 		t.Errorf("only %d changes were safe", safe)
 	}
 }

@@ -6,12 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func TestFlakes(t *testing.T) {
-	short.Skip(t)
 	for _, c := range []struct {
 		tests, printed, saved string
 		passes                bool
