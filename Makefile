@@ -125,7 +125,7 @@ UNIQUE_PACKAGES = $(shell printf '%s\n' $(QUICK_PACKAGES) | awk -F/ '!seen[$$NF]
 SHORT_TEST      = $(LAZY_GC) $(TEST) -short -p 3 -parallel 8
 
 # The packages whose tests do less with -short; see internal/test/short.
-SHORTENED_FILES = $(shell git grep -lE --untracked 'internal/test/short"|testing\.Short\(|rapid\.Check\(' -- '*_test.go')
+SHORTENED_FILES = $(shell git grep -lE --untracked 'internal/test/short"|testing\.Short|rapid\.Check' -- '*_test.go')
 
 .PHONY: test test-thorough test-race
 test: build envoy ## Run the tests against real clusters, Envoy and Postgres
