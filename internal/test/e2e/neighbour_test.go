@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,24 +44,41 @@ func TestNoisyNeighbour(t *testing.T) {
 	c.leader()
 	c.ecpctl(0, "", "create", "tenant", "noisy")
 
+	// Both kinds of large write must succeed alone. Later they queue behind each other, and on a slow
+	// machine all of them time out.
+	first := noisyClient(t, c.urls[0])
+	testkit.Eventually(t, "the noisy tenant has a fleet", func() error {
+		_, err := first.PutFleet(t.Context(), "edge", wire.FleetPut{})
+		return err
+	})
+	testkit.Eventually(t, "a large revision is accepted", func() error { return addLargeRevision(t.Context(), first, 0) })
+	testkit.Eventually(t, "large endpoints are accepted", func() error { return putLargeEndpoints(t.Context(), first, 0, 0) })
+
 	ctx, cancel := context.WithCancel(t.Context())
-	var accepted atomic.Int64
 	var noise sync.WaitGroup
-	for i := range 4 {
-		noise.Go(func() { c.overwrite(ctx, i, &accepted) })
+	repeat := func(write func(api *client.Client, round int) error) {
+		api := noisyClient(t, c.urls...)
+		noise.Go(func() {
+			for round := 1; ctx.Err() == nil; round++ {
+				_ = write(api, round) // the tenant does not stop at its limits
+			}
+		})
 	}
-	noise.Go(func() { c.grow(ctx, &accepted) })
+	for writer := range 4 {
+		repeat(func(api *client.Client, round int) error { return putLargeEndpoints(ctx, api, writer, round) })
+	}
+	repeat(func(api *client.Client, round int) error { return addLargeRevision(ctx, api, round) })
 	noise.Go(func() { c.crowd(ctx) })
 	defer noise.Wait()
 	defer cancel()
-	testkit.Eventually(t, "the noisy tenant writes and its streams are open", func() error {
+	testkit.Eventually(t, "the noisy tenant's streams are open", func() error {
 		var proxies, subscribers float64
 		for i := range c.nodes {
 			proxies += c.metric(i, `ecp_xds_streams{protocol="delta"}`)
 			subscribers += c.metric(i, "ecp_event_subscribers")
 		}
-		if accepted.Load() == 0 || proxies < noisyProxies/2 || subscribers == 0 {
-			return fmt.Errorf("%d writes, %v xDS streams, %v event streams", accepted.Load(), proxies, subscribers)
+		if proxies < noisyProxies/2 || subscribers == 0 {
+			return fmt.Errorf("%v xDS streams, %v event streams", proxies, subscribers)
 		}
 		return nil
 	})
@@ -113,36 +129,29 @@ func assignment(service string, endpoints, port int) json.RawMessage {
 	return json.RawMessage(b.String())
 }
 
-// overwrite writes 9 MB of endpoints for the same service, again and again.
-func (c *cluster) overwrite(ctx context.Context, who int, accepted *atomic.Int64) {
-	api, err := client.New(client.Options{Servers: c.urls, Tenant: "noisy", RetryFor: time.Second})
+// noisyClient returns a client of the noisy tenant, which gives up quickly.
+func noisyClient(t *testing.T, servers ...string) *client.Client {
+	t.Helper()
+	api, err := client.New(client.Options{Servers: servers, Tenant: "noisy", RetryFor: time.Second})
 	if err != nil {
-		return
+		t.Fatal(err)
 	}
-	for i := 1; ctx.Err() == nil; i++ {
-		service := fmt.Sprintf("large-%d", who)
-		if _, err := api.PutEndpoints(ctx, service, assignment(service, 90_000, i%60000)); err == nil {
-			accepted.Add(1)
-		}
-	}
+	return api
 }
 
-// grow creates revisions of a fleet. Each has 9 MB that no other revision has.
-func (c *cluster) grow(ctx context.Context, accepted *atomic.Int64) {
-	api, err := client.New(client.Options{Servers: c.urls, Tenant: "noisy", RetryFor: time.Second})
-	if err != nil {
-		return
-	}
-	if _, err := api.PutFleet(ctx, "edge", wire.FleetPut{}); err != nil {
-		return
-	}
-	for i := 0; ctx.Err() == nil; i++ {
-		cluster := fmt.Sprintf(`{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "a", "type": "STATIC", "alt_stat_name": "%d%s"}`,
-			i, strings.Repeat("x", 9<<20))
-		if _, err := api.Change(ctx, "edge", wire.ChangeSet{Upsert: []json.RawMessage{json.RawMessage(cluster)}}, client.ChangeOptions{}); err == nil {
-			accepted.Add(1)
-		}
-	}
+// putLargeEndpoints writes 9 MB of endpoints, which differ in each round.
+func putLargeEndpoints(ctx context.Context, api *client.Client, writer, round int) error {
+	service := fmt.Sprintf("large-%d", writer)
+	_, err := api.PutEndpoints(ctx, service, assignment(service, 90_000, 1+round%60000))
+	return err
+}
+
+// addLargeRevision creates a revision with 9 MB that differ in each round.
+func addLargeRevision(ctx context.Context, api *client.Client, round int) error {
+	cluster := fmt.Sprintf(`{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "a", "type": "STATIC", "alt_stat_name": "%d%s"}`,
+		round, strings.Repeat("x", 9<<20))
+	_, err := api.Change(ctx, "edge", wire.ChangeSet{Upsert: []json.RawMessage{json.RawMessage(cluster)}}, client.ChangeOptions{})
+	return err
 }
 
 // crowd opens xDS streams, each with a different proxy id, and streams of events.
