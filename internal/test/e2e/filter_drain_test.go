@@ -64,21 +64,8 @@ func startDrainingTest(t *testing.T, c *cluster, port int, documents string) *dr
 	d := &drainingTest{cluster: c.in(t), t: t, port: port}
 	d.ecpctl(0, documents, "apply", "-f", "-", "--fleet", d.fleet())
 	ends := oldestAndNewest(t)
-	script := filepath.Join(t.TempDir(), "envoy")
-	// Envoy refuses a repeated option, so the script replaces the value.
-	text := fmt.Sprintf(`#!/bin/sh
-for arg; do
-  shift
-  if [ "$previous" = --drain-time-s ]; then arg=600; fi
-  set -- "$@" "$arg"
-  previous=$arg
-done
-exec '%s' "$@"
-`, ends[len(ends)-1].path)
-	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	d.launch(t, script, bootstrap.Options{Proxy: d.fleet(), Fleet: d.fleet()}, nil)
+	envoy := withDrainTime(t, ends[len(ends)-1].path, 600)
+	d.launch(t, envoy, bootstrap.Options{Proxy: d.fleet(), Fleet: d.fleet()}, nil)
 	return d
 }
 

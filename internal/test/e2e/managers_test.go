@@ -27,6 +27,10 @@ import (
 // inlineSites is the number of a fleet's first HTTPS sites, whose managers are not discovered.
 const inlineSites = 32
 
+// managersDrainSeconds lets requests finish when their site changes. Envoy counts the time that it
+// takes to load the new listener as part of the drain, and that is several seconds on a busy machine.
+const managersDrainSeconds = 10
+
 // Gateway settings for siteFleet.documents.
 const (
 	firstSettings  = `ecp.internal/trusted-hops: "1"`
@@ -243,11 +247,14 @@ func TestDiscoveredManagers(t *testing.T) {
 				m.breaker = startBreaker(t, m.detour.address)
 				options := bootstrap.Options{Proxy: m.name, Fleet: m.name, SotW: protocol == "sotw", XDS: []string{m.breaker.address}}
 				m.apply(0, firstSettings)
-				m.envoy = m.launch(t, binary.path, options, nil)
+				m.envoy = m.launch(t, withDrainTime(t, binary.path, managersDrainSeconds), options, nil)
 				m.awaitSync(wire.SyncSynced)
 
 				m.addSites()
-				stop := startVisits(t, func(*http.Client) error { return m.visit(inlineSites) })
+				stop := startVisits(t, func(*http.Client) error {
+					time.Sleep(20 * time.Millisecond) // each visit costs a TLS handshake
+					return m.visit(inlineSites)
+				})
 				m.rejectRepeatedly()
 				m.failOverWhileRejecting()
 				m.loseAllNodes()
@@ -259,13 +266,13 @@ func TestDiscoveredManagers(t *testing.T) {
 				t.Log("A rejected filter takes no manager with it, in a change or at the start.")
 				m.sites += 80 // enough for the node to handle their subscriptions in bursts
 				m.brokenFilter = true
-				m.apply(0, secondSettings) // the fleet's strategy does not roll it back
+				m.apply(0, secondSettings, "--no-probe") // the fleet's strategy does not roll it back
 				m.awaitSync(wire.SyncRejected)
 				testkit.Eventually(t, "the new sites respond", m.visitAll)
 				m.envoy.Kill()
 				m.name += "-new" // a fleet without a revision to fall back on
 				options.Proxy, options.Fleet = m.name, m.name
-				m.apply(0, secondSettings)
+				m.apply(0, secondSettings, "--no-probe")
 				m.launch(t, binary.path, options, nil)
 				testkit.Eventually(t, "a new Envoy serves all sites", m.visitAll)
 			})
