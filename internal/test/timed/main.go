@@ -1,5 +1,6 @@
 // Command timed runs go test and appends the duration of each test to a file, from which .ci/run lists
-// the slowest. It prints what go test prints without -v, and fails if go test fails.
+// the slowest. It prints what go test prints without -v, and fails if go test fails. At the end, it
+// repeats the last messages of each failed test, which are hard to find among the logs of servers.
 //
 //	go run internal/test/timed/main.go FILE GO [ARGUMENT...]
 //
@@ -59,6 +60,7 @@ type event struct {
 // durations for each top-level test.
 func report(events io.Reader, out, durations io.Writer) error {
 	suites := map[string]*suite{}
+	var failures strings.Builder
 	lines := bufio.NewReader(events)
 	for {
 		line, err := lines.ReadBytes('\n')
@@ -73,8 +75,12 @@ func report(events io.Reader, out, durations io.Writer) error {
 				suites[e.Package] = &suite{running: map[string]*test{}}
 			}
 			suites[e.Package].handle(e, out, durations)
+			if e.Action == "fail" && e.Test != "" {
+				suites[e.Package].summarize(e, &failures)
+			}
 		}
 		if errors.Is(err, io.EOF) {
+			fmt.Fprint(out, failures.String())
 			return nil
 		}
 		if err != nil {
@@ -132,6 +138,26 @@ func (s *suite) print(failed bool, out io.Writer) {
 		fmt.Fprint(out, e.Output)
 	}
 	s.output = nil
+}
+
+// message matches the first line of a test's message, also if it is relayed from a child process.
+var message = regexp.MustCompile(`^\s+\w+\.go:\d+: `)
+
+// maxMessages leaves room for the cause of a failure before the logs that the test's cleanup prints.
+const maxMessages = 8
+
+// summarize writes the name of a failed test and the beginnings of its last messages.
+func (s *suite) summarize(failure event, out io.Writer) {
+	var messages []string
+	for _, e := range s.output {
+		if e.Test == failure.Test && message.MatchString(e.Output) {
+			messages = append(messages, strings.TrimSpace(e.Output))
+		}
+	}
+	fmt.Fprintf(out, "\n%s failed in %s\n", failure.Test, failure.Package)
+	for _, text := range messages[max(0, len(messages)-maxMessages):] {
+		fmt.Fprintf(out, "    %.300s\n", text)
+	}
 }
 
 func (s *suite) finishTest(e event, durations io.Writer) {

@@ -18,6 +18,7 @@ const events = `{"ImportPath":"broken","Action":"build-output","Output":"broken.
 {"Action":"pass","Package":"bad","Test":"TestBystander","Elapsed":2}
 {"Action":"run","Package":"bad","Test":"TestWrong"}
 {"Action":"output","Package":"bad","Test":"TestWrong","Output":"    a_test.go:2: got 1, want 2\n"}
+{"Action":"output","Package":"bad","Test":"TestWrong","Output":"        a server's log\n"}
 {"Action":"fail","Package":"bad","Test":"TestWrong","Elapsed":3}
 {"Action":"run","Package":"bad","Test":"TestHanging"}
 {"Action":"output","Package":"bad","Test":"TestHanging","Output":"    a_test.go:3: waiting\n"}
@@ -42,9 +43,13 @@ func TestReport(t *testing.T) {
 ok good
 WARNING: DATA RACE
     a_test.go:2: got 1, want 2
+        a server's log
     a_test.go:3: waiting
 FAIL bad
-not JSON`
+not JSON
+TestWrong failed in bad
+    a_test.go:2: got 1, want 2
+`
 	if out.String() != want {
 		t.Errorf("printed:\n%s\nwant:\n%s", &out, want)
 	}
