@@ -1,5 +1,5 @@
 # Checks the recording rules with small example inputs.
-rule_files: [../rules/*.yaml]
+rule_files: [../rules/recording.yaml]
 evaluation_interval: 1m
 tests:
   - name: rates and shares of requests leave probes out

@@ -1,5 +1,5 @@
 # Each alert fires on its condition and stays silent on near misses.
-rule_files: [../rules/*.yaml]
+rule_files: [../rules/xds.yaml, ../rules/recording.yaml]
 evaluation_interval: 1m
 tests:
   - name: "ProxiesReject fires"
