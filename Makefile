@@ -104,7 +104,7 @@ TEST    := MAKEFLAGS= $(GO_TEST) -count=1 -vet=off
 # in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
 # detector looks for missing synchronization, so it finds races without parallelism too.
 RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
-RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(TEST) -race -cpu 1
+RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
 
 # These targets build first, so the test packages need not (see local.Binaries).
 test test-thorough test-race test-long test-rare flakes ingress-nginx-record: export ECP_BUILT := 1
@@ -133,7 +133,7 @@ test: build envoy ## Run the tests against real clusters, Envoy and Postgres
 	@$(SHORT_TEST) $(filter-out $(UNIQUE_PACKAGES),$(QUICK_PACKAGES))
 
 test-thorough: build envoy ## Run the packages, random cases and released records that make test omits
-	@$(TEST) -p 3 -parallel 8 -timeout 30m $(THOROUGH_ONLY:%=./%/...) $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
+	@$(LAZY_GC) $(TEST) -p 3 -parallel 8 -timeout 30m $(THOROUGH_ONLY:%=./%/...) $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
 
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
 	@$(RACE_TEST) -parallel 4 $(RACE_PACKAGES)
@@ -231,7 +231,7 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain|DiscoveredManagers' -v ./internal/test/e2e
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'Keycloak|Gitea' ./internal/test/e2e
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller
-	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'QuickStart|SelfManagedProxies' ./internal/test/kubernetes
+	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'TestChart$$|QuickStart|SelfManagedProxies' ./internal/test/kubernetes
 	$(call scaled,30) $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./internal/test/gateway
 	$(call scaled,30) $(TEST) -timeout 1h -run 'AdmitsNobody|NamespacesDoNotAffectEachOther' ./internal/kubernetes/controller
 	@$(MAKE) --no-print-directory simulate SCHEDULES=$(SCHEDULES)
@@ -253,7 +253,7 @@ node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes gui
 .PHONY: coverage
 coverage: ## Check the statement coverage of fsm
 	@profile="$$(mktemp)"; trap 'rm -f "$$profile"' EXIT; \
-	  $(TEST) -coverprofile="$$profile" ./fsm >/dev/null; \
+	  $(LAZY_GC) $(TEST) -coverprofile="$$profile" ./fsm >/dev/null; \
 	  $(GO) tool cover -func="$$profile" | awk -v least=$(FSM_COVERAGE) '/^total:/ {have = $$3 + 0; \
 	    printf "fsm: %.1f %% of the statements covered, more than %d %% required\n", have, least; exit have <= least}'
 

@@ -13,12 +13,14 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/org/envoy-control-plane/cmd/pki"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 const release = "envoy-control"
 
 // TestChart: the server accepts the rendered chart for each file of values, with
-// hooks and tests. Helm installs, tests, upgrades and removes it.
+// hooks and tests. Helm installs, tests, upgrades and removes it. Two files also get
+// a new image and a rollback; in the soak test, all of them do.
 func TestChart(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../../deploy/helm/cases/*.yaml")
@@ -73,6 +75,17 @@ func (c chart) live(t *testing.T) {
 	if again := get[appsv1.StatefulSet](t, setPath(c.namespace, release)); again.Generation != set.Generation {
 		t.Errorf("an upgrade without changes made generation %d, was %d", again.Generation, set.Generation)
 	}
+	if c.namespace == "chart-default" || c.namespace == "chart-everything" || testkit.Scale(t) > 1 {
+		c.upgradeAndRollBack(t)
+	}
+	c.helm(t, "uninstall", "--wait", "--timeout=1m")
+	claims := must(t, "kubectl", "-n", c.namespace, "get", "pvc", "-o", "name")
+	if n := strings.Count(claims, "/data-"+release+"-"); n < int(c.replicas) {
+		t.Errorf("removing the release deleted volumes, these remain:\n%s", claims)
+	}
+}
+
+func (c chart) upgradeAndRollBack(t *testing.T) {
 	c.apply(t, "upgrade", "--wait", "--set", "image.digest=,image.tag=v9")
 	ready(t, c.namespace, release, c.replicas)
 	if got := images(t, c.namespace); got != "envoy-control-plane:v9" {
@@ -82,11 +95,6 @@ func (c chart) live(t *testing.T) {
 	ready(t, c.namespace, release, c.replicas)
 	if got := images(t, c.namespace); got == "envoy-control-plane:v9" {
 		t.Error("after the rollback the nodes run v9")
-	}
-	c.helm(t, "uninstall", "--wait", "--timeout=1m")
-	claims := must(t, "kubectl", "-n", c.namespace, "get", "pvc", "-o", "name")
-	if n := strings.Count(claims, "/data-"+release+"-"); n < int(c.replicas) {
-		t.Errorf("removing the release deleted volumes, these remain:\n%s", claims)
 	}
 }
 

@@ -37,6 +37,10 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
+	// Helm, kubectl and the API server need less CPU if they collect garbage less often.
+	if err := os.Setenv("GOGC", "400"); err != nil {
+		panic(err)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	code := local.RunTests(m, func(setup context.Context, dir string) error {
 		if os.Getenv(isolated) != "" || os.Getenv(realNode) != "" {
