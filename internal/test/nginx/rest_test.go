@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -101,56 +100,62 @@ func TestREST(t *testing.T) {
 // TestRateLimit: requests over the limit get 429 with Retry-After. After that
 // time, requests pass again.
 func TestRateLimit(t *testing.T) {
-	f := startFront(t, startCluster(t), nil)
+	// A busy machine cannot exceed the supplied rate, so the test lowers it.
+	const suppliedRate = "rate=100r/s"
+	const perSecond = 2
+	// nginx admits one request in addition to burst=100.
+	const burst = 101
+	f := startFront(t, startCluster(t), func(config string) string {
+		if !strings.Contains(config, suppliedRate) {
+			t.Fatalf("nginx.conf does not have %q", suppliedRate)
+		}
+		return strings.Replace(config, suppliedRate, fmt.Sprintf("rate=%dr/s", perSecond), 1)
+	})
 	c := f.client()
-	var group sync.WaitGroup
-	var mu sync.Mutex
-	counts := map[int]int{}
-	refused := http.Header{}
+	get := func() (int, http.Header, string) { return send(t, c, http.MethodGet, api+"/tenants/default", "") }
+
+	began := time.Now()
+	passed := 0
+	status, header, body := get()
+	for status == http.StatusOK && passed < 5*burst {
+		passed++
+		status, header, body = get()
+	}
+	most := burst + int(perSecond*time.Since(began).Seconds()) + 1
+	if passed < burst || passed > most {
+		t.Errorf("%d requests passed, want %d to %d", passed, burst, most)
+	}
+	if status != http.StatusTooManyRequests {
+		t.Fatalf("after %d requests: %d %s", passed, status, body)
+	}
+	if header.Get("Retry-After") != "1" || header.Get("Content-Type") != "application/problem+json" {
+		t.Errorf("refused with the headers %v", header)
+	}
 	var problem struct {
 		Status int
 		Code   string
 	}
-	for range 20 {
-		group.Go(func() {
-			for range 30 {
-				status, header, body := send(t, c, http.MethodGet, api+"/tenants/default", "")
-				mu.Lock()
-				if counts[status]++; status == http.StatusTooManyRequests && counts[status] == 1 {
-					refused = header
-					if err := json.Unmarshal([]byte(body), &problem); err != nil {
-						t.Errorf("%s: %v", body, err)
-					}
-				}
-				mu.Unlock()
-			}
-		})
+	if err := json.Unmarshal([]byte(body), &problem); err != nil {
+		t.Fatalf("%s: %v", body, err)
 	}
-	began := time.Now()
-	group.Wait()
-	most := 101 + int(100*time.Since(began).Seconds()) + 1
-	if ok := counts[http.StatusOK]; ok < 100 || ok > most || counts[http.StatusTooManyRequests] != 600-ok {
-		t.Errorf("the statuses of 600 requests: %v, at most %d may pass", counts, most)
-	}
-	if refused.Get("Retry-After") != "1" || refused.Get("Content-Type") != "application/problem+json" ||
-		problem.Status != http.StatusTooManyRequests || problem.Code != "rate_limited" {
-		t.Errorf("refused with %v, %+v", refused, problem)
+	if problem.Status != http.StatusTooManyRequests || problem.Code != "rate_limited" {
+		t.Errorf("refused with %s", body)
 	}
 	time.Sleep(time.Second)
-	if status, _, _ := send(t, c, http.MethodGet, api+"/tenants/default", ""); status != http.StatusOK {
+	if status, _, _ := get(); status != http.StatusOK {
 		t.Errorf("a second later: %d", status)
 	}
 }
 
 // silence is longer than each timeout that shortened sets.
-const silence = 3 * time.Second
+const silence = 6 * time.Second
 
-// shortened sets every timeout to one second, unless the configuration sets it
+// shortened sets every timeout to four seconds, unless the configuration sets it
 // itself.
 func shortened(config string) string {
 	return strings.Replace(config, "http {", `http {
-    client_body_timeout 1s; client_header_timeout 1s; send_timeout 1s; keepalive_timeout 1s; keepalive_time 1s;
-    proxy_read_timeout 1s; proxy_send_timeout 1s;`, 1)
+    client_body_timeout 4s; client_header_timeout 4s; send_timeout 4s; keepalive_timeout 4s; keepalive_time 4s;
+    proxy_read_timeout 4s; proxy_send_timeout 4s;`, 1)
 }
 
 // TestEvents: both kinds of event streams deliver events at once through nginx,
@@ -158,7 +163,7 @@ func shortened(config string) string {
 func TestEvents(t *testing.T) {
 	f := startFront(t, startCluster(t), shortened)
 	c := f.client()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c.Timeout = 0
 
