@@ -35,6 +35,7 @@ func newFragileFleet(t *testing.T, proxies int, maxDeaths int64) *fragileFleet {
 	s.route("deleted", to("a"))
 	s.start()
 	s.growTo(proxies)
+	s.wantSynced(proxies) // a rollout is planned only for the proxies that have connected
 	s.wantResponse("deleted", "a")
 	s.waitUntilStable()
 	strategy := &wire.Strategy{Timeout: "1s", Steps: []wire.StrategyStep{{Proxies: 1}, {Percent: 100}}}
@@ -87,6 +88,14 @@ func (s *scenario) skipDelays() {
 		labels[key] = regexp.MustCompile(`"after":"[^"]+"`).ReplaceAllString(value, `"after":"`+soon+`"`)
 	}
 	s.ok(s.api.PatchFleet(s.Context(), s.fleet, wire.FleetPatch{Labels: labels}))
+}
+
+func (s *scenario) wantSynced(proxies int) {
+	s.Helper()
+	testkit.Until(s, "synced proxies", func() bool {
+		status, err := s.api.FleetStatus(s.Context(), s.fleet, client.StatusQuery{})
+		return err == nil && status.Proxies.Synced == proxies && s.state().Connected == proxies
+	})
 }
 
 func (s *scenario) wantNoRollback() {
@@ -197,22 +206,16 @@ func TestRemovalWhileRolloutWaitsForSpareProxy(t *testing.T) {
 
 func TestOneRestartingProxyCausesNoHold(t *testing.T) {
 	s := running(t)
-	wantSynced := func(proxies int) {
-		testkit.Until(t, "synced proxies", func() bool {
-			status, err := s.api.FleetStatus(t.Context(), s.fleet, client.StatusQuery{})
-			return err == nil && status.Proxies.Synced == proxies && s.state().Connected == proxies
-		})
-	}
 	s.startProxy("restarting")
-	wantSynced(2)
+	s.wantSynced(2)
 	s.waitUntilStable()
 	s.setStrategy("1h")
 	s.addRoute("good")
 	for range 2 {
 		s.envoy.Kill()
-		wantSynced(1)
+		s.wantSynced(1)
 		s.startProxy("restarting")
-		wantSynced(2)
+		s.wantSynced(2)
 	}
 	s.addRoute("later")
 	s.wantResponse("good", "a")
