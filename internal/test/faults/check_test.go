@@ -28,7 +28,7 @@ func check(c *cluster, k load.Keys, round int, h *history.Recorder) {
 	}
 	states := make([]*load.State, size)
 	for i := range states {
-		if states[i], err = c.http.State(context.Background(), c.url(i), k, index); err != nil {
+		if states[i], err = c.patient.State(context.Background(), c.url(i), k, index); err != nil {
 			c.t.Fatalf("the state of %s: %v", nodeID(i), err)
 		}
 		if what := states[0].Difference(states[i]); what != "" {

@@ -40,7 +40,8 @@ type cluster struct {
 	nodes    [size]*local.Node
 	database *database
 	trace    *history.Trace
-	http     *load.Client // for requests of the test itself
+	http     *load.Client // for the test's own requests that it repeats after a timeout
+	patient  *load.Client // for the test's own reads that must succeed at the first attempt
 	kills    int          // leaders killed during their archive work
 }
 
@@ -53,6 +54,7 @@ func startCluster(t *testing.T, dir string, steps *history.Trace) *cluster {
 	t.Cleanup(network.close)
 	c := &cluster{t: t, dir: dir, net: network, trace: steps}
 	c.http = load.New(load.Options{ID: -1, URLs: c.urls, History: history.New(), Broken: t.Errorf})
+	c.patient = load.New(load.Options{AttemptTime: patience})
 	c.database = startDatabase(t, dir)
 	for i := range c.nodes {
 		if err := c.mount(i); err != nil {
@@ -175,6 +177,18 @@ func (c *cluster) asks(i int) (*wire.Cluster, error) {
 	}
 	var said wire.Cluster
 	return &said, a.Into(&said)
+}
+
+// term waits until node i responds, and returns its Raft term.
+func (c *cluster) term(i int) (term uint64, err error) {
+	err = within(patience, "the term of "+nodeID(i), func() error {
+		said, err := c.asks(i)
+		if err == nil {
+			term = said.Term
+		}
+		return err
+	})
+	return term, err
 }
 
 // leader waits until a node leads, and returns it.

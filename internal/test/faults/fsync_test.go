@@ -54,7 +54,7 @@ func brokenDisk(c *cluster, i int, hold time.Duration, _ *rand.Rand) error {
 		return errors.Join(err, s.end())
 	}
 	time.Sleep(hold)
-	a, err := c.http.Send(context.Background(), http.MethodGet, c.url(i)+load.TenantPath+"/fleets", "", nil)
+	a, err := c.patient.Send(context.Background(), http.MethodGet, c.url(i)+load.TenantPath+"/fleets", "", nil)
 	if err == nil && a.Status != http.StatusOK {
 		err = fmt.Errorf("a local read on a broken disk: %d %s", a.Status, a.Body)
 	}
@@ -115,14 +115,14 @@ func (c *cluster) syncsSlowly(length time.Duration, nodes ...int) error {
 		if err != nil {
 			return err
 		}
-		before, err := c.asks(leader)
+		before, err := c.term(leader)
 		if err != nil {
 			return err
 		}
 		if err := c.tamperAll(length, slowly, nodes...); err != nil {
 			return err
 		}
-		after, err := c.asks(leader)
+		after, err := c.term(leader)
 		if err != nil {
 			return err
 		}
@@ -131,12 +131,12 @@ func (c *cluster) syncsSlowly(length time.Duration, nodes ...int) error {
 				return nil
 			}
 		}
-		if after.Term == before.Term {
+		if after == before {
 			return nil
 		}
-		c.trace.Note("slow fsyncs: term %d became %d", before.Term, after.Term)
+		c.trace.Note("slow fsyncs: term %d became %d", before, after)
 		if chance == chances {
-			return fmt.Errorf("slow fsyncs on the followers %v caused an election: from term %d to %d, in each of %d tries", nodes, before.Term, after.Term, chances)
+			return fmt.Errorf("slow fsyncs on the followers %v caused an election: from term %d to %d, in each of %d tries", nodes, before, after, chances)
 		}
 		if err := c.steady(); err != nil {
 			return err
@@ -182,7 +182,7 @@ func (c *cluster) tamper(i int, how string) (*strace, error) {
 	if err := s.cmd.Start(); err != nil {
 		return nil, err
 	}
-	err := within(10*time.Second, "strace works", func() error {
+	err := within(patience, "strace works", func() error {
 		log, err := os.ReadFile(s.log)
 		if err == nil && !bytes.Contains(log, []byte("INJECTED")) && !bytes.Contains(log, []byte("DELAYED")) {
 			err = errors.New("it has seen no fsync")
