@@ -58,9 +58,10 @@ func newWorld(t *testing.T, o *objects, proxies int) *world {
 	w.fleet("edge", fmt.Sprintf(edgeFleet, w.traffic.port))
 	w.fleet("swarm", `[{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "swarm", "type": "EDS",
 		"eds_cluster_config": {"eds_config": {"ads": {}, "resource_api_version": "V3"}}}]`)
-	if _, err := w.change(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Eventually(t, "the first endpoints", func() error {
+		_, err := w.change()
+		return err
+	})
 	w.traffic.start(t, w.set.objects)
 	w.swarm = startSwarm(proxies, "swarm", "swarm", w.xds, w.set.trace.Note)
 	t.Cleanup(w.swarm.close)
@@ -95,13 +96,29 @@ func (w *world) urls() (urls []string) {
 	return urls
 }
 
+// setUp sends an idempotent write that precedes a scenario to a ready pod, until it succeeds. On a
+// busy machine, an election can interrupt any single attempt.
+func (w *world) setUp(what string, write func(url string) error) {
+	w.t.Helper()
+	testkit.Eventually(w.t, what, func() error {
+		urls := w.urls()
+		if len(urls) == 0 {
+			return errors.New("no pod is ready")
+		}
+		return write(urls[0])
+	})
+}
+
+// putFleet creates an empty fleet.
+func (w *world) putFleet(name string) {
+	w.t.Helper()
+	w.setUp("create fleet "+name, func(url string) error { return w.own.PutFleet(w.t.Context(), url, name) })
+}
+
 // fleet creates a fleet with resources, a JSON list.
 func (w *world) fleet(name, resources string) {
 	w.t.Helper()
-	ctx := w.t.Context()
-	if err := w.own.PutFleet(ctx, w.urls()[0], name); err != nil {
-		w.t.Fatal(err)
-	}
+	w.putFleet(name)
 	var upsert []json.RawMessage
 	if err := json.Unmarshal([]byte(resources), &upsert); err != nil {
 		w.t.Fatal(err)
@@ -110,10 +127,13 @@ func (w *world) fleet(name, resources string) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	a, err := w.own.Send(ctx, http.MethodPost, w.urls()[0]+load.TenantPath+"/fleets/"+name+"/changes", "fill "+name, body)
-	if err != nil || a.Status/100 != 2 {
-		w.t.Fatalf("fill fleet %s: %v %s", name, err, a.Body)
-	}
+	w.setUp("fill fleet "+name, func(url string) error {
+		a, err := w.own.Send(w.t.Context(), http.MethodPost, url+load.TenantPath+"/fleets/"+name+"/changes", "fill "+name, body)
+		if err == nil && a.Status/100 != 2 {
+			err = fmt.Errorf("%d: %s", a.Status, a.Body)
+		}
+		return err
+	})
 }
 
 // change moves the Envoy's requests to the other upstream, and gives the proxies
@@ -167,9 +187,7 @@ func (w *world) during(what string, majority bool, f func()) {
 	k := load.KeysOfRound(w.round)
 	w.round++
 	for _, fleet := range k.Fleets {
-		if err := w.own.PutFleet(w.t.Context(), w.urls()[0], fleet); err != nil {
-			w.t.Fatal(err)
-		}
+		w.putFleet(fleet)
 	}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
