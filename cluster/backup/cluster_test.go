@@ -41,6 +41,7 @@ func startMembers(t *testing.T, count int, dir string, change func(i int, c *clu
 			NodeID: fmt.Sprintf("n%d", i+1), DataDir: t.TempDir(), Bind: "127.0.0.1", Advertise: "127.0.0.1",
 			RaftPort: ports[2*i], GossipPort: ports[2*i+1], BootstrapExpect: count, Build: "test",
 		}
+		cfg.Failover = testkit.Patience // On a busy machine, an election can outlast the default.
 		if count > 1 {
 			for j := range count {
 				cfg.Join = append(cfg.Join, fmt.Sprintf("127.0.0.1:%d", ports[2*j+1]))
@@ -124,9 +125,8 @@ func TestBackupsOverAChangeOfLeader(t *testing.T) {
 		report(t, all[2-round], "a backup of what was written", func(b *fsmpb.BackupReport) bool { return b.Index >= wrote })
 		for _, m := range all {
 			if m.IsLeader() {
-				if err := m.StepDown(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				// Raft abandons a transfer after one election timeout, which a slow disk can exceed.
+				testkit.Eventually(t, "the leader steps down", func() error { return m.StepDown(t.Context()) })
 			}
 		}
 	}

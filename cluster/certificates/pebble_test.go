@@ -480,13 +480,25 @@ func startNamed(t *testing.T) string {
 	}
 	p, err := local.StartProgram(t.Context(), local.ProgramOptions{
 		Path: named, Dir: dir, Args: []string{"-g", "-n", "1", "-c", filepath.Join(dir, "named.conf")},
-		Ready: func(context.Context) bool { return len(txt(address, "example.net.")) == 0 },
+		Ready: func(context.Context) bool { return servesZones(address, ".", "example.net.", "wild.test.") },
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Kill)
 	return address
+}
+
+// servesZones reports whether a server has loaded its zones. BIND listens before it has loaded them.
+func servesZones(server string, zones ...string) bool {
+	for _, zone := range zones {
+		query := new(dns.Msg).SetQuestion(zone, dns.TypeSOA)
+		query.RecursionDesired = false
+		if response, err := dns.Exchange(query, server); err != nil || len(response.Answer) == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // txt returns the TXT records of a name, or the error of asking for them.

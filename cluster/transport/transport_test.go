@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // gatekeeper is the Gatekeeper of a server.
@@ -51,6 +52,11 @@ type end struct {
 
 func newEnd(t *testing.T, id string) *end {
 	t.Helper()
+	return newEndWithTimeout(t, id, testkit.Patience)
+}
+
+func newEndWithTimeout(t *testing.T, id string, timeout time.Duration) *end {
+	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +66,7 @@ func newEnd(t *testing.T, id string) *end {
 	e.mux = NewMux(ln, g, nil, slog.New(slog.DiscardHandler))
 	e.streams = NewStreams(e.mux.Raft(), NewDialer(nil, g, nil, slog.New(slog.DiscardHandler)), e.address, func(string) []string { return nil })
 	e.raft = NewRaft(RaftConfig{
-		Streams: e.streams, ID: raft.ServerID(id), Timeout: 400 * time.Millisecond, Log: hclog.NewNullLogger(),
+		Streams: e.streams, ID: raft.ServerID(id), Timeout: timeout, Log: hclog.NewNullLogger(),
 		Diverged: func() { e.diverged.Store(true) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -123,15 +129,17 @@ func header(e *end, id string) raft.RPCHeader {
 func TestHeartbeatOfABusyFollower(t *testing.T) {
 	a, b := newEnd(t, "a/1"), newEnd(t, "b/1")
 	f := follow(a, b)
-	beat := func(term uint64) (*raft.AppendEntriesResponse, error) {
+	beat := func(from *end) (*raft.AppendEntriesResponse, error) {
 		resp := &raft.AppendEntriesResponse{}
-		return resp, a.raft.AppendEntries("b/1", b.address, &raft.AppendEntriesRequest{RPCHeader: header(a, "a/1"), Term: term}, resp)
+		return resp, from.raft.AppendEntries("b/1", b.address, &raft.AppendEntriesRequest{RPCHeader: header(a, "a/1"), Term: 5}, resp)
 	}
 	// Nothing serves b's Raft: its main loop is busy and would never answer.
-	resp, err := beat(5)
+	resp, err := beat(a)
 	if err != nil || !resp.Success || resp.Term != 5 || resp.LastLog != 7 {
 		t.Fatalf("a heartbeat that changes nothing: %+v, %v", resp, err)
 	}
+	// The remaining heartbeats must time out.
+	impatient := newEndWithTimeout(t, "a/1", 400*time.Millisecond)
 	for name, now := range map[string]*status{
 		"a higher term":      {raft.Follower, 4, "a/1", a.address},
 		"a lower term":       {raft.Follower, 6, "a/1", a.address},
@@ -140,7 +148,7 @@ func TestHeartbeatOfABusyFollower(t *testing.T) {
 		"a leader elsewhere": {raft.Follower, 5, "a/1", "a/1@127.0.0.1:9"},
 	} {
 		f.now.Store(now)
-		if resp, err := beat(5); err == nil {
+		if resp, err := beat(impatient); err == nil {
 			t.Errorf("%s: answered beside the main loop: %+v", name, resp)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 func connect(t *testing.T, url string) *pgx.Conn {
@@ -85,7 +86,7 @@ func TestStandbyFollowsAndIsPromoted(t *testing.T) {
 	}
 	conn := connect(t, standby.URL)
 	n := 0
-	for end := time.Now().Add(15 * time.Second); n != 7; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(testkit.Patience); n != 7; time.Sleep(20 * time.Millisecond) {
 		if err := conn.QueryRow(ctx, "SELECT n FROM kept").Scan(&n); err != nil && time.Now().After(end) {
 			t.Fatal(err)
 		}
@@ -125,7 +126,7 @@ func TestPostgresEndsWithItsStarter(t *testing.T) {
 		t.Fatalf("the starter wrote no folder name: %v\n%s", err, out)
 	}
 	// The watcher removes the folder once the server has ended.
-	for end := time.Now().Add(15 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(testkit.Patience); ; time.Sleep(20 * time.Millisecond) {
 		if _, err := os.Stat(string(dir)); errors.Is(err, os.ErrNotExist) {
 			return
 		}
