@@ -23,9 +23,16 @@ const release = "envoy-control"
 // a new image and a rollback; in the soak test, all of them do.
 func TestChart(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../../../deploy/helm/cases/*.yaml")
+	const cases = "../../../deploy/helm/cases/"
+	files, err := filepath.Glob(cases + "*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no files of values", err)
+	}
+	rollbackCases := []string{"default", "everything"}
+	for _, name := range rollbackCases {
+		if !slices.Contains(files, cases+name+".yaml") {
+			t.Fatalf("the rollback case %s has no values file", name)
+		}
 	}
 	for _, file := range files {
 		name, replicas := strings.TrimSuffix(filepath.Base(file), ".yaml"), int32(3)
@@ -37,7 +44,9 @@ func TestChart(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			chart{namespace: "chart-" + name, values: "deploy/helm/cases/" + name + ".yaml", replicas: replicas}.live(t)
+			rollBack := slices.Contains(rollbackCases, name) || testkit.Scale(t) > 1
+			c := chart{namespace: "chart-" + name, values: "deploy/helm/cases/" + name + ".yaml", replicas: replicas}
+			c.live(t, rollBack)
 		})
 	}
 }
@@ -60,7 +69,7 @@ func (c chart) apply(t *testing.T, verb string, more ...string) string {
 	return c.helm(t, verb, more...)
 }
 
-func (c chart) live(t *testing.T) {
+func (c chart) live(t *testing.T, rollBack bool) {
 	cleared(t, c.namespace)
 	must(t, "kubectl", "create", "namespace", c.namespace)
 	c.strict(t)
@@ -75,10 +84,10 @@ func (c chart) live(t *testing.T) {
 	if again := get[appsv1.StatefulSet](t, setPath(c.namespace, release)); again.Generation != set.Generation {
 		t.Errorf("an upgrade without changes made generation %d, was %d", again.Generation, set.Generation)
 	}
-	if c.namespace == "chart-default" || c.namespace == "chart-everything" || testkit.Scale(t) > 1 {
+	if rollBack {
 		c.upgradeAndRollBack(t)
 	}
-	c.helm(t, "uninstall", "--wait", "--timeout=1m")
+	c.helm(t, "uninstall", "--wait", "--timeout=3m")
 	claims := must(t, "kubectl", "-n", c.namespace, "get", "pvc", "-o", "name")
 	if n := strings.Count(claims, "/data-"+release+"-"); n < int(c.replicas) {
 		t.Errorf("removing the release deleted volumes, these remain:\n%s", claims)

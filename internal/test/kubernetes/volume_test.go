@@ -13,6 +13,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // TestVolumes: the steps of the runbook VolumeSpaceLow work, and stop only the
@@ -48,6 +50,11 @@ func TestVolumes(t *testing.T) {
 	claim := get[corev1.PersistentVolumeClaim](t, "/api/v1/namespaces/"+c.namespace+"/persistentvolumeclaims/data-"+pod).UID
 	c.run(t, "delete pvc data-"+pod+" --wait=false")
 	c.run(t, "delete pod "+pod)
+	// The StatefulSet's status counts the old pod until its controller notices the deletion.
+	testkit.Until(t, "the pod is replaced", func() bool {
+		now, ok := pods(t, c.namespace)[pod]
+		return ok && now.UID != before[pod]
+	})
 	ready(t, c.namespace, release, 4)
 	if now := get[corev1.PersistentVolumeClaim](t, "/api/v1/namespaces/"+c.namespace+"/persistentvolumeclaims/data-"+pod); now.UID == claim {
 		t.Error("the node came back with its old volume")
