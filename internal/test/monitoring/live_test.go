@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -64,7 +63,10 @@ func TestEveryExpressionHasSeries(t *testing.T) {
 		}
 	}
 	readOnly(true)
-	time.Sleep(3 * time.Second)
+	_, err = admin.PutFleet(t.Context(), "refused", wire.FleetPut{})
+	if refused, ok := errors.AsType[*client.Error](err); !ok || refused.Code != wire.CodeReadOnly {
+		t.Fatalf("a write to the read-only cluster: %v", err)
+	}
 	readOnly(false)
 	pauseRollout(t, admin)
 	drainedAgent(t, admin, c.XDS()[0])
@@ -85,7 +87,9 @@ func TestEveryExpressionHasSeries(t *testing.T) {
 		}
 		return nil
 	})
-	checkAlerts(t, s)
+	// A scrape that takes over a second drops the node's series and makes NodeDown pending, until
+	// the next scrape succeeds.
+	testkit.Eventually(t, "alerts", func() error { return checkAlerts(t, s) })
 }
 
 // pauseRollout makes a fleet with a change that waits for somebody.
@@ -256,8 +260,9 @@ func wanted(t *testing.T) map[string]func(*server) error {
 }
 
 // checkAlerts: Prometheus shows an alert for the rejecting proxy, all alert texts
-// are complete, and a healthy cluster has no other alerts.
-func checkAlerts(t *testing.T, s *server) {
+// are complete, and a healthy cluster has no other alerts. An incomplete text fails
+// the test immediately, because waiting cannot fix it.
+func checkAlerts(t *testing.T, s *server) error {
 	t.Helper()
 	var answer struct {
 		Alerts []struct {
@@ -272,11 +277,11 @@ func checkAlerts(t *testing.T, s *server) {
 		name := a.Labels["alertname"]
 		found[name] = true
 		if text := fmt.Sprint(a.Annotations); strings.Contains(text, "<error") || strings.Contains(text, "<no value>") {
-			t.Errorf("%s: %s", name, text)
+			t.Fatalf("%s: %s", name, text)
 		}
 	}
 	if !found["ProxiesReject"] {
-		t.Error("a proxy rejects its configuration, but there is no alert")
+		return errors.New("a proxy rejects its configuration, but there is no alert")
 	}
 	delete(found, "ProxiesReject")
 	delete(found, "RolloutStopped") // of the fleet that is paused
@@ -286,15 +291,19 @@ func checkAlerts(t *testing.T, s *server) {
 		delete(found, mine) // caused by the load or by a slow machine
 	}
 	if len(found) > 0 {
-		t.Errorf("a healthy cluster has alerts: %v", slices.Sorted(maps.Keys(found)))
+		return fmt.Errorf("a healthy cluster has alerts: %v", slices.Sorted(maps.Keys(found)))
 	}
 	var value struct {
 		Result []struct{ Value [2]json.RawMessage }
 	}
-	if err := s.get("/api/v1/query", url.Values{"query": {"sum(job:ecp_xds_streams:sum)"}}, &value); err != nil || len(value.Result) != 1 {
-		t.Fatalf("streams: %+v, %v", value, err)
+	if err := s.get("/api/v1/query", url.Values{"query": {"sum(job:ecp_xds_streams:sum)"}}, &value); err != nil {
+		t.Fatal(err)
 	}
-	if streams, err := strconv.Unquote(string(value.Result[0].Value[1])); err != nil || streams != "2" {
-		t.Errorf("%s streams, %v", streams, err)
+	if len(value.Result) != 1 {
+		return fmt.Errorf("streams: %+v", value)
 	}
+	if streams := string(value.Result[0].Value[1]); streams != `"2"` {
+		return fmt.Errorf("%s streams, want 2", streams)
+	}
+	return nil
 }
