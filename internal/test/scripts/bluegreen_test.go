@@ -57,6 +57,8 @@ func newStage(t *testing.T) *stage {
 	t.Cleanup(s.green.Stop)
 	s.front = startFront(t, s.blue.XDS())
 	s.startTraffic()
+	// Envoy can serve before the cluster has recorded its connection, which the script counts.
+	testkit.Until(t, "blue lists the proxy", func() bool { return s.connected(s.blue) == 1 })
 	s.post = commands(t, func(what string, q url.Values) error {
 		switch what {
 		case "start":
@@ -276,14 +278,14 @@ func TestBlueGreenGoesBack(t *testing.T) {
 		}
 		return string(text)
 	}
-	testkit.Until(t, "green is watched", func() bool {
+	// The script's dozens of ecpctl calls can outlast testkit.Patience. Each step has its own timeout.
+	for !strings.Contains(said(), "watching for") {
 		select {
 		case err := <-ended:
 			t.Fatalf("the script ended before green stopped: %v\n%s", err, said())
-		default:
+		case <-time.After(100 * time.Millisecond):
 		}
-		return strings.Contains(said(), "watching for")
-	})
+	}
 	s.green.Stop()
 	if err := <-ended; deploy.ProcessState.ExitCode() != 1 || !strings.Contains(said(), "rolled back to blue") {
 		t.Errorf("the script: %v\n%s", err, said())

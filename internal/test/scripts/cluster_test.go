@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -199,7 +200,7 @@ func TestSmokeTests(t *testing.T) {
 			t.Errorf("%v %v: want%s, got\n%s", env, run.args, run.want, out)
 		}
 	}
-	if tenants := ecpctl(t, c, "", "get", "tenants", "-o", "json"); strings.Contains(tenants, "smoke") {
+	if tenants := ecpctl(t, c, "", "--strong", "get", "tenants", "-o", "json"); strings.Contains(tenants, "smoke") {
 		t.Errorf("left behind: %s", tenants)
 	}
 	c.Nodes[1].Kill()
@@ -208,19 +209,33 @@ func TestSmokeTests(t *testing.T) {
 	}
 }
 
+// awaitHealthy waits until all nodes are healthy voters, and returns the leader. A ready node can
+// still be unhealthy, and rolling-update.sh then refuses to start.
+func awaitHealthy(t *testing.T, c *local.Cluster, flags ...string) (leader string) {
+	t.Helper()
+	testkit.Eventually(t, "all nodes are healthy voters", func() error {
+		var cl wire.Cluster
+		out := ecpctl(t, c, "", append(flags, "cluster", "-o", "json")...)
+		if err := json.Unmarshal([]byte(out), &cl); err != nil {
+			return err
+		}
+		leader = cl.Leader
+		unsettled := func(n wire.Node) bool { return !n.Healthy || n.Role != wire.RoleVoter }
+		if leader == "" || slices.ContainsFunc(cl.Nodes, unsettled) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	return leader
+}
+
 // TestRollingUpdate: the script updates each node once, the leader last, while
 // writes go on. It stops at a node that does not come back.
 func TestRollingUpdate(t *testing.T) {
 	c := startCluster(t, "node", "", func(_ int, o *local.NodeOptions) { o.Args = []string{"--drain-time", "1s"} })
-	leads := func() string {
-		var cl wire.Cluster
-		if err := json.Unmarshal([]byte(ecpctl(t, c, "", "cluster", "-o", "json")), &cl); err != nil {
-			t.Fatal(err)
-		}
-		return cl.Leader
-	}
+	awaitHealthy(t, c)
 	var updated []string
-	broken := ""
+	broken := false
 	post := commands(t, func(node string, _ url.Values) error {
 		for i, o := range c.Options {
 			if o.ID != node {
@@ -232,7 +247,7 @@ func TestRollingUpdate(t *testing.T) {
 			if err := c.Nodes[i].Stop(ctx); err != nil {
 				return err
 			}
-			if node == broken {
+			if broken {
 				return nil
 			}
 			return c.StartNode(i)
@@ -248,21 +263,17 @@ func TestRollingUpdate(t *testing.T) {
 	if dry.must(t); len(updated) > 0 {
 		t.Fatalf("a dry run updated %v", updated)
 	}
-	last := leads()
+	last := awaitHealthy(t, c)
 	update.must(t)
 	if len(updated) != 3 || updated[2] != last {
 		t.Errorf("updated %v, the leader was %s", updated, last)
 	}
 
-	updated, broken = nil, ""
-	for _, o := range c.Options {
-		if o.ID != leads() {
-			broken = o.ID
-			break
-		}
-	}
+	updated = nil
+	broken = true
+	awaitHealthy(t, c)
 	update.args[3] = "5"
-	if code, out := update.run(t); code != 1 || len(updated) != 1 || !strings.Contains(out, broken+" did not become healthy") {
-		t.Errorf("with %s broken: %d, updated %v\n%s", broken, code, updated, out)
+	if code, out := update.run(t); code != 1 || len(updated) != 1 || !strings.Contains(out, updated[0]+" did not become healthy") {
+		t.Errorf("with a broken node: %d, updated %v\n%s", code, updated, out)
 	}
 }

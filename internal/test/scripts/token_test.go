@@ -26,6 +26,7 @@ func TestRollingUpdateWithoutToken(t *testing.T) {
 	})
 	root := strings.TrimSpace(ecpctl(t, c, "", "token", "create", "--subject", "root", "--role", "admin", "--secret-file", secret))
 	token := strings.TrimSpace(ecpctl(t, c, "", "--token", root, "token", "create", "--subject", "update", "--role", "admin"))
+	awaitHealthy(t, c, "--token", root)
 	var updated []string
 	post := commands(t, func(node string, _ url.Values) error {
 		updated = append(updated, node)
