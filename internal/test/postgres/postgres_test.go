@@ -15,11 +15,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // folder returns a new folder with copies of files of this folder. The user that
@@ -55,7 +55,7 @@ func start(t *testing.T, settings map[string]string, dir string) *local.Postgres
 
 func stop(t *testing.T, p *local.Postgres) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
 	if err := p.Stop(ctx); err != nil {
 		t.Error(err)
