@@ -300,6 +300,8 @@ func (b browser) run(script, want string) {
 		stayed := err == nil && text == previous && !strings.Contains(text, want) && time.Since(began) > 20*time.Second
 		if strings.Contains(text, "ERR_") || stayed {
 			_, _ = chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.replaceChildren(); "+script+`; ""`)) // the page is being left
+			// Another repetition would cancel this navigation, so it needs time to finish too.
+			began = time.Now()
 		}
 		if err == nil && !strings.Contains(text, want) {
 			err = errors.New(text)

@@ -94,25 +94,27 @@ rules: [{to: a}, {matches: [{method: {service: broken}}], to: b}]`, f.address(82
 			{url: "http://degraded.test/pay", header: headers{"Test-Fail: 500 9"}, want: "500"},
 			{url: "http://failing.test/", want: "503"},
 			{url: "http://slow.test/", header: headers{"Test-Delay: 1100ms"}, want: "a"},
+			{url: "http://uncounted.test:81/", want: "a"},
+		},
+		slices.Repeat([]call{
 			{url: "grpc://grpc.test/s/M", want: "a"},
 			{url: "grpc://grpc.test/broken/Fail", want: "Internal"},
 			{url: "http://raw.test:81/", want: "a"},
-			{url: "http://uncounted.test:81/", want: "a"},
-		})...)
+		}, 3))...)
 	// On a busy machine, any request may be slow, but half of a site's hardly are.
 	expect("each site has its health and cause",
 		"failing.test failing 1 the backend refused the connection",
-		"grpc.test failing 2 the backend responded with gRPC status INTERNAL",
+		"grpc.test failing 6 the backend responded with gRPC status INTERNAL",
 		"degraded.test degraded 4 the backend responded with 500",
 		"unrouted.test degraded 10 no route matches",
 		"slow.test slow 1 the response",
 		"uncounted.test no_data 0",
 		"healthy.test healthy 4",
-		"raw.test healthy 1",
+		"raw.test healthy 3",
 		"idle.test idle 0")
 
 	for host, want := range map[string][]string{
-		"degraded.test": {"failing 1", "failing 1", "healthy 3"}, "grpc.test": {"failing 1", "healthy 1"}, "slow.test": {"slow 1"},
+		"degraded.test": {"failing 1", "failing 1", "healthy 3"}, "grpc.test": {"failing 3", "healthy 3"}, "slow.test": {"slow 1"},
 	} {
 		var got []string
 		for _, r := range must(api.Site(t.Context(), f.name, host, 0)).Rules {
@@ -150,11 +152,11 @@ func (f *fleet) checkRecreatedCounters(t *testing.T) {
 	calls := slices.Concat(slices.Repeat([]call{{url: "http://raw.test:81/", header: headers{"Test-Fail: 500 99"}, want: "500"}}, 6),
 		slices.Repeat([]call{{url: "http://raw.test:81/", want: "a"}}, 10))
 	f.check(t, calls...)
-	f.awaitSite(t, "raw.test", "degraded 17 ")
+	f.awaitSite(t, "raw.test", "degraded 19 ")
 	f.change(t, f.update(strings.Replace(fmt.Sprintf(rawSites, f.ip, 81+portOffset), "stat_prefix: raw", "stat_prefix: changed", 1)))
 	testkit.Until(t, "Envoy drops the counter", func() bool { return f.admin(t, "/stats?filter=vhost.raw.*5xx") == "" })
 	f.check(t, calls...)
-	f.awaitSite(t, "raw.test", "degraded 33 ")
+	f.awaitSite(t, "raw.test", "degraded 35 ")
 }
 
 func (f *fleet) checkIntendedResponses(t *testing.T) {

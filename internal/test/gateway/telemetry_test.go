@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	logsv1 "go.opentelemetry.io/proto/otlp/logs/v1"
 	tracev1 "go.opentelemetry.io/proto/otlp/trace/v1"
@@ -85,17 +86,31 @@ rules: [{to: shop.test}, {matches: [{path: {value: /down}}], to: empty}]
 --- GRPCRoute rpc
 hostnames: ["*.rpc.test"]
 rules: [{to: b}]`))
+	began := time.Now()
 	f.check(t,
 		call{url: "http://shop.test/", want: "a"}, call{url: "https://shop.test/", want: "a"}, call{url: "grpc://x.rpc.test/s/M", want: "b"},
+	)
+	// Envoy also logs a successful request that takes a second or more.
+	maxSlow := int(time.Since(began) / time.Second)
+	const failures = 3
+	f.check(t,
 		call{url: "https://shop.test/down", want: "503"}, call{url: "http://unknown.test/", want: "404"},
 		call{url: "grpc://x.rpc.test/s/Fail", want: "Internal"},
 	)
-	await(t, func() string { return f.admin(t, "/stats/prometheus?usedonly&filter=rq_total|logs_written") },
+	await(t, func() string { return f.admin(t, "/stats/prometheus?usedonly&filter=rq_total") },
 		`envoy_vhost_route_upstream_rq_total{envoy_virtual_host="shop_test",envoy_route="HTTPRoute/default/shop_test/0"} 2`,
 		`envoy_vhost_route_upstream_rq_total{envoy_virtual_host="*_rpc_test",envoy_route="GRPCRoute/default/rpc/0"} 2`,
 		`envoy_cluster_upstream_rq_total{envoy_cluster_name="gateway/default/shop_test/80/http"} 2`,
-		"envoy_access_logs_grpc_access_log_logs_written{} 3\n", // only the failures
 	)
+	testkit.Eventually(t, "only failed and slow requests are logged", func() error {
+		stats := f.admin(t, "/stats/prometheus?usedonly&filter=logs_written")
+		for n := failures; n <= failures+maxSlow; n++ {
+			if strings.Contains(stats, fmt.Sprintf("envoy_access_logs_grpc_access_log_logs_written{} %d\n", n)) {
+				return nil
+			}
+		}
+		return fmt.Errorf("want %d to %d entries, got %s", failures, failures+maxSlow, stats)
+	})
 	if late := f.admin(t, "/stats?usedonly&filter=init_fetch_timeout"); late != "" {
 		t.Errorf("a listener had to wait: %s", late)
 	}
