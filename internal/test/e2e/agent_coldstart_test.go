@@ -99,9 +99,18 @@ func TestAgentColdStart(t *testing.T) {
 
 	t.Log("A revision that crashes Envoy is rolled back, and is not cached.")
 	m.applyUnstable(emptyCluster("crashes-envoy"))
-	for range 2 {
+	// If the node or Envoy is slow, the agent serves the cache, and the node sees no restart.
+	const maxReboots = 5
+	for reboots, restarts := 0, 0; restarts < 2; reboots++ {
+		if reboots == maxReboots {
+			t.Fatal("Envoy keeps starting from the cache although the node is running")
+		}
 		testkit.Until(t, "Envoy has the revision", func() bool { return m.awaitConnected().stat(t, resources) == want+2 })
 		m.reboot(func() {})
+		m.awaitConnected()
+		if !strings.Contains(readText(t, m.agent.LogFile()), "no configuration from a node") {
+			restarts++
+		}
 	}
 	if r := m.awaitRollout("Degraded"); !strings.Contains(r.Reason, "restarted twice") {
 		t.Errorf("%+v", r)

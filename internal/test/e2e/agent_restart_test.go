@@ -198,7 +198,14 @@ func TestAgentRestartsWithDowntime(t *testing.T) {
 	idle := shopClient(false, true)
 	testkit.Eventually(t, "a connection is open", func() error { return postToShop(idle) })
 	restart := m.begin("restart", "--allow-downtime", "--envoy", m.newest)
-	m.await("Envoy drains", func(s shopStatus) bool { return s.envoy("draining").PID != 0 })
+	// An idle Envoy drains for only five seconds, which a slow "ecp-agent status" could miss.
+	testkit.Until(t, "Envoy drains", func() bool {
+		var state struct{ Instances []struct{ Role string } }
+		if err := json.Unmarshal([]byte(readText(t, filepath.Join(m.dir, "data/private/state.json"))), &state); err != nil {
+			t.Fatal(err)
+		}
+		return len(state.Instances) == 1 && state.Instances[0].Role == "draining"
+	})
 	m.crashAgent()
 	idle.CloseIdleConnections()
 	restart.wait(1, "interrupted")

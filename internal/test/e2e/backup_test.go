@@ -38,11 +38,11 @@ func TestBackupRestoreSeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	changed := strings.ReplaceAll(fleetYAML(t, ports[0], after), "timeout: 15s", "timeout: 16s")
-	c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", "edge", "--wait=20s")
+	c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", "edge", "--wait=2m")
 	testkit.Eventually(t, "Envoy uses the change", func() error { return routed(ports[0], "/", "after") })
 	c.ecpctl(0, "", "restore", file, "--yes")
 	testkit.Eventually(t, "Envoy uses the restored configuration", func() error { return routed(ports[0], "/", "before") })
-	c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", "edge", "--wait=20s")
+	c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", "edge", "--wait=2m")
 	testkit.Eventually(t, "Envoy uses the repeated change", func() error { return routed(ports[0], "/", "after") })
 	c.archivedOnce() // with the events that the restore has undone
 

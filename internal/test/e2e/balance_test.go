@@ -118,7 +118,16 @@ func TestStreamsSpread(t *testing.T) {
 		}
 		return nil
 	}
-	testkit.Eventually(t, "the streams are spread over the nodes", spread)
+	testkit.Eventually(t, "the streams are spread over the nodes", func() error {
+		if err := spread(); err != nil {
+			return err
+		}
+		// While gossip lags, the node underestimates its share and moves more streams.
+		if share := c.metric(0, "ecp_xds_fair_share"); share != proxies/3 {
+			return fmt.Errorf("the first node has a fair share of %v", share)
+		}
+		return nil
+	})
 	moved := c.metric(0, "ecp_xds_moved_total")
 	time.Sleep(3 * time.Second) // no proxy may move again
 	if err := spread(); err != nil || c.metric(0, "ecp_xds_moved_total") != moved || moved < proxies*2/3-margin {

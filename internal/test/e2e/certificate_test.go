@@ -121,9 +121,7 @@ func TestCertificatesUnderLoad(t *testing.T) {
 
 	c.ecpctl(0, "", "certs", "revoke", "--proxy", "edge-1", "-m", "stolen")
 	testkit.Until(t, "the other proxy is disconnected", func() bool { return c.certificateOf("edge-1") == "" })
-	if said := c.ecpctl(0, "", "proxies", "edge-1"); !strings.Contains(said, "has been revoked") {
-		t.Errorf("it does not say why: %s", said)
-	}
+	c.says("has been revoked", "proxies", "edge-1")
 	out := c.ecpctl(0, strings.ReplaceAll(fleet, "timeout: 15s", "timeout: 16s"), "apply", "-f", "-", "--fleet", "edge", "--wait=2m")
 	if !strings.Contains(out, "1 connected proxy, all synced") {
 		t.Errorf("the change reaches others than the trusted proxy:\n%s", out)
@@ -147,7 +145,15 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 	certify := func(valid string) {
 		c.ecpctl(0, "", "bootstrap", "edge-1", "--fleet", "edge", "--pki", authorities, "--out", dir, "--valid-for", valid)
 	}
-	certify("15s") // so that a slow Envoy still connects with it
+	// Only a proxy that has connected is listed, and a short-lived certificate can expire before
+	// Envoy has started. Another Envoy therefore registers the proxy first.
+	certify("1h")
+	first := c.startFrom(dir)
+	testkit.Eventually(t, "the proxy is registered", func() error { return c.synced("edge-1", 1) })
+	first.Kill()
+
+	dir = filepath.Join(t.TempDir(), "edge-1")
+	certify("15s")
 	c.startFrom(dir)
 	testkit.Eventually(t, "the proxy is refused", func() error {
 		said := c.ecpctl(0, "", "proxies")

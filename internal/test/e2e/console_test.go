@@ -367,7 +367,7 @@ func (b *browser) browseManyDocuments(fleet string) {
 	}
 	routes[4999] = strings.Replace(routes[4999], `"example"`, `"example", "sectionName": "https"`, 1)
 	for batch := range slices.Chunk(routes, 1000) {
-		testkit.Eventually(b.t, "the routes are stored", func() error { // a busy machine can exceed the timeout of send
+		testkit.Eventually(b.t, "the routes are stored", func() error { // a busy machine can exceed the node's timeout
 			status, answer, err := send(http.MethodPost, fleet+"/changes?force=true",
 				`{"semantics": "kubernetes", "documents": [`+strings.Join(batch, ",")+`]}`)
 			if err == nil && status/100 != 2 {
@@ -597,7 +597,12 @@ func TestConsoleOfLargeFleet(t *testing.T) {
 	var live atomic.Int64
 	var streams sync.WaitGroup
 	t.Cleanup(streams.Wait)
-	for i := range proxies {
+	// Each batch has its own deadline, because a busy machine needs minutes for all of them.
+	const batch = 1000
+	for i := range int64(proxies) {
+		if i%batch == 0 {
+			testkit.Until(t, fmt.Sprint(i, " proxies are connected"), func() bool { return live.Load() == i })
+		}
 		h := &hopper{node: &corev3.Node{Id: fmt.Sprintf("edge-%05d", i), Cluster: "edge"}, nodes: []string{c.nodes[0].XDS()}, has: map[string]string{}}
 		streams.Go(func() { h.run(t.Context(), &live) })
 	}

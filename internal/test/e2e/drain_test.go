@@ -33,10 +33,11 @@ func TestDrain(t *testing.T) {
 	testkit.Eventually(t, "all proxies are registered", func() error { return c.streams(4, "") })
 	name := c.servedBy(t, "fleet-0")
 	c.ecpctl(0, "", "cluster", "transfer", name)
-	leader := c.leader()
-	if c.nodes[leader].ID != name {
-		t.Fatalf("the leader is %s, want %s", c.nodes[leader].ID, name)
-	}
+	var leader int
+	testkit.Until(t, name+" is the leader", func() bool {
+		leader = c.leader()
+		return c.nodes[leader].ID == name
+	})
 
 	pushed := func() (sum float64) {
 		for i := range c.nodes {
@@ -77,9 +78,7 @@ func TestDrain(t *testing.T) {
 	if now := pushed(); now != before {
 		t.Errorf("the nodes sent resources again: %v pushes before, %v after", before, now)
 	}
-	if now := c.leader(); now == leader {
-		t.Error("the drained node is still the leader")
-	}
+	testkit.Until(t, "the drained node is no longer the leader", func() bool { return c.leader() != leader })
 	resp, err := http.Get(c.urls[leader] + "/ready")
 	if err != nil {
 		t.Fatal(err)
@@ -89,9 +88,7 @@ func TestDrain(t *testing.T) {
 	if resp.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(text), "draining") {
 		t.Errorf("/ready of the draining node: %s: %s", resp.Status, text)
 	}
-	if out := c.ecpctl(0, "", "cluster"); !strings.Contains(out, "draining") {
-		t.Errorf("ecpctl cluster does not show that the node is draining:\n%s", out)
-	}
+	c.says("draining", "cluster")
 	c.ecpctl(0, "", "cluster", "undrain", name)
 	testkit.Eventually(t, "the node is ready again", func() error { return get(c.urls[leader]+"/ready", &struct{}{}) })
 }

@@ -90,7 +90,7 @@ func TestEnrolment(t *testing.T) {
 		return errors.Join(says("SIGSEGV")(c.ecpctl(0, "", "agents", "get", m.id)), shows(port, "shop"))
 	})
 	m.expect(0, "Removed "+m.id, "leave")
-	if out := c.ecpctl(0, "", "agents", "list"); strings.Contains(out, m.id) || shows(port, "shop") == nil {
+	if out := c.ecpctl(0, "", "agents", "list", "--strong"); strings.Contains(out, m.id) || shows(port, "shop") == nil {
 		t.Errorf("the machine is still enrolled or serving:\n%s", out)
 	}
 	logs := []string{m.log}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // TestEventsOverDeadNodes: a client follows events while other clients write. The test kills
@@ -32,14 +33,18 @@ func TestEventsOverDeadNodes(t *testing.T) {
 	}()
 	defer func() { stop(); <-written }()
 
-	reading, giveUp := context.WithTimeout(t.Context(), 3*time.Minute)
+	reading, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
+	// The deadline applies to each event, so that the test needs no minimum write rate.
+	deadline := time.AfterFunc(testkit.Patience, giveUp)
+	defer deadline.Stop()
 	const span = 150
 	next, kills := uint64(1), 0
 	for ev, err := range follower.Events(reading, client.EventQuery{Since: "0"}) {
 		if err != nil {
 			t.Fatalf("waiting for event %d: %v", next, err)
 		}
+		deadline.Reset(testkit.Patience)
 		if ev.TenantSeq != next {
 			t.Fatalf("got event %d, want %d", ev.TenantSeq, next)
 		}

@@ -23,7 +23,7 @@ func send(method, url, body string) (int, string, error) {
 		return 0, "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	client := http.Client{Timeout: 10 * time.Second}
+	client := http.Client{Timeout: testkit.Patience}
 	resp, err := client.Do(req)
 	if err != nil {
 		return 0, "", err

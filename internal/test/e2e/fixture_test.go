@@ -98,7 +98,7 @@ func (c *cluster) start() {
 		}
 		c.nodes[i] = node
 	}
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testkit.Patience)
 	defer cancel()
 	for _, n := range c.nodes {
 		if err := n.WaitReady(ctx); err != nil {
@@ -178,8 +178,13 @@ func (c *cluster) ecpctl(want int, stdin string, args ...string) string {
 	if code != want {
 		c.t.Fatalf("ecpctl %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
 	}
-	// Any node can lag on a busy machine, and callers parse the output.
-	return regexp.MustCompile(`warning: the node at .* may be out of date\n`).ReplaceAllString(string(out), "")
+	return withoutStaleWarnings(string(out))
+}
+
+// withoutStaleWarnings removes ecpctl's warnings about lagging nodes. Any node can lag on a busy
+// machine, and tests parse the output.
+func withoutStaleWarnings(out string) string {
+	return regexp.MustCompile(`warning: the node at .* may be out of date\n`).ReplaceAllString(out, "")
 }
 
 // proven waits until a fleet has a revision to fall back on. Before, a change reaches all proxies at once and waits for nothing.

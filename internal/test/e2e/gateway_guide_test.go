@@ -54,6 +54,7 @@ func TestPrintedCommandsOfGatewayGuide(t *testing.T) {
 			testkit.Eventually(t, step.command, func() error { return step.check(s.shell(step.command)) })
 		default:
 			out, err := s.shell(exports + step.command)
+			out = withoutStaleWarnings(out)
 			if err := step.check(out, err); err != nil {
 				t.Fatal(err)
 			}

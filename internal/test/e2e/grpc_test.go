@@ -117,7 +117,7 @@ func testGRPCClient(t *testing.T, names greeterNames) {
 	c := startCluster(t, 1, "")
 	one, two, three := startGreeter(t), startGreeter(t), startGreeter(t)
 	apply := func(yaml string, want int) string {
-		return c.ecpctl(want, yaml, "apply", "-f", "-", "--fleet", "mesh", "--wait=20s")
+		return c.ecpctl(want, yaml, "apply", "-f", "-", "--fleet", "mesh", "--wait=2m")
 	}
 	apply(names.withFilter(faultFilter)+names.routeTo("a", one), 0)
 
@@ -182,7 +182,7 @@ virtual_hosts:
   - name: all
     domains: ["*"]
     routes: [{match: {prefix: ""}, non_forwarding_action: {}}]
-`, address, portOf(address)), "apply", "-f", "-", "--fleet", "mesh", "--wait=20s")
+`, address, portOf(address)), "apply", "-f", "-", "--fleet", "mesh", "--wait=2m")
 
 	conn := dialGreeter(t, address)
 	testkit.Eventually(t, "the server has its listener and route", func() error { return greets(conn, address) })

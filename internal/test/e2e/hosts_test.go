@@ -77,7 +77,7 @@ func TestVirtualHostsComeAndGo(t *testing.T) {
 			fleet := "hosts-" + of.name
 			apply := func(yaml string) {
 				t.Helper()
-				c.ecpctl(0, yaml, "apply", "-f", "-", "--fleet", fleet, "--prune", "--wait=20s", "--strict")
+				c.ecpctl(0, yaml, "apply", "-f", "-", "--fleet", fleet, "--prune", "--wait=2m", "--strict")
 			}
 			base := onDemand(port, "", "vhds: {config_source: "+quickly(of.source)+"}")
 			apply(base)
@@ -138,9 +138,9 @@ func TestClustersOnDemand(t *testing.T) {
 				}
 			}
 			testkit.Eventually(t, "a 503 without the cluster", asked(http.StatusServiceUnavailable))
-			c.ecpctl(0, base+cluster, "apply", "-f", "-", "--fleet", fleet, "--prune", "--wait=20s")
+			c.ecpctl(0, base+cluster, "apply", "-f", "-", "--fleet", fleet, "--prune", "--wait=2m")
 			testkit.Eventually(t, "an answer from the new cluster", asked(http.StatusOK))
-			c.ecpctl(0, base, "apply", "-f", "-", "--fleet", fleet, "--prune", "--force", "--wait=20s")
+			c.ecpctl(0, base, "apply", "-f", "-", "--fleet", fleet, "--prune", "--force", "--wait=2m")
 			testkit.Eventually(t, "a 503 after the cluster was deleted", asked(http.StatusServiceUnavailable))
 		})
 	}

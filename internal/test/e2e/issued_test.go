@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -88,7 +89,7 @@ func TestIssuedCertificates(t *testing.T) {
 		c.startEnvoy(bootstrap.Options{Proxy: proxy, Fleet: "edge"})
 	}
 	served := func() (*x509.Certificate, error) {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", local.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true, ServerName: "shop.example.com"})
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: testkit.Patience}, "tcp", local.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true, ServerName: "shop.example.com"})
 		if err != nil {
 			return nil, err
 		}
@@ -96,14 +97,15 @@ func TestIssuedCertificates(t *testing.T) {
 		leaf := conn.ConnectionState().PeerCertificates[0]
 		return leaf, leaf.VerifyHostname("www.example.com")
 	}
-	issued := func(before *x509.Certificate) (leaf *x509.Certificate) {
+	// One Envoy can be more than one renewal behind the other, so issued skips all earlier certificates.
+	issued := func(earlier []*x509.Certificate) (leaf *x509.Certificate) {
 		t.Helper()
 		testkit.Eventually(t, "a certificate from the authority", func() error {
 			var err error
 			if leaf, err = served(); err != nil {
 				return err
 			}
-			if !strings.Contains(leaf.Issuer.CommonName, "Pebble") || before != nil && leaf.Equal(before) {
+			if !strings.Contains(leaf.Issuer.CommonName, "Pebble") || slices.ContainsFunc(earlier, leaf.Equal) {
 				return fmt.Errorf("it is %v from %s", leaf.SerialNumber, leaf.Issuer)
 			}
 			return nil
@@ -120,7 +122,7 @@ func TestIssuedCertificates(t *testing.T) {
 			case <-end:
 				failed <- nil
 				return
-			default:
+			case <-time.After(10 * time.Millisecond):
 				if _, err := served(); err != nil {
 					failed <- err
 					return
@@ -128,10 +130,12 @@ func TestIssuedCertificates(t *testing.T) {
 			}
 		}
 	}()
+	var earlier []*x509.Certificate
 	for range 3 {
 		c.ecpctl(0, "", "certificates", "renew", "shop")
 		c.nodes[c.leader()].Kill()
-		leaf = issued(leaf)
+		earlier = append(earlier, leaf)
+		leaf = issued(earlier)
 		c.start()
 	}
 	listed := func(text string) {

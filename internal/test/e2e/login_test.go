@@ -183,8 +183,9 @@ func (s *sso) useConsole(b *browser) {
 	}
 	testkit.Until(s.t, "a reload while no refresh is in flight", func() bool {
 		edit()
+		// The page runs until it is unloaded. A refresh in that time would use up the refresh token.
 		reloading, _ := b.eval(`JSON.parse(sessionStorage.getItem("ecp-session")).refreshAt > Date.now() ?
-			(window.stale = true, location.reload(), "yes") : ""`)
+			(window.stale = true, window.fetch = () => new Promise(() => {}), location.reload(), "yes") : ""`)
 		return reloading != ""
 	})
 	b.does("reload", `window.stale ? "not yet" : ""`)
