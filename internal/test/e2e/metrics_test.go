@@ -81,15 +81,20 @@ func TestMetricsOfEnvoys(t *testing.T) {
 				}
 				return nil
 			})
-			rows := c.report("cluster.upstream_rq_time", "--fleet", fleet, "--labels", "envoy.cluster_name=web.example.com")
-			if _, n := total(rows); n < requests || rows[0].P99 == nil || *rows[0].P50 > *rows[0].P99 || rows[0].Kind != "histogram" {
-				t.Errorf("wrong report of response times for %d requests: %+v", n, rows)
-			}
-			rows = c.report("vhost.route.upstream_rq_xx", "--fleet", fleet, "--labels", "envoy.virtual_host=all,envoy.route=all.paths")
-			if n, _ := total(rows); n < requests {
-				t.Errorf("the site's history counts %g of %d requests: %+v", n, requests, rows)
-			}
-			rows = c.report("server.live", "--proxy", fleet, "--group", "proxy")
+			// Envoy merges histograms before it reads counters, so the last request can be split
+			// between two flushes.
+			testkit.Eventually(t, "the response times and the site's history are reported", func() error {
+				rows := c.report("cluster.upstream_rq_time", "--fleet", fleet, "--labels", "envoy.cluster_name=web.example.com")
+				if _, n := total(rows); n < requests || rows[0].P99 == nil || *rows[0].P50 > *rows[0].P99 || rows[0].Kind != "histogram" {
+					return fmt.Errorf("wrong report of response times for %d requests: %+v", n, rows)
+				}
+				rows = c.report("vhost.route.upstream_rq_xx", "--fleet", fleet, "--labels", "envoy.virtual_host=all,envoy.route=all.paths")
+				if n, _ := total(rows); n < requests {
+					return fmt.Errorf("the site's history counts %g of %d requests: %+v", n, requests, rows)
+				}
+				return nil
+			})
+			rows := c.report("server.live", "--proxy", fleet, "--group", "proxy")
 			if len(rows) == 0 || rows[0].Value != 1 || rows[0].Kind != "gauge" || rows[0].Proxy != fleet {
 				t.Errorf("wrong report of server.live: %+v", rows)
 			}

@@ -14,11 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// moves returns how often each case moves its route, and how long a change may take with
+// moves returns how often each case moves its route, and how long its delivery may take with
 // stable streams. `make soak` sets a higher count and allows only a second.
 func moves(t *testing.T) (count int, slowest time.Duration) {
 	text := os.Getenv("ECP_SOAK_MOVES")
@@ -56,15 +58,13 @@ func TestNoRequestFailsWhileRoutesMove(t *testing.T) {
 				load := startLoad(t, m.port)
 				worst := time.Duration(0)
 				for step := 1; step <= count; step++ {
-					start := time.Now()
-					m.move(step)
-					worst = max(worst, time.Since(start))
+					worst = max(worst, m.move(step))
 					if err := routed(m.port, "/", []string{"even", "odd"}[step%2]); err != nil {
 						t.Fatalf("step %d: %v", step, err)
 					}
 				}
 				if streams == "whole" && worst > slowest {
-					t.Errorf("a change took %s, want at most %s", worst, slowest)
+					t.Errorf("the delivery of a change took %s, want at most %s", worst, slowest)
 				}
 				requests, failed := load()
 				if len(failed) > 0 {
@@ -91,48 +91,54 @@ type mover struct {
 }
 
 // move creates the cluster of a step with its endpoints, moves the route to it and deletes
-// the cluster before. Except in step 0 it waits until the proxy has the change.
-func (m *mover) move(step int) {
+// the cluster before. Except in step 0 it waits until the proxy has the change, and returns the
+// length of that wait, which excludes the writes.
+func (m *mover) move(step int) time.Duration {
 	m.t.Helper()
-	api := m.urls[step%len(m.urls)] + "/api/v1/tenants/default"
+	ctx := m.t.Context()
+	node := m.urls[step%len(m.urls)]
+	// The client repeats a write that an election has interrupted.
+	api, err := client.New(client.Options{Servers: []string{node}, RetryFor: testkit.Patience})
+	m.check(err)
+	defer api.Close()
 	name := func(step int) string { return fmt.Sprintf("%s-%d", m.fleet, step) }
-	m.must(http.MethodPut, api+"/endpoints/"+name(step), fmt.Sprintf(
+	_, err = api.PutEndpoints(ctx, name(step), fmt.Appendf(nil,
 		`{"cluster_name": %q, "endpoints": [{"lb_endpoints": [{"endpoint": {"address": {"socket_address": {"address": "127.0.0.1", "port_value": %d}}}}]}]}`,
 		name(step), m.upstreams[step%2]))
+	m.check(err)
 	gone := ""
 	if step == 0 {
 		m.ecpctl(0, httpListener("edge", m.port, adsSource, "router.v3.Router"), "apply", "-f", "-", "--fleet", m.fleet)
 	} else {
 		gone = fmt.Sprintf(`{"type": "cluster", "name": %q}`, name(step-1))
 	}
-	change := fmt.Sprintf(movedRoute, name(step), gone)
-	var made struct{ Revision uint64 }
-	if err := json.Unmarshal([]byte(m.must(http.MethodPost, api+"/fleets/"+m.fleet+"/changes", change)), &made); err != nil {
-		m.t.Fatal(err)
-	}
+	var change wire.ChangeSet
+	m.check(json.Unmarshal(fmt.Appendf(nil, movedRoute, name(step), gone), &change))
+	made, err := api.Change(ctx, m.fleet, change, client.ChangeOptions{})
+	m.check(err)
 	if step == 0 {
-		return
+		return 0
 	}
+	written := time.Now()
 	testkit.Eventually(m.t, "the proxy has the change", func() error {
 		var status struct{ Proxies struct{ Synced int } }
-		err := get(fmt.Sprintf("%s/fleets/%s/status?revision=%d", api, m.fleet, made.Revision), &status)
+		err := get(fmt.Sprintf("%s/api/v1/tenants/default/fleets/%s/status?revision=%d", node, m.fleet, made.Revision), &status)
 		if err == nil && status.Proxies.Synced != 1 {
 			err = fmt.Errorf("%+v", status)
 		}
 		return err
 	})
-	// The stable revision still names them.
-	m.must(http.MethodDelete, api+"/endpoints/"+name(step-1)+"?force=true", "")
+	delivery := time.Since(written)
+	_, err = api.DeleteEndpoints(ctx, name(step-1), true) // forced, because the stable revision still names them
+	m.check(err)
+	return delivery
 }
 
-// must sends a request and returns the answer. The test fails if the request does.
-func (m *mover) must(method, url, body string) string {
+func (m *mover) check(err error) {
 	m.t.Helper()
-	status, answer, err := send(method, url, body)
-	if err != nil || status/100 != 2 {
-		m.t.Fatalf("%s %s: %d %s %v", method, url, status, answer, err)
+	if err != nil {
+		m.t.Fatal(err)
 	}
-	return answer
 }
 
 const movedRoute = `{"upsert": [

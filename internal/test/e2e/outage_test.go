@@ -189,10 +189,19 @@ func (s *supervised) admin(path string) string {
 	return string(body)
 }
 
-// rejections returns how many responses proxies have rejected.
-func (o *outage) rejections() (n float64) {
-	for i := range o.nodes {
-		n += o.metric(i, `ecp_xds_rejections_total{type="listener"}`)
+// proxiesWith returns the number of Envoys on which a counter is not zero.
+func (o *outage) proxiesWith(counter string) (n int) {
+	o.t.Helper()
+	for _, p := range o.proxies {
+		var line string
+		testkit.Until(o.t, p.id+" reports "+counter, func() bool {
+			line = p.admin("/stats?filter=^" + counter + "$")
+			return line != ""
+		})
+		if !strings.Contains(line, ": 0") {
+			o.t.Logf("%s: %s", p.id, line)
+			n++
+		}
 	}
 	return n
 }
@@ -208,7 +217,8 @@ func TestRejectedChangeStopsAtTheFirstProxy(t *testing.T) {
 	if out := o.ecpctl(4, bad, "apply", "-f", "-", "--fleet", "edge", "--wait=5m"); !strings.Contains(out, "terminal filter") {
 		t.Errorf("apply does not say why:\n%s", out)
 	}
-	if n := o.rejections(); n < 1 || n > 2 {
+	// One proxy can send several NACKs, because its node resends the listener until the rollback.
+	if n := o.proxiesWith("listener_manager.lds.update_rejected"); n < 1 || n > 2 {
 		t.Errorf("%v proxies of two builds have rejected it", n)
 	}
 	if old.envoy() == nil || o.revision() != 3 {
@@ -236,19 +246,7 @@ func TestFailingRouteStopsInTheFirstStep(t *testing.T) {
 	if out := o.ecpctl(4, broken, "apply", "-f", "-", "--fleet", "edge", "--strategy", "canary", "--wait=5m"); !strings.Contains(out, "requests failed") {
 		t.Errorf("apply does not say why:\n%s", out)
 	}
-	had := 0
-	for _, p := range o.proxies {
-		var counter string
-		testkit.Until(t, p.id+" reports its errors", func() bool {
-			counter = p.admin("/stats?filter=^http.edge.downstream_rq_5xx$")
-			return counter != ""
-		})
-		if !strings.Contains(counter, ": 0") {
-			t.Logf("%s: %s", p.id, counter)
-			had++
-		}
-	}
-	if had != 1 {
+	if had := o.proxiesWith("http.edge.downstream_rq_5xx"); had != 1 {
 		t.Errorf("%d proxies answered 503", had)
 	}
 	testkit.Eventually(t, "the fleet has gone back", func() error {
@@ -266,6 +264,9 @@ func TestFailingRouteStopsInTheFirstStep(t *testing.T) {
 func TestCrashingChangeIsTakenBack(t *testing.T) {
 	t.Parallel()
 	o := startOutage(t, 10, 2000)
+	// The change must not become stable before ten Envoys have restarted twice.
+	put(t, o.urls[0]+"/api/v1/tenants/default/fleets/edge",
+		`{"settings": {"strategy": {"steps": [{"proxies": 1, "per": "build"}, {"percent": 100}], "bake": "1h"}}}`)
 	// One restart and a drained node are no trouble.
 	marked := strings.Replace(o.good, "name: edge\nvirtual_hosts", "name: edge\nresponse_headers_to_add: [{header: {key: x-good, value: 'yes'}}]\nvirtual_hosts", 1)
 	o.ecpctl(0, marked, "apply", "-f", "-", "--fleet", "edge", "--wait=5m")

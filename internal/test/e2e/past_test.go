@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -27,9 +26,8 @@ func TestEventsOutOfTheArchive(t *testing.T) {
 	w := &writer{c: c}
 	const events, forgotten = 2500, 2000
 	for i := range events {
-		if err := w.write(i % 3); err != nil {
-			t.Fatal(err)
-		}
+		// An election can interrupt any of these writes.
+		testkit.Eventually(t, "a write", func() error { return w.write(i % 3) })
 	}
 	var is *wire.Archive
 	testkit.Eventually(t, "the old events are no longer in memory", func() error {
@@ -55,7 +53,7 @@ func TestEventsOutOfTheArchive(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		reading, cancel := context.WithTimeout(t.Context(), time.Minute)
+		reading, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 		next := uint64(1)
 		for ev, err := range node.Events(reading, client.EventQuery{Since: "0"}) {
 			if err != nil {

@@ -420,7 +420,8 @@ func (r *reader) stoppedNode() {
 
 // shell returns a shell for the given commands. In it, curl fails if the answer is an HTTP error.
 func (r *reader) shell(text string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(r.t.Context(), testkit.Patience)
+	// The longest script, setup, runs more than forty commands.
+	ctx, cancel := context.WithTimeout(r.t.Context(), 3*testkit.Patience)
 	r.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "bash", "-c", "set -eo pipefail\ncurl() { command curl --fail --silent --show-error \"$@\"; }\n"+text)
 	cmd.Dir, cmd.Env = r.dir, r.env

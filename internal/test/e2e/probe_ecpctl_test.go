@@ -67,6 +67,12 @@ func startProbedSite(t *testing.T) *visitedSite {
 	return s
 }
 
+// awaitProxy waits until the proxy has accepted the newest revision. It sends no probe before that.
+func (s *visitedSite) awaitProxy() {
+	s.t.Helper()
+	testkit.Eventually(s.t, "the proxy is synced", func() error { return s.synced("edge-0", s.edgeRevision()) })
+}
+
 // expectNoFailures sends requests until stop is called, and fails the test if one fails.
 func (s *visitedSite) expectNoFailures() (stop func()) {
 	stopped := make(chan struct{})
@@ -149,6 +155,7 @@ func TestEcpctlProbesBackends(t *testing.T) {
 	if out := tty.Screen(); err != nil || strings.Contains(out, probeQuestion) || s.edgeRevision() != 3 {
 		t.Fatalf("the script has not written its change (%v):\n%s", err, out)
 	}
+	s.awaitProxy()
 	s.wantFailingProbe()
 
 	// A script gets only the findings of one second, which a busy machine can miss.
@@ -220,6 +227,7 @@ func TestConsoleProbesBackends(t *testing.T) {
 	b.press("Apply")
 	b.press("Apply anyway")
 	b.sees("Edit site", "127.0.0.1:2")
+	s.awaitProxy()
 
 	// Nothing that works is lost now, so the finding is only a notice.
 	b.press("Edit site")

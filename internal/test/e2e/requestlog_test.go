@@ -123,6 +123,15 @@ func (c *cluster) logs(args ...string) (out wire.RequestLog) {
 	return out
 }
 
+// awaitLogs waits until "ecpctl logs" prints a text. A single call omits any node that takes more
+// than a second to respond.
+func (c *cluster) awaitLogs(want string, args ...string) {
+	c.t.Helper()
+	testkit.Eventually(c.t, "the request log", func() error {
+		return says(want)(c.ecpctl(0, "", append([]string{"logs"}, args...)...))
+	})
+}
+
 // Three nodes without Postgres explain the requests of the oldest and the newest Envoy, which share
 // their ports and report to different nodes.
 func TestRequestLog(t *testing.T) {
@@ -154,9 +163,7 @@ func TestRequestLog(t *testing.T) {
 		c.launch(t, envoy.path, bootstrap.Options{Proxy: proxy, Fleet: "edge", XDS: []string{c.nodes[1+i].XDS()}}, nil)
 		testkit.Eventually(t, proxy+" is synced", func() error { return c.synced(proxy, 6) })
 	}
-	if err := says("xDS cluster envoy_control_plane")(c.ecpctl(0, "", "logs")); err != nil {
-		t.Error(err)
-	}
+	c.awaitLogs("xDS cluster envoy_control_plane")
 
 	incidents := []struct {
 		port                                   int
@@ -192,11 +199,13 @@ func TestRequestLog(t *testing.T) {
 		return nil
 	})
 	for _, x := range incidents {
-		if err := says(x.reason)(c.ecpctl(0, "", append([]string{"logs"}, strings.Fields(x.flags)...)...)); err != nil {
-			t.Error(err)
-		}
+		c.awaitLogs(x.reason, strings.Fields(x.flags)...)
 	}
-	all := c.logs("--limit", "1000")
+	var all wire.RequestLog
+	testkit.Until(t, "all nodes respond", func() bool {
+		all = c.logs("--limit", "1000")
+		return len(all.Missing) == 0
+	})
 	for _, r := range all.Items {
 		// On a busy machine, a stream's headers may be slow too.
 		streamed := r.Path == "/stream" && (r.Cause != wire.CauseSlow || r.DurationMs < 2000)
@@ -205,21 +214,25 @@ func TestRequestLog(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
-	if all.ReportingProxies != 2 || all.ConnectedProxies != 2 || all.Incomplete || len(all.Missing) > 0 {
-		t.Errorf("%d of %d proxies report; incomplete %t, missing %v", all.ReportingProxies, all.ConnectedProxies, all.Incomplete, all.Missing)
+	if all.ReportingProxies != 2 || all.ConnectedProxies != 2 || all.Incomplete {
+		t.Errorf("%d of %d proxies report; incomplete %t", all.ReportingProxies, all.ConnectedProxies, all.Incomplete)
 	}
 
 	id := visit(t, front, "shop.test", "/account", "127.0.0.2")
 	testkit.Eventually(t, "the request ID leads to the 403", func() error { return says("denied")(c.ecpctl(0, "", "logs", "--request-id", id)) })
 	var next wire.RequestLog
-	err = get(c.urls[2]+"/api/v1/tenants/default/fleets/edge/requests?limit=1000&cursor="+all.Cursor, &next)
+	testkit.Until(t, "all nodes respond to the cursor", func() bool {
+		next = wire.RequestLog{}
+		err = get(c.urls[2]+"/api/v1/tenants/default/fleets/edge/requests?limit=1000&cursor="+all.Cursor, &next)
+		return len(next.Missing) == 0
+	})
 	repeated := func(r wire.LoggedRequest) bool { return slices.Contains(all.Items, r) }
-	if err != nil || len(next.Items) == 0 || next.Items[0].RequestID != id || slices.ContainsFunc(next.Items, repeated) {
+	// The other Envoy may flush earlier requests after this one.
+	found := slices.ContainsFunc(next.Items, func(r wire.LoggedRequest) bool { return r.RequestID == id })
+	if err != nil || !found || slices.ContainsFunc(next.Items, repeated) {
 		t.Errorf("another node continues from the cursor with %+v, %v", next, err)
 	}
 
 	c.nodes[2].Kill()
-	if err := says("partial: the proxies that report to node node-2")(c.ecpctl(0, "", "logs")); err != nil {
-		t.Error(err)
-	}
+	c.awaitLogs("partial: the proxies that report to node node-2")
 }

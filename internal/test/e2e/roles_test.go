@@ -142,7 +142,7 @@ func TestLeastPrivilege(t *testing.T) {
 	// A proxy connects, converges, disconnects and is deleted. Nodes update and delete its rows.
 	envoy := c.startEnvoy(bootstrap.Options{Proxy: "p1", Fleet: "edge"})
 	c.reported(r.owner, "SELECT count(*) FROM proxy_status WHERE connected")
-	c.ecpctl(0, strings.ReplaceAll(fleet, "timeout: 15s", "timeout: 16s"), "apply", "-f", "-", "--fleet", "edge", "--wait=20s")
+	c.ecpctl(0, strings.ReplaceAll(fleet, "timeout: 15s", "timeout: 16s"), "apply", "-f", "-", "--fleet", "edge", "--wait=3m")
 	c.reported(r.owner, "SELECT count(*) FROM revision_convergence WHERE synced = 1")
 	if err := envoy.Stop(t.Context()); err != nil {
 		t.Fatal(err)

@@ -102,6 +102,18 @@ func (f *edgeFleet) converged(proxies int) {
 	})
 }
 
+// awaitSpread waits until a fleet's latest rollout has completed its last step.
+func (c *cluster) awaitSpread(fleet string) {
+	c.t.Helper()
+	testkit.Eventually(c.t, "the rollout reaches all proxies of "+fleet, func() error {
+		var r wire.Rollout
+		if err := get(c.urls[0]+"/api/v1/tenants/default/fleets/"+fleet+"/rollout", &r); err != nil || r.Spread.IsZero() {
+			return fmt.Errorf("%+v, %w", r, err)
+		}
+		return nil
+	})
+}
+
 // change makes a harmless change.
 func (f *edgeFleet) change() {
 	f.changes++
@@ -206,6 +218,7 @@ func TestOneFlappingProxyNeedsFourRestarts(t *testing.T) {
 	f := startEdgeFleet(t, 1, "", "")
 	f.converged(2)
 	f.change()
+	f.awaitSpread("edge") // a restart during a step can outlast its timeout, which pauses the rollout
 	for restarts := range 4 {
 		f.converged(2)
 		if r, err := f.api.GetRollout(t.Context(), "edge"); err != nil || r.State != wire.RolloutProgressing {

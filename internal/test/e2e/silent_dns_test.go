@@ -82,18 +82,23 @@ func TestSilentDNS(t *testing.T) {
 		testkit.Eventually(t, fleet+" serves "+host, func() error { return hostSays(ports[fleet], host, "ok") })
 	}
 
-	start := time.Now()
+	// The limit allows for one start on a busy machine. With Envoy's defaults, the queries alone
+	// take 80 to 150 s.
+	wantPromptStart := func(start time.Time, fleets ...string) {
+		for _, fleet := range fleets {
+			await(fleet, "other.test")
+		}
+		if took := time.Since(start); took > time.Minute {
+			t.Errorf("the name server delayed the other site of %v by %s", fleets, took)
+		}
+	}
 	startEnvoy("newest", m.newest)
+	start := time.Now()
 	startEnvoy("oldest", m.oldest, "--envoy-version", "1.36")
+	wantPromptStart(start, "newest", "oldest")
+	start = time.Now()
 	m.join(m.newest)
-	for fleet := range ports {
-		await(fleet, "other.test")
-	}
-	// The limit allows for a busy machine. With Envoy's defaults, the queries alone take 80 to 150 s.
-	took := time.Since(start)
-	if t.Logf("all proxies served after %s", took); took > time.Minute {
-		t.Error("the name server delayed the other site")
-	}
+	wantPromptStart(start, "edge")
 
 	useNameServer(working)
 	await("edge", "named.test")

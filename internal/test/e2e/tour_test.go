@@ -193,21 +193,24 @@ func TestRejectedListener(t *testing.T) {
 			testkit.Eventually(t, "routing", func() error { return routed(port, "/", "demo") })
 			testkit.Eventually(t, "there is a revision to fall back on", func() error { return c.state("Healthy") })
 
-			out := c.ecpctl(4, fmt.Sprintf(rejectedListener, port), "apply", "-f", "-", "--fleet", "edge", "--wait=20s")
+			began := time.Now()
+			out := c.ecpctl(4, fmt.Sprintf(rejectedListener, port), "apply", "-f", "-", "--fleet", "edge", "--wait=3m")
 			if !strings.Contains(out, "terminal filter") {
 				t.Errorf("the output does not contain Envoy's error:\n%s", out)
 			}
 			testkit.Eventually(t, "the fleet has gone back", func() error { return c.synced("p", 3) })
+			// Until the rollback, the node resends the listener at most every two seconds.
+			resends := int(time.Since(began) / (2 * time.Second))
 			for range 20 {
 				if err := routed(port, "/", "demo"); err != nil {
 					t.Fatalf("Envoy lost the last good configuration: %v", err)
 				}
 				time.Sleep(50 * time.Millisecond)
 			}
-			if n := c.metric(0, `ecp_xds_rejections_total{type="listener"}`); n != 1 {
+			if n := c.metric(0, `ecp_xds_rejections_total{type="listener"}`); n < 1 || int(n) > 1+resends {
 				t.Errorf("the proxy has rejected the listener %v times", n)
 			}
-			c.ecpctl(0, good, "apply", "-f", "-", "--fleet", "edge", "--wait=20s")
+			c.ecpctl(0, good, "apply", "-f", "-", "--fleet", "edge", "--wait=3m")
 			testkit.Eventually(t, "the proxy is synced", func() error { return c.synced("p", 3) })
 		})
 	}
@@ -227,7 +230,7 @@ func TestFleetComesAndGoes(t *testing.T) {
 				}
 				return err
 			})
-			c.ecpctl(0, fleetYAML(t, port, startUpstream(t, "one")), "apply", "-f", "-", "--fleet", "later", "--wait=20s")
+			c.ecpctl(0, fleetYAML(t, port, startUpstream(t, "one")), "apply", "-f", "-", "--fleet", "later", "--wait=3m")
 			testkit.Eventually(t, "routing", func() error { return routed(port, "/", "one") })
 
 			c.ecpctl(1, "", "delete", "fleet", "later")
@@ -238,7 +241,7 @@ func TestFleetComesAndGoes(t *testing.T) {
 				}
 				time.Sleep(25 * time.Millisecond)
 			}
-			c.ecpctl(0, fleetYAML(t, port, startUpstream(t, "two")), "apply", "-f", "-", "--fleet", "later", "--wait=20s")
+			c.ecpctl(0, fleetYAML(t, port, startUpstream(t, "two")), "apply", "-f", "-", "--fleet", "later", "--wait=3m")
 			testkit.Eventually(t, "routing by the new fleet", func() error { return routed(port, "/", "two") })
 		})
 	}

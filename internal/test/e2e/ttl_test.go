@@ -21,7 +21,8 @@ func TestListenerOutlivesNotItsTime(t *testing.T) {
 		name         string
 		brief, stays int // ports
 	}
-	const ttl = 2 * time.Second
+	// Heartbeats are sent at half of the TTL, so the other half must outlast a stall of the node.
+	const ttl = 8 * time.Second
 	var fleets []fleet
 	for _, sotw := range []bool{false, true} {
 		ports := freePorts(t, 2)
@@ -40,7 +41,7 @@ func TestListenerOutlivesNotItsTime(t *testing.T) {
 	for _, f := range fleets {
 		testkit.Eventually(t, f.name+" listens", func() error { return errors.Join(said(f.brief, "here"), said(f.stays, "here")) })
 	}
-	for began := time.Now(); time.Since(began) < 3*ttl; time.Sleep(100 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < 2*ttl; time.Sleep(100 * time.Millisecond) {
 		for _, f := range fleets {
 			if err := said(f.brief, "here"); err != nil {
 				t.Fatalf("%s lost the listener while the control plane was running: %v", f.name, err)

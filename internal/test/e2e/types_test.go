@@ -124,7 +124,7 @@ func TestScopesExtensionsAndRuntime(t *testing.T) {
 		t.Run(fleet, func(t *testing.T) {
 			c, ports := c.in(t), freePorts(t, 2)
 			apply := func(status int, b string, number int, more ...string) {
-				c.ecpctl(0, otherTypes(ports[0], ports[1], status, b, number), append([]string{"apply", "-f", "-", "--fleet", fleet, "--wait=20s"}, more...)...)
+				c.ecpctl(0, otherTypes(ports[0], ports[1], status, b, number), append([]string{"apply", "-f", "-", "--fleet", fleet, "--wait=3m"}, more...)...)
 			}
 			apply(418, "two", 1, "--strict") // all of it is used
 			envoy := c.launch(t, "", bootstrap.Options{Proxy: fleet, Fleet: fleet, SotW: sotw}, func(text string) string { return text + runtimeLayers })

@@ -140,9 +140,10 @@ func upgrade(t *testing.T, from string, withSite bool) {
 	}
 	for i := range written {
 		var row struct{ Service string }
-		if err := get(fmt.Sprintf("%s/api/v1/tenants/default/endpoints/service-%d?consistency=strong", c.urls[0], i), &row); err != nil {
-			t.Fatalf("acknowledged write %d of %d is lost: %v", i, written, err)
-		}
+		// A strong read can fail during an election. A lost write never appears.
+		testkit.Eventually(t, fmt.Sprintf("acknowledged write %d of %d is stored", i, written), func() error {
+			return get(fmt.Sprintf("%s/api/v1/tenants/default/endpoints/service-%d?consistency=strong", c.urls[0], i), &row)
+		})
 	}
 	t.Logf("%d writes", written)
 	if withSite {

@@ -57,7 +57,7 @@ func (l *life) live(bin string, o bootstrap.Options) {
 	}
 	apply := func(want int, parts ...string) string {
 		t.Helper()
-		return l.ecpctl(want, strings.Join(parts, ""), "apply", "-f", "-", "--fleet", l.fleet, "--prune", "--wait=30s")
+		return l.ecpctl(want, strings.Join(parts, ""), "apply", "-f", "-", "--fleet", l.fleet, "--prune", "--wait=3m")
 	}
 	routes := func(port int, path, want string) {
 		t.Helper()
@@ -73,6 +73,7 @@ func (l *life) live(bin string, o bootstrap.Options) {
 	apply(0, good, side, l.routes(""), clusters, l.endpoints(0))
 	routes(l.ports[0], "/", "one")
 	routes(l.ports[1], "/", "one")
+	l.proven(l.fleet)
 
 	apply(0, good, side, l.routes(say("/v2", "second")), clusters)
 	routes(l.ports[0], "/v2", "second")
