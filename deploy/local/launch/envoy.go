@@ -94,6 +94,8 @@ type EnvoyOptions struct {
 	BaseID int
 	// Epoch is the hot restart epoch for BaseID.
 	Epoch int
+	// DrainSeconds is how long a replaced listener keeps its connections. The default is 1.
+	DrainSeconds int
 	// ComponentLogLevel refines LogLevel, as in "upstream:debug".
 	//
 	// Deprecated: Use the /logging endpoint of Envoy's admin interface.
@@ -152,7 +154,8 @@ func envoyArgs(o EnvoyOptions, bootstrap, admin string) []string {
 	args := []string{
 		"--config-path", bootstrap, "--admin-address-path", admin,
 		"--concurrency", strconv.Itoa(max(1, o.Concurrency)),
-		"--log-level", cmp.Or(o.LogLevel, "info"), "--drain-time-s", "1", "--parent-shutdown-time-s", "2",
+		"--log-level", cmp.Or(o.LogLevel, "info"),
+		"--drain-time-s", strconv.Itoa(cmp.Or(o.DrainSeconds, 1)), "--parent-shutdown-time-s", "2",
 	}
 	if o.ComponentLogLevel != "" {
 		args = append(args, "--component-log-level", o.ComponentLogLevel)

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,25 +37,4 @@ func envoys(t *testing.T) []envoyBin {
 func oldestAndNewest(t *testing.T) []envoyBin {
 	all := envoys(t)
 	return []envoyBin{all[0], all[len(all)-1]}
-}
-
-// withDrainTime returns a program that runs an Envoy binary with another drain time than the tests'
-// usual one second.
-func withDrainTime(t *testing.T, binary string, seconds int) string {
-	t.Helper()
-	script := filepath.Join(t.TempDir(), "envoy")
-	// Envoy refuses a repeated option, so the script replaces the value.
-	text := fmt.Sprintf(`#!/bin/sh
-for arg; do
-  shift
-  if [ "$previous" = --drain-time-s ]; then arg=%d; fi
-  set -- "$@" "$arg"
-  previous=$arg
-done
-exec '%s' "$@"
-`, seconds, binary)
-	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return script
 }

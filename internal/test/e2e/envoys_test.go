@@ -25,7 +25,9 @@ func (c *cluster) launch(t testing.TB, bin string, o bootstrap.Options, change f
 	if change != nil {
 		text = []byte(change(string(text)))
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bin: bin, Bootstrap: text, Dir: t.TempDir()})
+	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{
+		Bin: bin, Bootstrap: text, Dir: t.TempDir(), DrainSeconds: c.drainSeconds,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

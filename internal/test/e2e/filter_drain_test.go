@@ -64,8 +64,8 @@ func startDrainingTest(t *testing.T, c *cluster, port int, documents string) *dr
 	d := &drainingTest{cluster: c.in(t), t: t, port: port}
 	d.ecpctl(0, documents, "apply", "-f", "-", "--fleet", d.fleet())
 	ends := oldestAndNewest(t)
-	envoy := withDrainTime(t, ends[len(ends)-1].path, 600)
-	d.launch(t, envoy, bootstrap.Options{Proxy: d.fleet(), Fleet: d.fleet()}, nil)
+	d.drainSeconds = 600
+	d.launch(t, ends[len(ends)-1].path, bootstrap.Options{Proxy: d.fleet(), Fleet: d.fleet()}, nil)
 	return d
 }
 

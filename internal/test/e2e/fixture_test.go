@@ -43,6 +43,8 @@ type cluster struct {
 	nodes    []*local.Node
 	urls     []string // of the nodes' APIs, through the proxy that checked starts
 	database string
+	// drainSeconds, if set, is the drain time of the Envoys that launch starts.
+	drainSeconds int
 }
 
 // startCluster starts nodes with additional arguments, and waits until they are ready. If

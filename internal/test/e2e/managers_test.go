@@ -247,7 +247,8 @@ func TestDiscoveredManagers(t *testing.T) {
 				m.breaker = startBreaker(t, m.detour.address)
 				options := bootstrap.Options{Proxy: m.name, Fleet: m.name, SotW: protocol == "sotw", XDS: []string{m.breaker.address}}
 				m.apply(0, firstSettings)
-				m.envoy = m.launch(t, withDrainTime(t, binary.path, managersDrainSeconds), options, nil)
+				m.drainSeconds = managersDrainSeconds
+				m.envoy = m.launch(t, binary.path, options, nil)
 				m.awaitSync(wire.SyncSynced)
 
 				m.addSites()

@@ -9,8 +9,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -96,27 +94,6 @@ func statusOn(transport *http.Transport, url string) int {
 	return response.StatusCode
 }
 
-// withDrainTime returns a program that runs an Envoy binary with another drain time than the tests'
-// usual one second.
-func withDrainTime(t *testing.T, binary string, seconds int) string {
-	t.Helper()
-	script := filepath.Join(t.TempDir(), "envoy")
-	// Envoy refuses a repeated option, so the script replaces the value.
-	text := fmt.Sprintf(`#!/bin/sh
-for arg; do
-  shift
-  if [ "$previous" = --drain-time-s ]; then arg=%d; fi
-  set -- "$@" "$arg"
-  previous=$arg
-done
-exec '%s' "$@"
-`, seconds, binary)
-	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return script
-}
-
 // TestAccessControlFailsClosed adds, changes and removes a protected route at random, while strangers
 // request it. The route never exists without its protection, so none of them may ever arrive.
 func TestAccessControlFailsClosed(t *testing.T) {
@@ -129,9 +106,9 @@ func checkFailsClosed(t *testing.T, seed uint64) {
 	f := newFleet(t, fmt.Sprint("fail-closed-", seed), nil)
 	// Idle connections reach the guard only while their filter chain drains, so the drain must outlast
 	// a change on a busy machine.
-	envoyBin := withDrainTime(t, must(local.FindEnvoy()), 10)
+	const drainSeconds = 10
 	start := func() {
-		f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Bin: envoyBin, Dir: t.TempDir()}))
+		f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Dir: t.TempDir(), DrainSeconds: drainSeconds}))
 		t.Cleanup(f.envoy.Kill)
 	}
 	start()
