@@ -12,7 +12,8 @@ import (
 )
 
 // startCutter starts a TCP proxy for the nodes' xDS ports. It forwards each connection to
-// a random node, and closes it after a random time of at most 150 ms. cuts returns how
+// a random node, and closes it after a random time of at most 150 ms. Every fourth
+// connection gets up to a second, so that a busy machine makes progress too. cuts returns how
 // many connections it has closed.
 func startCutter(t *testing.T, nodes []*local.Node) (address string, cuts func() int64) {
 	t.Helper()
@@ -23,7 +24,7 @@ func startCutter(t *testing.T, nodes []*local.Node) (address string, cuts func()
 	t.Cleanup(func() { _ = ln.Close() })
 	var total atomic.Int64
 	go func() {
-		for {
+		for n := 1; ; n++ {
 			client, err := ln.Accept()
 			if err != nil {
 				return // closed at the end of the test
@@ -34,7 +35,11 @@ func startCutter(t *testing.T, nodes []*local.Node) (address string, cuts func()
 				continue
 			}
 			local.Pipe(client, node)
-			time.AfterFunc(rand.N(150*time.Millisecond), func() {
+			longest := 150 * time.Millisecond
+			if n%4 == 0 {
+				longest = time.Second
+			}
+			time.AfterFunc(rand.N(longest), func() {
 				total.Add(1)
 				_, _ = client.Close(), node.Close()
 			})

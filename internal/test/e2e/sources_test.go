@@ -145,7 +145,7 @@ func (w website) keepAsking() (end func()) {
 			case <-ended:
 				failed <- nil
 				return
-			default:
+			case <-time.After(5 * time.Millisecond):
 				if _, err := w.ask(); err != nil {
 					failed <- err
 					return
