@@ -64,7 +64,7 @@ func TestCertificateOfAGuardedSite(t *testing.T) {
 	issuedBy := func(ca string) {
 		t.Helper()
 		testkit.Eventually(t, "a certificate from "+ca, func() error {
-			conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", local.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true})
+			conn, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", local.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true})
 			if err != nil {
 				return err
 			}

@@ -18,7 +18,7 @@ import (
 // TestLargeRouteConfiguration takes a route configuration that is large enough for chunks through an
 // upgrade, a restart, rollbacks from memory and from the archive, and a restore.
 func TestLargeRouteConfiguration(t *testing.T) {
-	t.Parallel()
+	// Not parallel: its large writes need enough CPU to finish within the API's timeouts.
 	c, k := newCluster(t, 3, local.TestDatabase(t)), newKubernetesDirectory(t)
 	c.options[2].Bin = filepath.Join(releasedBin(t, beforeSitesCommit), "envoy-control-plane")
 	c.start()

@@ -243,7 +243,7 @@ spec:
 
 // TestConsoleDocuments takes a fleet from its first Gateway API document to thousands.
 func TestConsoleDocuments(t *testing.T) {
-	t.Parallel()
+	// Not parallel: its large writes need enough CPU to finish within the API's timeouts.
 	c := startCluster(t, 1, "")
 	fleet := c.urls[0] + "/api/v1/tenants/default/fleets/edge"
 	put(t, fleet, "{}")

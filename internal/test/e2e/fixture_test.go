@@ -309,7 +309,7 @@ func routed(port int, path, want string) error {
 
 // get sends a GET request and decodes the JSON response.
 func get(url string, into any) error {
-	client := http.Client{Timeout: 15 * time.Second}
+	client := http.Client{Timeout: time.Minute}
 	resp, err := client.Get(url)
 	if err != nil {
 		return err

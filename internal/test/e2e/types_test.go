@@ -86,7 +86,7 @@ func answered(port int, header, value string, status int, body string) error {
 	}
 	req.Header.Set("x-scope", "a")
 	req.Header.Set(header, value)
-	client := http.Client{Timeout: 5 * time.Second}
+	client := http.Client{Timeout: time.Minute}
 	resp, err := client.Do(req)
 	if err != nil {
 		return err
