@@ -143,6 +143,9 @@ func manifests(t *testing.T, values string, set ...string) string {
 	return string(out)
 }
 
+// renderedCases caches the manifests of each values file, which many tests read.
+var renderedCases sync.Map
+
 // forEachCase runs a test for each file of values, with the rendered chart.
 func forEachCase(t *testing.T, test func(t *testing.T, all objects)) {
 	t.Helper()
@@ -151,7 +154,14 @@ func forEachCase(t *testing.T, test func(t *testing.T, all objects)) {
 		t.Fatalf("%v, %v", files, err)
 	}
 	for _, file := range append(files, "helm/plain.yaml", gatewayValues) {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) { test(t, render(t, file)) })
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) {
+			text, ok := renderedCases.Load(file)
+			if !ok {
+				text = manifests(t, file)
+				renderedCases.Store(file, text)
+			}
+			test(t, decode(t, text.(string)))
+		})
 	}
 }
 
