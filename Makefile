@@ -144,8 +144,16 @@ flakes: build envoy ## Repeat the quick tests beside a CPU load and list the fai
 	@MAKEFLAGS= $(GO) run ./internal/test/flakes -runs $(RUNS) -tests '$(value TESTS)' $(if $(LOAD),-load $(LOAD)) \
 	  $(addprefix ./,$(PACKAGES:./%=%))
 
+# These long tests are left to make test-rare. They repeat another test's subject at a larger scale,
+# compare with other programs, or cover rare operations, and their load starves the tests beside them.
+RARE_TESTS := AllocationsOfPolicyFields AutoscalerTakesOver BusyFleet ChartChangesVoters ConsoleOfLargeFleet \
+  ConsoleOfManyFleets EventsOutOfTheArchive GrowToTwentyAndShrinkBack IngressAgainstNginx NextGatewayAPI \
+  NoisyNeighbour ReportsOnAMillionRows SimulationFinds SlowFollowersElectNobody WhatEnvoyTakes
+RARE_NAMES := ^Test($(subst $() ,|,$(RARE_TESTS)))$$
+
 # A test that takes more than ten seconds, or needs programs other than Envoy and Postgres, is in a
 # file with the build tag full. test-long runs only those tests. The slowest suites start first.
+# Two packages at a time keep two cores busy; more would only bring each test closer to its timeouts.
 # The fault suites mostly wait and run beside each other, but not beside the rest: they check
 # availability, which a saturated machine cannot provide. So does the controller's suite, which needs
 # both cores. The costly random tests run again, with more seeds than in make test.
@@ -154,9 +162,9 @@ SOAK_FILES   := cmd/ecpbench/% internal/test/e2e/install_test.go internal/test/g
 LONG_FILES    = $(filter-out $(SOAK_FILES),$(shell git grep -lE --untracked '^//go:build (linux && )?full' -- '*_test.go'))
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
-LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip TestGoAPICompatibility -timeout 60m
+LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip 'TestGoAPICompatibility|$(RARE_NAMES)' -timeout 60m
 FAULT_SUITES := ./internal/test/statefulset/ ./internal/test/faults/
-SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/kubernetes/ ./internal/test/monitoring/ ./internal/test/scripts/
+SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/gateway/
 SOLO_SUITES  := ./internal/test/controller/
 
 .PHONY: test-all
@@ -164,7 +172,7 @@ test-all: test test-thorough test-race coverage test-long ## Run the quick and t
 
 .PHONY: test-long
 test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
-	@$(LONG_TEST) -p 3 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
+	@$(LONG_TEST) -p 2 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
 	@ECP_SCHEDULES=5 $(TEST) -run '^Test(Simulation|Model|AgreesWithEnvoyOn.*|AllocationsFollowInputAndOutputLimit)$$' \
 	  ./cluster ./cluster/rollout ./xds ./internal/revision/explain ./internal/gateway
 	@$(LONG_TEST) -p 1 $(SOLO_SUITES)
@@ -206,7 +214,8 @@ ingress-nginx-record: build envoy ## Record the results of the real ingress-ngin
 
 # These tests are too costly for every commit, and a typical change does not affect them.
 .PHONY: test-rare
-test-rare: build envoy ## Test go install, ecpbench, the recording of ingress-nginx and the Go API of the oldest releases; part of make soak
+test-rare: build test-tools ## Run the tests that CI omits for their cost; part of make soak; needs root
+	$(TEST) $(FULL) -timeout 30m -p 1 -parallel 2 -run '$(RARE_NAMES)' $(LONG_PACKAGES)
 	ECP_ALL_RELEASES=1 $(TEST) $(FULL) -timeout 40m -run TestGoAPICompatibility ./deploy/released
 	$(TEST) $(FULL) -timeout 30m -run '^TestInstall$$' ./internal/test/e2e
 	$(TEST) $(FULL) -timeout 1h -parallel 4 ./cmd/ecpbench

@@ -25,7 +25,7 @@ import (
 func moves(t *testing.T) (count int, slowest time.Duration) {
 	text := os.Getenv("ECP_SOAK_MOVES")
 	if text == "" {
-		return 50, 10 * time.Second
+		return 20, 10 * time.Second
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {

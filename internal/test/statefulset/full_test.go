@@ -28,10 +28,9 @@ func TestStatefulSet(t *testing.T) {
 		scenario{"scaled to 5", true, func(w *world) { w.set.scale(5) }},
 	)
 	w.runInSoak(scenario{"scaled to 7", true, func(w *world) { w.set.scale(7) }})
-	w.run(
-		scenario{"scaled to 3, several pods deleted at once", true, func(w *world) { w.set.scale(3) }},
-		scenario{"evictions", true, evictAll},
-	)
+	w.run(scenario{"scaled to 3, several pods deleted at once", true, func(w *world) { w.set.scale(3) }})
+	// The rolling update also replaces every pod, and TestOrderedReady checks the disruption budget.
+	w.runInSoak(scenario{"evictions", true, evictAll})
 	// TestManifests in internal/test/kubernetes also stops and reverts such an update.
 	w.runInSoak(scenario{"update to a pod that does not get ready, and back", true, updateWrongly})
 }
