@@ -333,7 +333,8 @@ func TestNoiseOnTheRaftPort(t *testing.T) {
 		if _, err := io.WriteString(conn, noise); err != nil {
 			t.Fatal(err)
 		}
-		if err := conn.SetReadDeadline(time.Now().Add(testkit.Patience)); err != nil {
+		// The node must reject the noise before its own timeout closes the connection.
+		if err := conn.SetReadDeadline(time.Now().Add(helloTimeout - time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := conn.Read(make([]byte, 1)); n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {

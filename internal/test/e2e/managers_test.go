@@ -231,7 +231,7 @@ type managersTest struct {
 // TestDiscoveredManagers covers the ways in which a site could lose its manager. The soak test runs all
 // combinations of the oldest and newest Envoy with both protocols, and a long outage.
 func TestDiscoveredManagers(t *testing.T) {
-	// Not parallel: its large writes need enough CPU to finish within the API's timeouts.
+	// Only the subtests are parallel: their large writes must finish within the API's timeouts.
 	c := startCluster(t, 2, "", "--secrets-key-file", secretsKey(t))
 	cert, key := sitesCertificate(t)
 	c.ecpctl(0, "", "secrets", "put", "sites", "--cert", cert, "--key", key)

@@ -264,7 +264,7 @@ func TestFailingRouteStopsInTheFirstStep(t *testing.T) {
 func TestCrashingChangeIsTakenBack(t *testing.T) {
 	t.Parallel()
 	o := startOutage(t, 10, 2000)
-	// The change must not become stable before ten Envoys have restarted twice.
+	// Neither change may become stable before the restarts that follow it, which can take minutes.
 	put(t, o.urls[0]+"/api/v1/tenants/default/fleets/edge",
 		`{"settings": {"strategy": {"steps": [{"proxies": 1, "per": "build"}, {"percent": 100}], "bake": "1h"}}}`)
 	// One restart and a drained node are no trouble.

@@ -123,9 +123,7 @@ func TestEveryKindOfSecretIsWaitedFor(t *testing.T) {
 			next := "next-" + kind + "-" + fleet
 			site = strings.Replace(site, "{name: "+kind+",", "{name: "+next+",", 1)
 			c.ecpctl(0, site, "apply", "-f", "-", "--fleet", fleet)
-			testkit.Eventually(t, "the rollout waits for "+next, func() error {
-				return says(fmt.Sprintf("waits for secret %q", next))(c.ecpctl(0, "", "rollout", "status", "--fleet", fleet))
-			})
+			c.says(fmt.Sprintf("waits for secret %q", next), "rollout", "status", "--fleet", fleet)
 			time.Sleep(200 * time.Millisecond) // some requests meanwhile
 			put(kind, next)
 			// --wait fails immediately if the rollout is still paused.

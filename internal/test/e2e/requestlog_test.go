@@ -127,9 +127,7 @@ func (c *cluster) logs(args ...string) (out wire.RequestLog) {
 // than a second to respond.
 func (c *cluster) awaitLogs(want string, args ...string) {
 	c.t.Helper()
-	testkit.Eventually(c.t, "the request log", func() error {
-		return says(want)(c.ecpctl(0, "", append([]string{"logs"}, args...)...))
-	})
+	c.says(want, append([]string{"logs"}, args...)...)
 }
 
 // Three nodes without Postgres explain the requests of the oldest and the newest Envoy, which share

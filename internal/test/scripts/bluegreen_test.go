@@ -278,11 +278,14 @@ func TestBlueGreenGoesBack(t *testing.T) {
 		}
 		return string(text)
 	}
-	// The script's dozens of ecpctl calls can outlast testkit.Patience. Each step has its own timeout.
+	// The script's dozens of ecpctl calls can outlast testkit.Patience.
+	deadline := time.After(3 * testkit.Patience)
 	for !strings.Contains(said(), "watching for") {
 		select {
 		case err := <-ended:
 			t.Fatalf("the script ended before green stopped: %v\n%s", err, said())
+		case <-deadline:
+			t.Fatalf("the script does not watch green:\n%s", said())
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
