@@ -146,9 +146,10 @@ flakes: build envoy ## Repeat the quick tests beside a CPU load and list the fai
 
 # These long tests are left to make test-rare. They repeat another test's subject at a larger scale,
 # compare with other programs, or cover rare operations, and their load starves the tests beside them.
-RARE_TESTS := AllocationsOfPolicyFields AutoscalerTakesOver BusyFleet ChartChangesVoters ConsoleOfLargeFleet \
-  ConsoleOfManyFleets EventsOutOfTheArchive GrowToTwentyAndShrinkBack IngressAgainstNginx NextGatewayAPI \
-  NoisyNeighbour ReportsOnAMillionRows SimulationFinds SlowFollowersElectNobody WhatEnvoyTakes
+# The only test of a rule about access or data loss never belongs here.
+RARE_TESTS := BusyFleet ChartChangesVoters ConsoleOfLargeFleet ConsoleOfManyFleets EventsOutOfTheArchive \
+  GrowToTwentyAndShrinkBack IngressAgainstNginx NoisyNeighbour ReportsOnAMillionRows SimulationFinds \
+  SlowFollowersElectNobody WhatEnvoyTakes
 RARE_NAMES := ^Test($(subst $() ,|,$(RARE_TESTS)))$$
 
 # A test that takes more than ten seconds, or needs programs other than Envoy and Postgres, is in a
@@ -247,7 +248,7 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	RAPID_CHECKS=$$((5 * $(SCHEDULES))) $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
 	$(call scaled,280) $(TEST) -timeout 1h -run '^TestModel$$' ./xds
 	$(call scaled,70) $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSiteSets|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
-	$(TEST) $(FULL) -timeout 1h ./api/envoyfile ./archive
+	$(TEST) $(FULL) -timeout 1h -skip '$(RARE_NAMES)' ./api/envoyfile ./archive
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 1h ./api/resource ./internal/test/statefulset
 	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./internal/test/faults
 	@$(MAKE) --no-print-directory node-test
