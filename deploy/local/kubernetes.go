@@ -97,7 +97,7 @@ func (k *Kubernetes) ready(ctx context.Context) bool {
 		if err != nil || !pool.AppendCertsFromPEM(authority) {
 			return false
 		}
-		k.Client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}}}
+		k.Client = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}}}
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, k.URL+"/readyz", http.NoBody)
 	if err != nil {

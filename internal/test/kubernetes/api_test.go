@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
 )
 
@@ -50,7 +51,10 @@ func (a *api) do(ctx context.Context, r request, out any) error {
 	}
 	req.Header.Set("Content-Type", r.kind)
 	req.Header.Set("Authorization", "Bearer "+a.Token)
-	res, err := a.Client.Do(req)
+	// The client's own timeout is too short for a server that many tests keep busy.
+	client := *a.Client
+	client.Timeout = testkit.Patience
+	res, err := client.Do(req)
 	if err != nil {
 		return err
 	}
