@@ -23,14 +23,7 @@ func send(method, url, body string) (int, string, error) {
 		return 0, "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	client := http.Client{Timeout: testkit.Patience}
-	resp, err := client.Do(req)
-	if err != nil {
-		return 0, "", err
-	}
-	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	return resp.StatusCode, string(answer), err
+	return do(req)
 }
 
 func put(t *testing.T, url, body string) {
