@@ -140,9 +140,13 @@ func upgrade(t *testing.T, from string, withSite bool) {
 	}
 	for i := range written {
 		var row struct{ Service string }
-		// A strong read can fail during an election. A lost write never appears.
+		// A strong read can fail during an election, but it must never miss a write.
 		testkit.Eventually(t, fmt.Sprintf("acknowledged write %d of %d is stored", i, written), func() error {
-			return get(fmt.Sprintf("%s/api/v1/tenants/default/endpoints/service-%d?consistency=strong", c.urls[0], i), &row)
+			err := get(fmt.Sprintf("%s/api/v1/tenants/default/endpoints/service-%d?consistency=strong", c.urls[0], i), &row)
+			if err != nil && strings.HasPrefix(err.Error(), "404 ") {
+				t.Fatalf("acknowledged write %d of %d is lost: %v", i, written, err)
+			}
+			return err
 		})
 	}
 	t.Logf("%d writes", written)
