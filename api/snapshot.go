@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/restore"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // snapshotLimit is the timeout for transferring a backup.
@@ -86,7 +87,7 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 		From:    wire.RestoredFrom{Cluster: foreign, Epoch: from.Identity().GetEpoch(), Index: from.Index(), Seq: from.Seq()},
 		Warning: s.decryptionWarning(from.State),
 	}
-	if paused := restore.PausedFleets(from.State); paused != nil {
+	if paused := restore.PausedFleets(from.State, here.FeatureLevel()); paused != nil {
 		out.Paused = &paused
 	}
 	if lost := restore.LostCAs(here, from.State); lost != nil {
@@ -109,7 +110,11 @@ func (s *Server) putSnapshot(c *call) (*answer, error) {
 	var epoch [8]byte
 	_, _ = rand.Read(epoch[:]) // never fails
 	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_RestoreState{
-		RestoreState: &fsmpb.RestoreState{Sha256: from.SHA256[:], Epoch: hex.EncodeToString(epoch[:])},
+		RestoreState: &fsmpb.RestoreState{
+			Sha256:        from.SHA256[:],
+			Epoch:         hex.EncodeToString(epoch[:]),
+			ServeComplete: revision.FleetsBakingAccessRules(from.State),
+		},
 	}})
 	if err != nil {
 		return nil, err

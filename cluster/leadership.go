@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // leadership is the term in which this node leads. It begins when an entry of that
@@ -161,10 +162,18 @@ func (n *Node) initCluster(ctx context.Context, rt *runtime) {
 	for ctx.Err() == nil && n.State().Identity().GetClusterId() == "" {
 		init := &fsmpb.InitCluster{Identity: &fsmpb.Identity{ClusterId: n.ident.ClusterID(), Epoch: randomID(8)}, FeatureLevel: n.initialLevel()}
 		if seed, err := parseChecksum(n.ident.get().Seed); err == nil {
-			if n.findBackup(ctx, seed) == nil {
+			backup := n.findBackup(ctx, seed)
+			if backup == nil {
 				return
 			}
 			init.SeedSha256 = seed[:]
+			init.ServeComplete = revision.FleetsBakingAccessRules(backup)
+			if init.FeatureLevel < fsm.LevelRestores {
+				for _, f := range init.ServeComplete {
+					n.log.Warn(`a restored fleet lacks its newest access rules until you run "ecpctl rollout resume"`,
+						"tenant", f.GetTenant(), "fleet", f.GetName(), "feature_level", init.FeatureLevel)
+				}
+			}
 		}
 		body, err := proto.Marshal(&fsmpb.Command{By: "cluster", Op: &fsmpb.Command_InitCluster{InitCluster: init}})
 		if err == nil {

@@ -363,6 +363,7 @@ func (t *transition) initCluster(c *fsmpb.InitCluster) (*fsmpb.Result, *Error) {
 			return nil, err
 		}
 		t.continueFrom(from)
+		t.pauseRestored(c.ServeComplete)
 	}
 	t.emit(&fsmpb.Event{Data: &fsmpb.Event_ClusterInitialized{
 		ClusterInitialized: &fsmpb.ClusterInitialized{Identity: t.identity},

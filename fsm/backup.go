@@ -103,7 +103,7 @@ func (t *transition) restoreState(c *fsmpb.RestoreState) (*fsmpb.Result, *Error)
 	t.separateOwners(present, from.access)
 	t.voidInvitations()
 	t.capRestoredTimes(from)
-	t.pauseRestored()
+	t.pauseRestored(c.ServeComplete)
 	t.cancelRestoredUpgrades()
 	return &fsmpb.Result{}, nil
 }
@@ -168,7 +168,6 @@ func (t *transition) continueFrom(from *State) {
 	t.indexProxies()
 	t.recount()
 	t.capRestoredTimes(from)
-	t.pauseRestored()
 }
 
 // copyConfiguration copies the configuration of a backup. The remembered answers belong to

@@ -39,10 +39,14 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 	case held != nil && !open:
 		return t.controlHeld(f, held, c.Action), nil
 	case c.Action == fsmpb.ControlRollout_ABORT && last.GetTo() == f.Revision && last.EndedAt == 0 && f.Proof.Stable > 0:
-		if faulty := t.revertedChangeIn(f, last.From); faulty != nil {
+		previous := last.From
+		if onlyConfirms(last) {
+			previous = f.Proof.Stable
+		}
+		if faulty := t.revertedChangeIn(f, previous); faulty != nil {
 			return nil, errAbortRestores(f, faulty)
 		}
-		return t.abort(f, proto.CloneOf(last), last.From), nil
+		return t.abort(f, proto.CloneOf(last), previous), nil
 	case !open:
 		return nil, Refusal(CodeNoRollout, "no rollout of fleet %q is under way", f.Name)
 	case c.Action == fsmpb.ControlRollout_PAUSE && (!paused || r.Recovers):

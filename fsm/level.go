@@ -80,8 +80,10 @@ const (
 	// Retained revisions no longer count against the allowance for history, and a proxy that rejects only
 	// a secret counts as evidence that a revision does not crash proxies.
 	LevelRetention = 27
+	// LevelRestores lets a restore serve a revision that is not stable yet, to keep its access rules.
+	LevelRestores = 28
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 27
+	SupportedLevel = 28
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -22,7 +22,8 @@ func (t *transition) fail(f *fsmpb.Fleet, r *fsmpb.Rollout, cause fsmpb.Rollout_
 	default:
 		r.Rejected = difference(t.changes(r))
 	}
-	if !r.Strategy.GetHold() && r.From > 0 {
+	hasPrevious := r.From > 0 && !onlyConfirms(r)
+	if hasPrevious && !r.Strategy.GetHold() {
 		t.degrade(f, r, cause, cutReason(why), r.From)
 		t.goBack(f, r.From, cutReason(why))
 		return
@@ -124,7 +125,7 @@ func (t *transition) proofAfterReturn(proof *fsmpb.Proof, to, now uint64) *fsmpb
 
 // failRevision rolls a fleet back after a failure of proxies that are assigned to the revision.
 func (t *transition) failRevision(f *fsmpb.Fleet, revision uint64, cause fsmpb.Rollout_Cause, why string) {
-	if r, ok := t.openRollout(f); ok && r.To == revision {
+	if r, ok := t.openRollout(f); ok && r.To == revision && !onlyConfirms(r) {
 		t.fail(f, proto.CloneOf(r), cause, why, false)
 		return
 	}

@@ -395,6 +395,9 @@ func (t *transition) beginLastStep(r *fsmpb.Rollout) {
 // revision.
 func (t *transition) complete(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 	r.SpreadAt, r.State, r.Reason = t.stamp, fsmpb.Rollout_PROGRESSING, ""
+	if onlyConfirms(r) {
+		r.From = f.Proof.Stable // from now on, it can be undone like any other rollout
+	}
 	t.putRollout(r)
 	if r.Step == 0 && len(r.Checks) > 0 {
 		t.emitMoved(r) // proxies that validated the routes now get them unmodified
@@ -497,32 +500,5 @@ func (t *transition) trustPresent() {
 		if f.Proof == nil {
 			t.putProof(f, &fsmpb.Proof{Stable: f.Revision, Spread: f.Revision})
 		}
-	}
-}
-
-// pauseRestored assigns a backup's stable revisions to all proxies. Rollouts that were in progress
-// are paused until an operator resumes them.
-func (t *transition) pauseRestored() {
-	if t.level < LevelRollout {
-		return
-	}
-	t.trustPresent()
-	for f := range values(t.fleets, nil, "") {
-		if f.Proof.Stable == 0 || f.Proof.Stable == f.Revision {
-			continue
-		}
-		r, ok := t.Rollout(f.Tenant, f.Name, f.Revision)
-		if !ok {
-			r = &fsmpb.Rollout{Tenant: f.Tenant, Fleet: f.Name, To: f.Revision, Strategy: Preset(DefaultStrategy)}
-		}
-		r = proto.CloneOf(r)
-		r.From, r.Partial, r.PartialReach, r.Resume = f.Proof.Stable, 0, nil, 0
-		r.Waits, r.Behind, r.Recovers = false, 0, false
-		r.Trial, r.Cause, r.Lost, r.SkipsStable = nil, fsmpb.Rollout_CAUSE_UNSPECIFIED, nil, false
-		r.Steps = append([]*fsmpb.RolloutStep{{Step: &fsmpb.StrategyStep{Proxies: 1}, Reach: &fsmpb.Reach{}, Since: t.stamp}}, plan(r.Strategy, t.candidates(f, nil))...)
-		r.Step, r.State, r.Reason = 0, fsmpb.Rollout_PAUSED, "a restore came in between"
-		r.SpreadAt, r.EndedAt, r.StartedAt = 0, 0, t.stamp
-		t.putRollout(r)
-		t.putProof(f, &fsmpb.Proof{Stable: f.Proof.Stable, Spread: f.Proof.Stable, UnprovedSince: t.stamp})
 	}
 }

@@ -5360,7 +5360,7 @@ components:
           type: object
           description: "The cluster was initialised (cluster event)"
           additionalProperties: false
-          properties: {identity: &identity {type: object, additionalProperties: false, properties: {cluster_id: {type: string}, epoch: {type: string}, parent_cluster_id: {type: string}, parent_epoch: {type: string}, parent_seq: {type: integer}, revert: {type: object, additionalProperties: false, properties: {at: {type: string, format: date-time}, lost_events: {type: integer}}}}}}
+          properties: {identity: &identity {type: object, additionalProperties: false, properties: {cluster_id: {type: string}, epoch: {type: string}, parent_cluster_id: {type: string}, parent_epoch: {type: string}, parent_seq: {type: integer}, trial: {type: boolean}, revert: {type: object, additionalProperties: false, properties: {at: {type: string, format: date-time}, lost_events: {type: integer}}}}}}
         tenant_put:
           type: object
           description: "A tenant was created or changed"
@@ -6051,7 +6051,7 @@ components:
           items: {type: string}
         paused:
           type: array
-          description: The fleets whose latest revision was not yet stable. Their proxies get `stable` until the rollout of `revision` is resumed.
+          description: The fleets whose latest revision was not yet stable. Their proxies get `served`, or else `stable`, until the rollout of `revision` is resumed.
           items:
             type: object
             additionalProperties: false
@@ -6061,6 +6061,8 @@ components:
               fleet: {type: string}
               revision: {type: integer, minimum: 1}
               stable: {type: integer, minimum: 1}
+              served: {type: integer, minimum: 1, description: "The last revision that all proxies had, if it has access rules that `stable` lacks"}
+              loses_access_rules: {type: boolean, description: "Set instead of `served` below feature level 28, where the proxies get `stable` without those rules"}
         from:
           type: object
           additionalProperties: false

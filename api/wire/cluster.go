@@ -166,13 +166,17 @@ type Restored struct {
 	LostCAs *[]string `json:"lost_cas,omitempty"`
 }
 
-// PausedFleet is a fleet whose proxies get the revision Stable after a restore, until the rollout of
-// Revision is resumed.
+// PausedFleet is a fleet whose proxies get the revision Served, or else Stable, after a restore, until
+// the rollout of Revision is resumed.
 type PausedFleet struct {
 	Tenant   string `json:"tenant"`
 	Fleet    string `json:"fleet"`
 	Revision uint64 `json:"revision"`
 	Stable   uint64 `json:"stable"`
+	// Served is the last revision that all proxies had, if it has access rules that Stable lacks.
+	Served uint64 `json:"served,omitempty"`
+	// LosesAccessRules is set instead of Served if the cluster's feature level is too low to serve it.
+	LosesAccessRules bool `json:"loses_access_rules,omitempty"`
 }
 
 // RestoredFrom is where a backup is from.

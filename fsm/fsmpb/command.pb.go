@@ -132,7 +132,7 @@ func (x RolloutVerdict_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RolloutVerdict_Action.Descriptor instead.
 func (RolloutVerdict_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{51, 0}
 }
 
 type ControlRollout_Action int32
@@ -197,7 +197,7 @@ func (x ControlRollout_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ControlRollout_Action.Descriptor instead.
 func (ControlRollout_Action) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{51, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{52, 0}
 }
 
 // Entry is the payload of one Raft log entry: commands of concurrent
@@ -2176,7 +2176,9 @@ type InitCluster struct {
 	// RestoreState.
 	SeedSha256 []byte `protobuf:"bytes,3,opt,name=seed_sha256,json=seedSha256,proto3" json:"seed_sha256,omitempty"`
 	// The highest that all founders support; 0 means 1.
-	FeatureLevel  uint32 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	FeatureLevel uint32 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	// See RestoreState.
+	ServeComplete []*FleetKey `protobuf:"bytes,4,rep,name=serve_complete,json=serveComplete,proto3" json:"serve_complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2230,6 +2232,13 @@ func (x *InitCluster) GetFeatureLevel() uint32 {
 		return x.FeatureLevel
 	}
 	return 0
+}
+
+func (x *InitCluster) GetServeComplete() []*FleetKey {
+	if x != nil {
+		return x.ServeComplete
+	}
+	return nil
 }
 
 type PutTenant struct {
@@ -3552,7 +3561,10 @@ type RestoreState struct {
 	// SHA-256 of the backup.
 	Sha256 []byte `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	// The new epoch.
-	Epoch         string `protobuf:"bytes,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch string `protobuf:"bytes,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// From LevelRestores on, the proxies of these fleets get the backup's complete revision instead
+	// of its stable one. The proposer lists the fleets whose stable revision lacks access rules.
+	ServeComplete []*FleetKey `protobuf:"bytes,3,rep,name=serve_complete,json=serveComplete,proto3" json:"serve_complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3601,6 +3613,65 @@ func (x *RestoreState) GetEpoch() string {
 	return ""
 }
 
+func (x *RestoreState) GetServeComplete() []*FleetKey {
+	if x != nil {
+		return x.ServeComplete
+	}
+	return nil
+}
+
+type FleetKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FleetKey) Reset() {
+	*x = FleetKey{}
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FleetKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FleetKey) ProtoMessage() {}
+
+func (x *FleetKey) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FleetKey.ProtoReflect.Descriptor instead.
+func (*FleetKey) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *FleetKey) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *FleetKey) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // ForgetProxies deletes proxies that have had no stream since before a time, and their agents if
 // those are ephemeral.
 type ForgetProxies struct {
@@ -3615,7 +3686,7 @@ type ForgetProxies struct {
 
 func (x *ForgetProxies) Reset() {
 	*x = ForgetProxies{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +3698,7 @@ func (x *ForgetProxies) String() string {
 func (*ForgetProxies) ProtoMessage() {}
 
 func (x *ForgetProxies) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +3711,7 @@ func (x *ForgetProxies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetProxies.ProtoReflect.Descriptor instead.
 func (*ForgetProxies) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ForgetProxies) GetChangedBefore() int64 {
@@ -3667,7 +3738,7 @@ type DeleteProxy struct {
 
 func (x *DeleteProxy) Reset() {
 	*x = DeleteProxy{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3750,7 @@ func (x *DeleteProxy) String() string {
 func (*DeleteProxy) ProtoMessage() {}
 
 func (x *DeleteProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3763,7 @@ func (x *DeleteProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteProxy.ProtoReflect.Descriptor instead.
 func (*DeleteProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteProxy) GetTenant() string {
@@ -3718,7 +3789,7 @@ type ConfigureArchive struct {
 
 func (x *ConfigureArchive) Reset() {
 	*x = ConfigureArchive{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3801,7 @@ func (x *ConfigureArchive) String() string {
 func (*ConfigureArchive) ProtoMessage() {}
 
 func (x *ConfigureArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3814,7 @@ func (x *ConfigureArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureArchive.ProtoReflect.Descriptor instead.
 func (*ConfigureArchive) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConfigureArchive) GetSettings() *ArchiveSettings {
@@ -3765,7 +3836,7 @@ type AckArchived struct {
 
 func (x *AckArchived) Reset() {
 	*x = AckArchived{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3848,7 @@ func (x *AckArchived) String() string {
 func (*AckArchived) ProtoMessage() {}
 
 func (x *AckArchived) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3861,7 @@ func (x *AckArchived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckArchived.ProtoReflect.Descriptor instead.
 func (*AckArchived) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AckArchived) GetEpoch() string {
@@ -3824,7 +3895,7 @@ type RecordRevert struct {
 
 func (x *RecordRevert) Reset() {
 	*x = RecordRevert{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +3907,7 @@ func (x *RecordRevert) String() string {
 func (*RecordRevert) ProtoMessage() {}
 
 func (x *RecordRevert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +3920,7 @@ func (x *RecordRevert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRevert.ProtoReflect.Descriptor instead.
 func (*RecordRevert) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordRevert) GetEpoch() string {
@@ -3892,7 +3963,7 @@ type SetReadOnly struct {
 
 func (x *SetReadOnly) Reset() {
 	*x = SetReadOnly{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3904,7 +3975,7 @@ func (x *SetReadOnly) String() string {
 func (*SetReadOnly) ProtoMessage() {}
 
 func (x *SetReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +3988,7 @@ func (x *SetReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnly.ProtoReflect.Descriptor instead.
 func (*SetReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetReadOnly) GetReadOnly() bool {
@@ -3945,7 +4016,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3957,7 +4028,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3970,7 +4041,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3993,7 +4064,7 @@ type RecordMembership struct {
 
 func (x *RecordMembership) Reset() {
 	*x = RecordMembership{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +4076,7 @@ func (x *RecordMembership) String() string {
 func (*RecordMembership) ProtoMessage() {}
 
 func (x *RecordMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +4089,7 @@ func (x *RecordMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordMembership.ProtoReflect.Descriptor instead.
 func (*RecordMembership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RecordMembership) GetMembership() *Membership {
@@ -4046,7 +4117,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4058,7 +4129,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4071,7 +4142,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetBudget) GetBytes() uint64 {
@@ -4091,7 +4162,7 @@ type RewindTime struct {
 
 func (x *RewindTime) Reset() {
 	*x = RewindTime{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4103,7 +4174,7 @@ func (x *RewindTime) String() string {
 func (*RewindTime) ProtoMessage() {}
 
 func (x *RewindTime) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4116,7 +4187,7 @@ func (x *RewindTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindTime.ProtoReflect.Descriptor instead.
 func (*RewindTime) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 // PutBinding makes a binding or replaces it.
@@ -4134,7 +4205,7 @@ type PutBinding struct {
 
 func (x *PutBinding) Reset() {
 	*x = PutBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4146,7 +4217,7 @@ func (x *PutBinding) String() string {
 func (*PutBinding) ProtoMessage() {}
 
 func (x *PutBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4159,7 +4230,7 @@ func (x *PutBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBinding.ProtoReflect.Descriptor instead.
 func (*PutBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PutBinding) GetName() string {
@@ -4206,7 +4277,7 @@ type DeleteBinding struct {
 
 func (x *DeleteBinding) Reset() {
 	*x = DeleteBinding{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4289,7 @@ func (x *DeleteBinding) String() string {
 func (*DeleteBinding) ProtoMessage() {}
 
 func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4302,7 @@ func (x *DeleteBinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBinding.ProtoReflect.Descriptor instead.
 func (*DeleteBinding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteBinding) GetName() string {
@@ -4254,7 +4325,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4337,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4350,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PutToken) GetName() string {
@@ -4319,7 +4390,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4331,7 +4402,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4344,7 +4415,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RevokeToken) GetName() string {
@@ -4367,7 +4438,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4450,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4463,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RevokeCertificate) GetFingerprint() string {
@@ -4433,7 +4504,7 @@ type StepRollouts struct {
 
 func (x *StepRollouts) Reset() {
 	*x = StepRollouts{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4516,7 @@ func (x *StepRollouts) String() string {
 func (*StepRollouts) ProtoMessage() {}
 
 func (x *StepRollouts) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4529,7 @@ func (x *StepRollouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRollouts.ProtoReflect.Descriptor instead.
 func (*StepRollouts) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StepRollouts) GetVerdicts() []*RolloutVerdict {
@@ -4510,7 +4581,7 @@ type RolloutVerdict struct {
 
 func (x *RolloutVerdict) Reset() {
 	*x = RolloutVerdict{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4593,7 @@ func (x *RolloutVerdict) String() string {
 func (*RolloutVerdict) ProtoMessage() {}
 
 func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4606,7 @@ func (x *RolloutVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutVerdict.ProtoReflect.Descriptor instead.
 func (*RolloutVerdict) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RolloutVerdict) GetTenant() string {
@@ -4693,7 +4764,7 @@ type ControlRollout struct {
 
 func (x *ControlRollout) Reset() {
 	*x = ControlRollout{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4705,7 +4776,7 @@ func (x *ControlRollout) String() string {
 func (*ControlRollout) ProtoMessage() {}
 
 func (x *ControlRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4718,7 +4789,7 @@ func (x *ControlRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlRollout.ProtoReflect.Descriptor instead.
 func (*ControlRollout) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ControlRollout) GetTenant() string {
@@ -4769,7 +4840,7 @@ type Reseal_Item struct {
 
 func (x *Reseal_Item) Reset() {
 	*x = Reseal_Item{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4852,7 @@ func (x *Reseal_Item) String() string {
 func (*Reseal_Item) ProtoMessage() {}
 
 func (x *Reseal_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4839,7 +4910,7 @@ type ProxyReport_Connected struct {
 
 func (x *ProxyReport_Connected) Reset() {
 	*x = ProxyReport_Connected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4851,7 +4922,7 @@ func (x *ProxyReport_Connected) String() string {
 func (*ProxyReport_Connected) ProtoMessage() {}
 
 func (x *ProxyReport_Connected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4962,7 +5033,7 @@ type ProxyReport_Disconnected struct {
 
 func (x *ProxyReport_Disconnected) Reset() {
 	*x = ProxyReport_Disconnected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4974,7 +5045,7 @@ func (x *ProxyReport_Disconnected) String() string {
 func (*ProxyReport_Disconnected) ProtoMessage() {}
 
 func (x *ProxyReport_Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5038,7 +5109,7 @@ type ProxyReport_Rejected struct {
 
 func (x *ProxyReport_Rejected) Reset() {
 	*x = ProxyReport_Rejected{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5121,7 @@ func (x *ProxyReport_Rejected) String() string {
 func (*ProxyReport_Rejected) ProtoMessage() {}
 
 func (x *ProxyReport_Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5183,7 @@ type ProxyReport_Recovered struct {
 
 func (x *ProxyReport_Recovered) Reset() {
 	*x = ProxyReport_Recovered{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5195,7 @@ func (x *ProxyReport_Recovered) String() string {
 func (*ProxyReport_Recovered) ProtoMessage() {}
 
 func (x *ProxyReport_Recovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5163,7 +5234,7 @@ type ProxyReport_Restarted struct {
 
 func (x *ProxyReport_Restarted) Reset() {
 	*x = ProxyReport_Restarted{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5175,7 +5246,7 @@ func (x *ProxyReport_Restarted) String() string {
 func (*ProxyReport_Restarted) ProtoMessage() {}
 
 func (x *ProxyReport_Restarted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5201,7 +5272,7 @@ type ProxyReport_Asks struct {
 
 func (x *ProxyReport_Asks) Reset() {
 	*x = ProxyReport_Asks{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5213,7 +5284,7 @@ func (x *ProxyReport_Asks) String() string {
 func (*ProxyReport_Asks) ProtoMessage() {}
 
 func (x *ProxyReport_Asks) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5394,12 +5465,13 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"compressed\"E\n" +
 	"\x0eIdempotencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12!\n" +
-	"\frequest_hash\x18\x02 \x01(\fR\vrequestHash\"\x85\x01\n" +
+	"\frequest_hash\x18\x02 \x01(\fR\vrequestHash\"\xc2\x01\n" +
 	"\vInitCluster\x120\n" +
 	"\bidentity\x18\x01 \x01(\v2\x14.ecp.fsm.v1.IdentityR\bidentity\x12\x1f\n" +
 	"\vseed_sha256\x18\x03 \x01(\fR\n" +
 	"seedSha256\x12#\n" +
-	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\"\x95\x01\n" +
+	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12;\n" +
+	"\x0eserve_complete\x18\x04 \x03(\v2\x14.ecp.fsm.v1.FleetKeyR\rserveComplete\"\x95\x01\n" +
 	"\tPutTenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.ecp.fsm.v1.PutTenant.LabelsEntryR\x06labels\x1a9\n" +
@@ -5554,10 +5626,14 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x06report\"C\n" +
 	"\bDropNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
-	"\rthrough_start\x18\x02 \x01(\x03R\fthroughStart\"<\n" +
+	"\rthrough_start\x18\x02 \x01(\x03R\fthroughStart\"y\n" +
 	"\fRestoreState\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\tR\x05epoch\"L\n" +
+	"\x05epoch\x18\x02 \x01(\tR\x05epoch\x12;\n" +
+	"\x0eserve_complete\x18\x03 \x03(\v2\x14.ecp.fsm.v1.FleetKeyR\rserveComplete\"6\n" +
+	"\bFleetKey\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"L\n" +
 	"\rForgetProxies\x12%\n" +
 	"\x0echanged_before\x18\x01 \x01(\x03R\rchangedBefore\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"5\n" +
@@ -5676,7 +5752,7 @@ func file_fsm_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(ChangeFleet_Mode)(0),            // 0: ecp.fsm.v1.ChangeFleet.Mode
 	(RolloutVerdict_Action)(0),       // 1: ecp.fsm.v1.RolloutVerdict.Action
@@ -5715,70 +5791,71 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*ProxyReport)(nil),              // 34: ecp.fsm.v1.ProxyReport
 	(*DropNode)(nil),                 // 35: ecp.fsm.v1.DropNode
 	(*RestoreState)(nil),             // 36: ecp.fsm.v1.RestoreState
-	(*ForgetProxies)(nil),            // 37: ecp.fsm.v1.ForgetProxies
-	(*DeleteProxy)(nil),              // 38: ecp.fsm.v1.DeleteProxy
-	(*ConfigureArchive)(nil),         // 39: ecp.fsm.v1.ConfigureArchive
-	(*AckArchived)(nil),              // 40: ecp.fsm.v1.AckArchived
-	(*RecordRevert)(nil),             // 41: ecp.fsm.v1.RecordRevert
-	(*SetReadOnly)(nil),              // 42: ecp.fsm.v1.SetReadOnly
-	(*RaiseLevel)(nil),               // 43: ecp.fsm.v1.RaiseLevel
-	(*RecordMembership)(nil),         // 44: ecp.fsm.v1.RecordMembership
-	(*SetBudget)(nil),                // 45: ecp.fsm.v1.SetBudget
-	(*RewindTime)(nil),               // 46: ecp.fsm.v1.RewindTime
-	(*PutBinding)(nil),               // 47: ecp.fsm.v1.PutBinding
-	(*DeleteBinding)(nil),            // 48: ecp.fsm.v1.DeleteBinding
-	(*PutToken)(nil),                 // 49: ecp.fsm.v1.PutToken
-	(*RevokeToken)(nil),              // 50: ecp.fsm.v1.RevokeToken
-	(*RevokeCertificate)(nil),        // 51: ecp.fsm.v1.RevokeCertificate
-	(*StepRollouts)(nil),             // 52: ecp.fsm.v1.StepRollouts
-	(*RolloutVerdict)(nil),           // 53: ecp.fsm.v1.RolloutVerdict
-	(*ControlRollout)(nil),           // 54: ecp.fsm.v1.ControlRollout
-	(*Reseal_Item)(nil),              // 55: ecp.fsm.v1.Reseal.Item
-	nil,                              // 56: ecp.fsm.v1.PutTenant.LabelsEntry
-	nil,                              // 57: ecp.fsm.v1.PutFleet.LabelsEntry
-	(*ProxyReport_Connected)(nil),    // 58: ecp.fsm.v1.ProxyReport.Connected
-	(*ProxyReport_Disconnected)(nil), // 59: ecp.fsm.v1.ProxyReport.Disconnected
-	(*ProxyReport_Rejected)(nil),     // 60: ecp.fsm.v1.ProxyReport.Rejected
-	(*ProxyReport_Recovered)(nil),    // 61: ecp.fsm.v1.ProxyReport.Recovered
-	(*ProxyReport_Restarted)(nil),    // 62: ecp.fsm.v1.ProxyReport.Restarted
-	(*ProxyReport_Asks)(nil),         // 63: ecp.fsm.v1.ProxyReport.Asks
-	nil,                              // 64: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	(*Origin)(nil),                   // 65: ecp.fsm.v1.Origin
-	(*PutJoinToken)(nil),             // 66: ecp.fsm.v1.PutJoinToken
-	(*RevokeJoinToken)(nil),          // 67: ecp.fsm.v1.RevokeJoinToken
-	(*JoinAgent)(nil),                // 68: ecp.fsm.v1.JoinAgent
-	(*RemoveAgent)(nil),              // 69: ecp.fsm.v1.RemoveAgent
-	(*RecordCrash)(nil),              // 70: ecp.fsm.v1.RecordCrash
-	(*RedeemInvitation)(nil),         // 71: ecp.fsm.v1.RedeemInvitation
-	(*DrainAgent)(nil),               // 72: ecp.fsm.v1.DrainAgent
-	(*StartUpgrade)(nil),             // 73: ecp.fsm.v1.StartUpgrade
-	(*CancelUpgrade)(nil),            // 74: ecp.fsm.v1.CancelUpgrade
-	(*AdvanceUpgrade)(nil),           // 75: ecp.fsm.v1.AdvanceUpgrade
-	(*SourceSpec)(nil),               // 76: ecp.fsm.v1.SourceSpec
-	(*SourceStatus)(nil),             // 77: ecp.fsm.v1.SourceStatus
-	(*IssuerSpec)(nil),               // 78: ecp.fsm.v1.IssuerSpec
-	(*CertificateSpec)(nil),          // 79: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),      // 80: ecp.fsm.v1.CertificateProgress
-	(*Identity)(nil),                 // 81: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),            // 82: ecp.fsm.v1.FleetSettings
-	(*Resource)(nil),                 // 83: ecp.fsm.v1.Resource
-	(*Strategy)(nil),                 // 84: ecp.fsm.v1.Strategy
-	(EndpointsPart_Place)(0),         // 85: ecp.fsm.v1.EndpointsPart.Place
-	(*SecretInfo)(nil),               // 86: ecp.fsm.v1.SecretInfo
-	(*Convergence)(nil),              // 87: ecp.fsm.v1.Convergence
-	(*ArchiveSettings)(nil),          // 88: ecp.fsm.v1.ArchiveSettings
-	(*Membership)(nil),               // 89: ecp.fsm.v1.Membership
-	(*Grant)(nil),                    // 90: ecp.fsm.v1.Grant
-	(*Gate)(nil),                     // 91: ecp.fsm.v1.Gate
-	(Rollout_Cause)(0),               // 92: ecp.fsm.v1.Rollout.Cause
-	(*SiteCheck)(nil),                // 93: ecp.fsm.v1.SiteCheck
-	(*Locality)(nil),                 // 94: ecp.fsm.v1.Locality
-	(*Certificate)(nil),              // 95: ecp.fsm.v1.Certificate
+	(*FleetKey)(nil),                 // 37: ecp.fsm.v1.FleetKey
+	(*ForgetProxies)(nil),            // 38: ecp.fsm.v1.ForgetProxies
+	(*DeleteProxy)(nil),              // 39: ecp.fsm.v1.DeleteProxy
+	(*ConfigureArchive)(nil),         // 40: ecp.fsm.v1.ConfigureArchive
+	(*AckArchived)(nil),              // 41: ecp.fsm.v1.AckArchived
+	(*RecordRevert)(nil),             // 42: ecp.fsm.v1.RecordRevert
+	(*SetReadOnly)(nil),              // 43: ecp.fsm.v1.SetReadOnly
+	(*RaiseLevel)(nil),               // 44: ecp.fsm.v1.RaiseLevel
+	(*RecordMembership)(nil),         // 45: ecp.fsm.v1.RecordMembership
+	(*SetBudget)(nil),                // 46: ecp.fsm.v1.SetBudget
+	(*RewindTime)(nil),               // 47: ecp.fsm.v1.RewindTime
+	(*PutBinding)(nil),               // 48: ecp.fsm.v1.PutBinding
+	(*DeleteBinding)(nil),            // 49: ecp.fsm.v1.DeleteBinding
+	(*PutToken)(nil),                 // 50: ecp.fsm.v1.PutToken
+	(*RevokeToken)(nil),              // 51: ecp.fsm.v1.RevokeToken
+	(*RevokeCertificate)(nil),        // 52: ecp.fsm.v1.RevokeCertificate
+	(*StepRollouts)(nil),             // 53: ecp.fsm.v1.StepRollouts
+	(*RolloutVerdict)(nil),           // 54: ecp.fsm.v1.RolloutVerdict
+	(*ControlRollout)(nil),           // 55: ecp.fsm.v1.ControlRollout
+	(*Reseal_Item)(nil),              // 56: ecp.fsm.v1.Reseal.Item
+	nil,                              // 57: ecp.fsm.v1.PutTenant.LabelsEntry
+	nil,                              // 58: ecp.fsm.v1.PutFleet.LabelsEntry
+	(*ProxyReport_Connected)(nil),    // 59: ecp.fsm.v1.ProxyReport.Connected
+	(*ProxyReport_Disconnected)(nil), // 60: ecp.fsm.v1.ProxyReport.Disconnected
+	(*ProxyReport_Rejected)(nil),     // 61: ecp.fsm.v1.ProxyReport.Rejected
+	(*ProxyReport_Recovered)(nil),    // 62: ecp.fsm.v1.ProxyReport.Recovered
+	(*ProxyReport_Restarted)(nil),    // 63: ecp.fsm.v1.ProxyReport.Restarted
+	(*ProxyReport_Asks)(nil),         // 64: ecp.fsm.v1.ProxyReport.Asks
+	nil,                              // 65: ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	(*Origin)(nil),                   // 66: ecp.fsm.v1.Origin
+	(*PutJoinToken)(nil),             // 67: ecp.fsm.v1.PutJoinToken
+	(*RevokeJoinToken)(nil),          // 68: ecp.fsm.v1.RevokeJoinToken
+	(*JoinAgent)(nil),                // 69: ecp.fsm.v1.JoinAgent
+	(*RemoveAgent)(nil),              // 70: ecp.fsm.v1.RemoveAgent
+	(*RecordCrash)(nil),              // 71: ecp.fsm.v1.RecordCrash
+	(*RedeemInvitation)(nil),         // 72: ecp.fsm.v1.RedeemInvitation
+	(*DrainAgent)(nil),               // 73: ecp.fsm.v1.DrainAgent
+	(*StartUpgrade)(nil),             // 74: ecp.fsm.v1.StartUpgrade
+	(*CancelUpgrade)(nil),            // 75: ecp.fsm.v1.CancelUpgrade
+	(*AdvanceUpgrade)(nil),           // 76: ecp.fsm.v1.AdvanceUpgrade
+	(*SourceSpec)(nil),               // 77: ecp.fsm.v1.SourceSpec
+	(*SourceStatus)(nil),             // 78: ecp.fsm.v1.SourceStatus
+	(*IssuerSpec)(nil),               // 79: ecp.fsm.v1.IssuerSpec
+	(*CertificateSpec)(nil),          // 80: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),      // 81: ecp.fsm.v1.CertificateProgress
+	(*Identity)(nil),                 // 82: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),            // 83: ecp.fsm.v1.FleetSettings
+	(*Resource)(nil),                 // 84: ecp.fsm.v1.Resource
+	(*Strategy)(nil),                 // 85: ecp.fsm.v1.Strategy
+	(EndpointsPart_Place)(0),         // 86: ecp.fsm.v1.EndpointsPart.Place
+	(*SecretInfo)(nil),               // 87: ecp.fsm.v1.SecretInfo
+	(*Convergence)(nil),              // 88: ecp.fsm.v1.Convergence
+	(*ArchiveSettings)(nil),          // 89: ecp.fsm.v1.ArchiveSettings
+	(*Membership)(nil),               // 90: ecp.fsm.v1.Membership
+	(*Grant)(nil),                    // 91: ecp.fsm.v1.Grant
+	(*Gate)(nil),                     // 92: ecp.fsm.v1.Gate
+	(Rollout_Cause)(0),               // 93: ecp.fsm.v1.Rollout.Cause
+	(*SiteCheck)(nil),                // 94: ecp.fsm.v1.SiteCheck
+	(*Locality)(nil),                 // 95: ecp.fsm.v1.Locality
+	(*Certificate)(nil),              // 96: ecp.fsm.v1.Certificate
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	4,   // 0: ecp.fsm.v1.Entry.commands:type_name -> ecp.fsm.v1.Command
 	18,  // 1: ecp.fsm.v1.Command.idempotency:type_name -> ecp.fsm.v1.IdempotencyKey
-	65,  // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
+	66,  // 2: ecp.fsm.v1.Command.origin:type_name -> ecp.fsm.v1.Origin
 	19,  // 3: ecp.fsm.v1.Command.init_cluster:type_name -> ecp.fsm.v1.InitCluster
 	20,  // 4: ecp.fsm.v1.Command.put_tenant:type_name -> ecp.fsm.v1.PutTenant
 	21,  // 5: ecp.fsm.v1.Command.delete_tenant:type_name -> ecp.fsm.v1.DeleteTenant
@@ -5791,24 +5868,24 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	30,  // 12: ecp.fsm.v1.Command.delete_endpoints:type_name -> ecp.fsm.v1.DeleteEndpoints
 	33,  // 13: ecp.fsm.v1.Command.report_proxies:type_name -> ecp.fsm.v1.ReportProxies
 	35,  // 14: ecp.fsm.v1.Command.drop_node:type_name -> ecp.fsm.v1.DropNode
-	38,  // 15: ecp.fsm.v1.Command.delete_proxy:type_name -> ecp.fsm.v1.DeleteProxy
-	39,  // 16: ecp.fsm.v1.Command.configure_archive:type_name -> ecp.fsm.v1.ConfigureArchive
-	40,  // 17: ecp.fsm.v1.Command.ack_archived:type_name -> ecp.fsm.v1.AckArchived
+	39,  // 15: ecp.fsm.v1.Command.delete_proxy:type_name -> ecp.fsm.v1.DeleteProxy
+	40,  // 16: ecp.fsm.v1.Command.configure_archive:type_name -> ecp.fsm.v1.ConfigureArchive
+	41,  // 17: ecp.fsm.v1.Command.ack_archived:type_name -> ecp.fsm.v1.AckArchived
 	31,  // 18: ecp.fsm.v1.Command.put_secret:type_name -> ecp.fsm.v1.PutSecret
 	32,  // 19: ecp.fsm.v1.Command.delete_secret:type_name -> ecp.fsm.v1.DeleteSecret
-	37,  // 20: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
+	38,  // 20: ecp.fsm.v1.Command.forget_proxies:type_name -> ecp.fsm.v1.ForgetProxies
 	36,  // 21: ecp.fsm.v1.Command.restore_state:type_name -> ecp.fsm.v1.RestoreState
-	42,  // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
-	43,  // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
-	44,  // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
-	45,  // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
-	47,  // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
-	48,  // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
-	49,  // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
-	50,  // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
-	51,  // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
-	52,  // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
-	54,  // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
+	43,  // 22: ecp.fsm.v1.Command.set_read_only:type_name -> ecp.fsm.v1.SetReadOnly
+	44,  // 23: ecp.fsm.v1.Command.raise_level:type_name -> ecp.fsm.v1.RaiseLevel
+	45,  // 24: ecp.fsm.v1.Command.record_membership:type_name -> ecp.fsm.v1.RecordMembership
+	46,  // 25: ecp.fsm.v1.Command.set_budget:type_name -> ecp.fsm.v1.SetBudget
+	48,  // 26: ecp.fsm.v1.Command.put_binding:type_name -> ecp.fsm.v1.PutBinding
+	49,  // 27: ecp.fsm.v1.Command.delete_binding:type_name -> ecp.fsm.v1.DeleteBinding
+	50,  // 28: ecp.fsm.v1.Command.put_token:type_name -> ecp.fsm.v1.PutToken
+	51,  // 29: ecp.fsm.v1.Command.revoke_token:type_name -> ecp.fsm.v1.RevokeToken
+	52,  // 30: ecp.fsm.v1.Command.revoke_certificate:type_name -> ecp.fsm.v1.RevokeCertificate
+	53,  // 31: ecp.fsm.v1.Command.step_rollouts:type_name -> ecp.fsm.v1.StepRollouts
+	55,  // 32: ecp.fsm.v1.Command.control_rollout:type_name -> ecp.fsm.v1.ControlRollout
 	17,  // 33: ecp.fsm.v1.Command.put_part:type_name -> ecp.fsm.v1.PutPart
 	10,  // 34: ecp.fsm.v1.Command.put_account:type_name -> ecp.fsm.v1.PutAccount
 	11,  // 35: ecp.fsm.v1.Command.put_issuer:type_name -> ecp.fsm.v1.PutIssuer
@@ -5820,67 +5897,69 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 41: ecp.fsm.v1.Command.delete_source:type_name -> ecp.fsm.v1.DeleteSource
 	7,   // 42: ecp.fsm.v1.Command.release_source:type_name -> ecp.fsm.v1.ReleaseSource
 	8,   // 43: ecp.fsm.v1.Command.report_source:type_name -> ecp.fsm.v1.ReportSource
-	66,  // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
-	67,  // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
-	68,  // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
-	69,  // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
-	70,  // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
-	71,  // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
-	72,  // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
-	73,  // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
-	74,  // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
-	75,  // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
+	67,  // 44: ecp.fsm.v1.Command.put_join_token:type_name -> ecp.fsm.v1.PutJoinToken
+	68,  // 45: ecp.fsm.v1.Command.revoke_join_token:type_name -> ecp.fsm.v1.RevokeJoinToken
+	69,  // 46: ecp.fsm.v1.Command.join_agent:type_name -> ecp.fsm.v1.JoinAgent
+	70,  // 47: ecp.fsm.v1.Command.remove_agent:type_name -> ecp.fsm.v1.RemoveAgent
+	71,  // 48: ecp.fsm.v1.Command.record_crash:type_name -> ecp.fsm.v1.RecordCrash
+	72,  // 49: ecp.fsm.v1.Command.redeem_invitation:type_name -> ecp.fsm.v1.RedeemInvitation
+	73,  // 50: ecp.fsm.v1.Command.drain_agent:type_name -> ecp.fsm.v1.DrainAgent
+	74,  // 51: ecp.fsm.v1.Command.start_upgrade:type_name -> ecp.fsm.v1.StartUpgrade
+	75,  // 52: ecp.fsm.v1.Command.cancel_upgrade:type_name -> ecp.fsm.v1.CancelUpgrade
+	76,  // 53: ecp.fsm.v1.Command.advance_upgrade:type_name -> ecp.fsm.v1.AdvanceUpgrade
 	16,  // 54: ecp.fsm.v1.Command.reseal:type_name -> ecp.fsm.v1.Reseal
-	41,  // 55: ecp.fsm.v1.Command.record_revert:type_name -> ecp.fsm.v1.RecordRevert
-	46,  // 56: ecp.fsm.v1.Command.rewind_time:type_name -> ecp.fsm.v1.RewindTime
-	76,  // 57: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
+	42,  // 55: ecp.fsm.v1.Command.record_revert:type_name -> ecp.fsm.v1.RecordRevert
+	47,  // 56: ecp.fsm.v1.Command.rewind_time:type_name -> ecp.fsm.v1.RewindTime
+	77,  // 57: ecp.fsm.v1.PutSource.spec:type_name -> ecp.fsm.v1.SourceSpec
 	9,   // 58: ecp.fsm.v1.ReportSource.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	77,  // 59: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
-	78,  // 60: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	79,  // 61: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	80,  // 62: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	78,  // 59: ecp.fsm.v1.ReportSource.status:type_name -> ecp.fsm.v1.SourceStatus
+	79,  // 60: ecp.fsm.v1.PutIssuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	80,  // 61: ecp.fsm.v1.PutCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	81,  // 62: ecp.fsm.v1.RecordCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
 	31,  // 63: ecp.fsm.v1.RecordCertificate.secret:type_name -> ecp.fsm.v1.PutSecret
-	55,  // 64: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
-	81,  // 65: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
-	56,  // 66: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
-	57,  // 67: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
-	82,  // 68: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	23,  // 69: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
-	0,   // 70: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
-	83,  // 71: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
-	27,  // 72: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
-	84,  // 73: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	4,   // 74: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
-	84,  // 75: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
-	85,  // 76: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	86,  // 77: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
-	34,  // 78: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
-	87,  // 79: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
-	58,  // 80: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
-	59,  // 81: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
-	60,  // 82: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
-	61,  // 83: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
-	62,  // 84: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
-	63,  // 85: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
-	88,  // 86: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	89,  // 87: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
-	90,  // 88: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
-	90,  // 89: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
-	53,  // 90: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
-	1,   // 91: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
-	91,  // 92: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
-	92,  // 93: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	93,  // 94: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
-	25,  // 95: ecp.fsm.v1.RolloutVerdict.revert:type_name -> ecp.fsm.v1.ChangeFleet
-	2,   // 96: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	94,  // 97: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	64,  // 98: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	95,  // 99: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	56,  // 64: ecp.fsm.v1.Reseal.items:type_name -> ecp.fsm.v1.Reseal.Item
+	82,  // 65: ecp.fsm.v1.InitCluster.identity:type_name -> ecp.fsm.v1.Identity
+	37,  // 66: ecp.fsm.v1.InitCluster.serve_complete:type_name -> ecp.fsm.v1.FleetKey
+	57,  // 67: ecp.fsm.v1.PutTenant.labels:type_name -> ecp.fsm.v1.PutTenant.LabelsEntry
+	58,  // 68: ecp.fsm.v1.PutFleet.labels:type_name -> ecp.fsm.v1.PutFleet.LabelsEntry
+	83,  // 69: ecp.fsm.v1.PutFleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	23,  // 70: ecp.fsm.v1.PutFleet.keep:type_name -> ecp.fsm.v1.KeepFleet
+	0,   // 71: ecp.fsm.v1.ChangeFleet.mode:type_name -> ecp.fsm.v1.ChangeFleet.Mode
+	84,  // 72: ecp.fsm.v1.ChangeFleet.upsert:type_name -> ecp.fsm.v1.Resource
+	27,  // 73: ecp.fsm.v1.ChangeFleet.delete:type_name -> ecp.fsm.v1.ResourceKey
+	85,  // 74: ecp.fsm.v1.ChangeFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,   // 75: ecp.fsm.v1.Batch.commands:type_name -> ecp.fsm.v1.Command
+	85,  // 76: ecp.fsm.v1.RollbackFleet.strategy:type_name -> ecp.fsm.v1.Strategy
+	86,  // 77: ecp.fsm.v1.PutEndpoints.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	87,  // 78: ecp.fsm.v1.PutSecret.info:type_name -> ecp.fsm.v1.SecretInfo
+	34,  // 79: ecp.fsm.v1.ReportProxies.reports:type_name -> ecp.fsm.v1.ProxyReport
+	88,  // 80: ecp.fsm.v1.ReportProxies.convergence:type_name -> ecp.fsm.v1.Convergence
+	59,  // 81: ecp.fsm.v1.ProxyReport.connected:type_name -> ecp.fsm.v1.ProxyReport.Connected
+	60,  // 82: ecp.fsm.v1.ProxyReport.disconnected:type_name -> ecp.fsm.v1.ProxyReport.Disconnected
+	61,  // 83: ecp.fsm.v1.ProxyReport.rejected:type_name -> ecp.fsm.v1.ProxyReport.Rejected
+	62,  // 84: ecp.fsm.v1.ProxyReport.recovered:type_name -> ecp.fsm.v1.ProxyReport.Recovered
+	63,  // 85: ecp.fsm.v1.ProxyReport.restarted:type_name -> ecp.fsm.v1.ProxyReport.Restarted
+	64,  // 86: ecp.fsm.v1.ProxyReport.asks:type_name -> ecp.fsm.v1.ProxyReport.Asks
+	37,  // 87: ecp.fsm.v1.RestoreState.serve_complete:type_name -> ecp.fsm.v1.FleetKey
+	89,  // 88: ecp.fsm.v1.ConfigureArchive.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	90,  // 89: ecp.fsm.v1.RecordMembership.membership:type_name -> ecp.fsm.v1.Membership
+	91,  // 90: ecp.fsm.v1.PutBinding.grant:type_name -> ecp.fsm.v1.Grant
+	91,  // 91: ecp.fsm.v1.PutToken.grant:type_name -> ecp.fsm.v1.Grant
+	54,  // 92: ecp.fsm.v1.StepRollouts.verdicts:type_name -> ecp.fsm.v1.RolloutVerdict
+	1,   // 93: ecp.fsm.v1.RolloutVerdict.action:type_name -> ecp.fsm.v1.RolloutVerdict.Action
+	92,  // 94: ecp.fsm.v1.RolloutVerdict.gates:type_name -> ecp.fsm.v1.Gate
+	93,  // 95: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	94,  // 96: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
+	25,  // 97: ecp.fsm.v1.RolloutVerdict.revert:type_name -> ecp.fsm.v1.ChangeFleet
+	2,   // 98: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	95,  // 99: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	65,  // 100: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	96,  // 101: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	102, // [102:102] is the sub-list for method output_type
+	102, // [102:102] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }
@@ -5963,7 +6042,7 @@ func file_fsm_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_command_proto_rawDesc), len(file_fsm_fsmpb_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

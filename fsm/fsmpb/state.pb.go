@@ -5810,7 +5810,10 @@ type Identity struct {
 	ParentEpoch     string                 `protobuf:"bytes,4,opt,name=parent_epoch,json=parentEpoch,proto3" json:"parent_epoch,omitempty"`
 	ParentSeq       uint64                 `protobuf:"varint,5,opt,name=parent_seq,json=parentSeq,proto3" json:"parent_seq,omitempty"`
 	// Absent unless RecordRevert started the epoch.
-	Revert        *Revert `protobuf:"bytes,10,opt,name=revert,proto3" json:"revert,omitempty"`
+	Revert *Revert `protobuf:"bytes,10,opt,name=revert,proto3" json:"revert,omitempty"`
+	// Set if "recover --trial" started the epoch. The cluster is then a copy of its parent, and not
+	// its successor.
+	Trial         bool `protobuf:"varint,11,opt,name=trial,proto3" json:"trial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5885,6 +5888,13 @@ func (x *Identity) GetRevert() *Revert {
 		return x.Revert
 	}
 	return nil
+}
+
+func (x *Identity) GetTrial() bool {
+	if x != nil {
+		return x.Trial
+	}
+	return false
 }
 
 // Revert describes a revert of the nodes' data to an earlier copy.
@@ -7411,7 +7421,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\tNodeStart\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\x04R\x05batch\"\xd9\x01\n" +
+	"\x05batch\x18\x03 \x01(\x04R\x05batch\"\xef\x01\n" +
 	"\bIdentity\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -7421,7 +7431,8 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\n" +
 	"parent_seq\x18\x05 \x01(\x04R\tparentSeq\x12*\n" +
 	"\x06revert\x18\n" +
-	" \x01(\v2\x12.ecp.fsm.v1.RevertR\x06revert\"9\n" +
+	" \x01(\v2\x12.ecp.fsm.v1.RevertR\x06revert\x12\x14\n" +
+	"\x05trial\x18\v \x01(\bR\x05trial\"9\n" +
 	"\x06Revert\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x1f\n" +
 	"\vlost_events\x18\x02 \x01(\x04R\n" +

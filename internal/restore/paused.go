@@ -4,15 +4,26 @@ package restore
 import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
-// PausedFleets lists the fleets of a backup that a restore returns to their stable revision.
-func PausedFleets(st *fsm.State) (out []wire.PausedFleet) {
-	for t := range st.Tenants("") {
-		for f := range st.Fleets(t.GetName(), "") {
-			if stable := f.GetProof().GetStable(); stable != 0 && stable != f.Revision {
-				out = append(out, wire.PausedFleet{Tenant: f.Tenant, Fleet: f.Name, Revision: f.Revision, Stable: stable})
+// PausedFleets lists the fleets of a backup whose rollout a restore pauses, in a cluster at a feature level.
+func PausedFleets(backup *fsm.State, level uint32) (out []wire.PausedFleet) {
+	for t := range backup.Tenants("") {
+		for f := range backup.Fleets(t.GetName(), "") {
+			stable := f.GetProof().GetStable()
+			if stable == 0 || stable == f.Revision {
+				continue
 			}
+			paused := wire.PausedFleet{Tenant: f.Tenant, Fleet: f.Name, Revision: f.Revision, Stable: stable}
+			switch {
+			case !revision.IsBakingAccessRules(backup, f):
+			case level >= fsm.LevelRestores:
+				paused.Served = f.GetProof().GetSpread()
+			default:
+				paused.LosesAccessRules = true
+			}
+			out = append(out, paused)
 		}
 	}
 	return out

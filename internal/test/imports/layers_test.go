@@ -11,8 +11,8 @@ import (
 // layers are the directories of internal, as docs/reference/source-tree.md shows them. Each may import
 // only those after it.
 var layers = []string{
-	"test", "kubernetes", "agent", "requestlog", "traffic", "probe", "revision", "site", "gateway", "envoy", "keys",
-	"pki", "orphan", "restore", "divergence", "atomicfile", "ssrf", "wait",
+	"test", "kubernetes", "agent", "requestlog", "traffic", "probe", "restore", "revision", "site", "gateway", "envoy", "keys",
+	"pki", "orphan", "divergence", "atomicfile", "ssrf", "wait",
 }
 
 func TestLayers(t *testing.T) {

@@ -70,7 +70,7 @@ func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l l
 		s := step{from: after.Info.Revision - 1, to: after.Info.Revision, info: after.Info}
 		s.rollout, _ = st.Rollout(f.Tenant, f.Name, s.to)
 		if s.rollout != nil {
-			s.from = s.rollout.From
+			s.from = min(s.rollout.From, s.from) // after a restore, a rollout can start at its own revision
 		} else if after.Info.RollbackOf > 0 {
 			s.from = after.Info.RollbackOf
 		}

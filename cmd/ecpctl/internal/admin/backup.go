@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/advice"
 )
 
 // BackupCommand returns the command "ecpctl backup".
@@ -136,8 +137,7 @@ without a valid signature, because it may have been tampered with, unless you us
 				t.Line("warning: %s", cli.Clean(done.Warning))
 			}
 			for _, f := range *cmp.Or(done.Paused, &[]wire.PausedFleet{}) {
-				t.Line("warning: revision %d of fleet %s was not stable yet, so after the restore its proxies get revision %d "+
-					"until you run: ecpctl --tenant %s rollout resume --fleet %[2]s", f.Revision, cli.Clean(f.Fleet), f.Stable, cli.Clean(f.Tenant))
+				t.Line("warning: %s", cli.Clean(advice.PausedFleet(f)))
 			}
 			for _, ca := range *cmp.Or(done.LostCAs, &[]string{}) {
 				t.Line("warning: the restore destroys the local CA %s, which the backup lacks; "+

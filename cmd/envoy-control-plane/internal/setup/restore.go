@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/cmd/internal/advice"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/restore"
 )
@@ -29,10 +30,9 @@ func checkBackup(path string, c *config.Config) (*fsm.Backup, error) {
 	return b, nil
 }
 
-// warnOfPausedFleets names the fleets whose newest revision a restored cluster does not serve yet.
+// warnOfPausedFleets names the fleets whose rollout is paused in a restored cluster.
 func (m *machine) warnOfPausedFleets(b *fsm.Backup) {
-	for _, f := range restore.PausedFleets(b.State) {
-		m.sayf("Warning: revision %d of fleet %s was not stable yet, so its proxies get revision %d until you run: "+
-			"ecpctl --tenant %s rollout resume --fleet %[2]s", f.Revision, f.Fleet, f.Stable, f.Tenant)
+	for _, f := range restore.PausedFleets(b.State, fsm.SupportedLevel) {
+		m.sayf("Warning: %s", advice.PausedFleet(f))
 	}
 }

@@ -1,0 +1,60 @@
+package fsm
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// pauseRestored pauses the rollouts that were in progress in a backup until an operator resumes them.
+// Meanwhile, proxies get their fleet's stable revision, or the complete one if serveComplete lists the fleet.
+func (t *transition) pauseRestored(serveComplete []*fsmpb.FleetKey) {
+	if t.level < LevelRollout {
+		return
+	}
+	listed := map[[2]string]bool{}
+	if t.level >= LevelRestores {
+		for _, f := range serveComplete {
+			listed[[2]string{f.GetTenant(), f.GetName()}] = true
+		}
+	}
+	t.trustPresent()
+	for f := range values(t.fleets, nil, "") {
+		if f.Proof.Stable == 0 || f.Proof.Stable == f.Revision {
+			continue
+		}
+		served := f.Proof.Stable
+		// A backup from below LevelRetention can lack the complete revision.
+		if _, kept := t.Revision(f.Tenant, f.Name, f.Proof.Spread); kept && listed[[2]string{f.Tenant, f.Name}] {
+			served = f.Proof.Spread
+		}
+		t.putRollout(t.restoredRollout(f, served))
+		t.putProof(f, &fsmpb.Proof{Stable: f.Proof.Stable, Spread: served, UnprovedSince: t.stamp})
+	}
+}
+
+// restoredRollout returns a paused rollout from the served revision to a fleet's newest one.
+func (t *transition) restoredRollout(f *fsmpb.Fleet, served uint64) *fsmpb.Rollout {
+	r, ok := t.Rollout(f.Tenant, f.Name, f.Revision)
+	if !ok {
+		r = &fsmpb.Rollout{Tenant: f.Tenant, Fleet: f.Name, To: f.Revision, Strategy: Preset(DefaultStrategy)}
+	}
+	r = proto.CloneOf(r)
+	r.From, r.Partial, r.PartialReach, r.Resume = served, 0, nil, 0
+	r.Waits, r.Behind, r.Recovers = false, 0, false
+	r.Trial, r.Cause, r.Lost, r.SkipsStable = nil, fsmpb.Rollout_CAUSE_UNSPECIFIED, nil, false
+	steps := plan(r.Strategy, t.candidates(f, nil))
+	if onlyConfirms(r) {
+		steps = steps[len(steps)-1:]
+		r.Checks = nil
+	}
+	nobody := &fsmpb.RolloutStep{Step: &fsmpb.StrategyStep{Proxies: 1}, Reach: &fsmpb.Reach{}, Since: t.stamp}
+	r.Steps = append([]*fsmpb.RolloutStep{nobody}, steps...)
+	r.Step, r.State, r.Reason = 0, fsmpb.Rollout_PAUSED, "a restore came in between"
+	r.SpreadAt, r.EndedAt, r.StartedAt = 0, 0, t.stamp
+	return r
+}
+
+// onlyConfirms reports whether a restore has given a rollout's revision to all proxies already. Resuming
+// such a rollout only confirms that they accept the revision, and starts its bake time.
+func onlyConfirms(r *fsmpb.Rollout) bool { return r.From == r.To }
