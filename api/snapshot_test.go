@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 const snapshotPath = "/api/v1/cluster/snapshot"
@@ -167,6 +168,38 @@ func TestRestoreListsPausedFleets(t *testing.T) {
 	for _, query := range []string{"?dry_run=true", ""} {
 		if got := restore(query); got == nil || len(*got) != 1 || (*got)[0] != want || query == "" && r.due()[1] != 4 {
 			t.Errorf("restore%s lists %+v, and the proxies are due %v", query, got, r.due())
+		}
+	}
+}
+
+func TestRestoreKeepsNewAccessRules(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, change string
+		level        uint32
+		served       uint64
+		loses        bool
+	}{
+		{name: "an allow list", change: `{"allow":["192.0.2.0/24"]}`, level: fsm.LevelRestores, served: 2},
+		{name: "below the level", change: `{"allow":["192.0.2.0/24"]}`, level: fsm.LevelRestores - 1, loses: true},
+		{name: "another backend", change: `{"targets":["10.0.0.6:80"]}`, level: fsm.LevelRestores},
+	} {
+		r := newRigForSites(t, c.level)
+		connect(t, r.ledger, "default", "edge", "p0", "10.0.0.1:1", 1)
+		for _, change := range []string{`{"targets":["10.0.0.5:80"],"tls":{"secret":"site"}}`, c.change} {
+			r.expose("shop", change)
+			for r.rollout().Spread.IsZero() {
+				r.verdict(fsmpb.RolloutVerdict_ADVANCE)
+			}
+		}
+		backup := string(r.get(snapshotPath).raw)
+		got := decoded[wire.Restored](r.put(snapshotPath, backup, "Content-Type", wire.MediaSnapshot), 200).Paused
+		want := wire.PausedFleet{Tenant: "default", Fleet: "edge", Revision: 2, Stable: 1, Served: c.served, LosesAccessRules: c.loses}
+		if got == nil || (*got)[0] != want {
+			t.Errorf("%s: the restore lists %+v, want %+v", c.name, got, want)
+		}
+		if due := r.due(); due[max(c.served, want.Stable)] != 1 {
+			t.Errorf("%s: the proxy is assigned to %v", c.name, due)
 		}
 	}
 }

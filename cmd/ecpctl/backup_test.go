@@ -106,3 +106,17 @@ func TestRestoreAdvisesResume(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreNamesTheServedRevision(t *testing.T) {
+	t.Parallel()
+	for want, fleet := range map[string]wire.PausedFleet{
+		"get revision 1 until":                 {Revision: 3, Stable: 1},
+		"get revision 2 until":                 {Revision: 3, Stable: 1, Served: 2},
+		"because it has new access rules":      {Revision: 3, Stable: 1, Served: 3},
+		"revision 1, which lacks newer access": {Revision: 3, Stable: 1, LosesAccessRules: true},
+	} {
+		s := newCanned(t)
+		s.on("PUT /cluster/snapshot", 200, wire.Restored{Paused: &[]wire.PausedFleet{fleet}})
+		ecpctl(t, s.url, "", "restore", "main.go", "--yes").exits(cli.ExitDone).prints(want)
+	}
+}
