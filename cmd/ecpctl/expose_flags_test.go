@@ -2,8 +2,11 @@ package main
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
@@ -71,4 +74,19 @@ func TestExposeNewOptionsSurviveAnExport(t *testing.T) {
 	x.with(strings.Replace(exported, "alias:", "#", 1), "sites apply --wait=1s").exits(cli.ExitWait)
 	x.hasCertificates("a.example.com@edge")
 	x.converges("expose :8080 --delete")
+}
+
+func TestExposeHelpGroupsEveryFlag(t *testing.T) {
+	t.Parallel()
+	help := ecpctl(t, "http://127.0.0.1:1", "", "expose", "--help").exits(cli.ExitDone).prints("Access Flags:", "Global Flags:").out
+	expose, _, err := newRoot().Find([]string{"expose"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expose.Flags().VisitAll(func(f *pflag.Flag) {
+		rows := regexp.MustCompile(`(?m)^  (-\w,|   ) --`+f.Name+` `).FindAllString(help, -1)
+		if !f.Hidden && len(rows) != 1 {
+			t.Errorf("the help lists --%s %d times", f.Name, len(rows))
+		}
+	})
 }

@@ -33,7 +33,7 @@ func describe(out *strings.Builder, parent *cobra.Command) {
 			text = c.Short + "."
 		}
 		fmt.Fprintf(out, "\n## %s\n\n%s\n\n```\n%s\n", c.CommandPath(), text, c.UseLine())
-		if flags := c.NonInheritedFlags().FlagUsages(); flags != "" {
+		if flags := cli.FlagUsages(c); flags != "" {
 			fmt.Fprintf(out, "\n%s", flags)
 		}
 		fmt.Fprintf(out, "```\n\n```\n%s\n```\n", unindent(c.Example))

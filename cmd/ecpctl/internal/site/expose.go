@@ -45,37 +45,6 @@ type exposed struct {
 	Status *wire.FleetStatus `json:"status,omitempty"`
 }
 
-const exposeHelp = `Serve an application at https://HOST, with a certificate that is ordered and renewed automatically,
-and redirect HTTP to HTTPS. The targets are the application's addresses, as HOST:PORT or
-https://HOST:PORT, or the name of one service that has endpoints. With :PORT in place of HOST, the site
-serves plain HTTP on that port, for every hostname that no other site has.
-
-WebSocket, HTTP/2 and streaming work without further settings. A WebSocket or event stream that has
-been silent for 5 minutes is cut; --idle-timeout changes that time.
-
-Options such as --basic-auth-user, --allow and --rate-limit apply to all routes of the site. They keep
-their values until you give the flag again, or remove them with --without. --path, --strip,
---respond, --public, --header and --request-header change only the items that they name. A site with
---redirect, or with --respond for the path /, needs no targets.
-
-Run the command again to change the site. Without targets, it changes only the settings whose flags
-you give. With targets, it also selects an automatic certificate unless you give --secret or --no-tls.
-Either way, it keeps your own edits to the site's documents, such as a timeout or another rule.
-A proxy probes new targets, as for "ecpctl apply": if they fail while the current ones work, the
-command asks before it writes anything.
-
-The site consists of Gateway API documents, which --print shows and which apply --prune spares. They
-attach to the Gateway that has their ports, or else to default/expose, which is created if it is
-missing. Without --fleet, the tenant's only fleet is used; if there is none, edge is created.
-To keep all sites in one file, see "ecpctl sites apply".
-
-With --access-log stdout or json, each proxy logs every request to Envoy's standard output, which
-ecp-agent writes to /var/lib/ecp-agent/log/envoy.log. "ecpctl logs" lists only failed and slow requests.
-
-The certificate authority (CA) must be able to reach HOST on port 80, unless it is a local CA (see
-"ecpctl issuers put --help"). A wildcard such as *.example.com needs an issuer with DNS-01 settings,
-a local CA or --secret. With --wait, the command also waits for the certificate.`
-
 // ExposeCommand returns the command "ecpctl expose".
 func ExposeCommand(env *cli.Env) *cobra.Command {
 	f := &exposeFlags{}
@@ -99,6 +68,7 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 	addSiteFlags(cmd, f)
 	flags.BoolVar(&f.print, "print", false, "only print the documents, without contacting the control plane")
 	flags.BoolVar(&f.remove, "delete", false, "remove the site, and stop renewing its certificate if nothing else uses it")
+	cli.GroupFlags(cmd, exposeFlagGroups())
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if flags.Changed("expect-revision") {
 			f.Expect = expect
