@@ -6,6 +6,9 @@
 // actually stored count. The one exception is a partitioned leader that completes its upload after
 // the next leader has listed the target. That interval then has two backups, both valid.
 //
+// Backups from another branch of the cluster's history, such as a clone's, count for neither the
+// schedule nor retention (lineage.go).
+//
 // A Keeper does all its work in Run, on one goroutine, and does not block the state machine.
 //
 // The package must never remove files that this cluster did not write, never remove the newest

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -64,6 +65,8 @@ type Keeper struct {
 	metrics *metrics
 	// retry is retryFirst, shorter in tests.
 	retry time.Duration
+	// lineage is used only by Run.
+	lineage lineage
 
 	mu sync.Mutex
 	// now is for Report. last is for the metrics: the newest backup that this node has
@@ -74,7 +77,7 @@ type Keeper struct {
 
 // New makes a Keeper.
 func New(cfg Config, deps Deps) *Keeper {
-	k := &Keeper{cfg: cfg, log: deps.Log, cluster: deps.Cluster, signer: deps.Signer, retry: retryFirst}
+	k := &Keeper{cfg: cfg, log: deps.Log, cluster: deps.Cluster, signer: deps.Signer, retry: retryFirst, lineage: lineage{}}
 	k.metrics = newMetrics(deps.Registry, k)
 	return k
 }
@@ -120,6 +123,10 @@ type term struct {
 	*Keeper
 	// checked has, by name, whether a backup that was read matches its name.
 	checked map[string]error
+	// headers has the results of readHeader, by name.
+	headers map[string]*fsmpb.Header
+	// state is the one with which the current round compares the listed backups.
+	state *fsm.State
 }
 
 // round makes a backup if one is due, then removes old ones. It returns when the next one
@@ -129,6 +136,7 @@ func (t *term) round(ctx context.Context, cluster string) (due time.Time, err er
 	if err != nil {
 		return due, err
 	}
+	t.observe(found)
 	last, err := t.newest(ctx, found)
 	if err != nil {
 		return due, err
@@ -141,7 +149,7 @@ func (t *term) round(ctx context.Context, cluster string) (due time.Time, err er
 	if err != nil {
 		return due, err
 	}
-	t.succeeded(made, t.tidy(ctx, append(found, made), made))
+	t.succeeded(made, t.tidy(ctx, found, made))
 	return made.At.Add(t.cfg.Every), nil
 }
 
@@ -178,28 +186,40 @@ func newestFirst(backups []Backup) {
 	})
 }
 
-// newest returns the newest backup that matches its name, the zero value if there is
+// newest returns the newest backup that is usable, the zero value if there is
 // none. It reads each backup once in a term. If a backup cannot be read, that is an error
 // until the next one is due; after that it must not prevent the next one.
 func (t *term) newest(ctx context.Context, found []Backup) (Backup, error) {
 	for _, b := range found {
-		verdict, known := t.checked[b.Name]
-		if !known {
-			var err error
-			if verdict, err = t.verify(ctx, b); err != nil && time.Since(b.At) < t.cfg.Every {
-				return Backup{}, err
-			} else if err != nil {
-				t.log.Warn("the last backup cannot be read", "target", t.cfg.Target.String(), "name", b.Name, "error", err)
-				return Backup{}, nil
-			}
-			if verdict != nil {
-				t.log.Error("ignoring a corrupt backup", "target", t.cfg.Target.String(), "name", b.Name, "error", verdict)
-			}
-			t.checked[b.Name] = verdict
-		}
-		if verdict == nil {
+		usable, err := t.usable(ctx, b)
+		switch {
+		case err != nil && time.Since(b.At) < t.cfg.Every:
+			return Backup{}, err
+		case err != nil:
+			t.log.Warn("the last backup cannot be read", "target", t.cfg.Target.String(), "name", b.Name, "error", err)
+			return Backup{}, nil
+		case usable:
 			return b, nil
 		}
 	}
 	return Backup{}, nil
+}
+
+// usable reports whether a backup is from this cluster's past, and matches its name.
+func (t *term) usable(ctx context.Context, b Backup) (bool, error) {
+	err := t.loadHeader(ctx, b)
+	if err != nil || t.isRival(b) {
+		return false, err
+	}
+	verdict, known := t.checked[b.Name]
+	if !known {
+		if verdict, err = t.verify(ctx, b); err != nil {
+			return false, err
+		}
+		if verdict != nil {
+			t.log.Error("ignoring a corrupt backup", "target", t.cfg.Target.String(), "name", b.Name, "error", verdict)
+		}
+		t.checked[b.Name] = verdict
+	}
+	return verdict == nil, nil
 }

@@ -1,9 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"slices"
 	"time"
 )
 
@@ -16,9 +19,10 @@ const abandonedAfter = time.Hour
 func (t *term) tidy(ctx context.Context, found []Backup, good Backup) error {
 	ctx, progress, cancel := withStallLimit(ctx)
 	defer cancel()
-	var errs []error
-	kept := len(found)
-	for _, b := range t.old(found, good) {
+	own, err := t.withoutRivals(ctx, found, progress)
+	errs := []error{err}
+	kept := len(found) + 1 // good
+	for _, b := range t.old(own, good) {
 		if err := t.cfg.Target.Remove(ctx, b.Name); err != nil {
 			errs = append(errs, err)
 			continue
@@ -36,6 +40,29 @@ func (t *term) tidy(ctx context.Context, found []Backup, good Backup) error {
 		return err
 	}
 	return nil
+}
+
+// withoutRivals returns the backups to which retention applies. An unreadable backup may be a
+// rival's, so it is left out too. The result is valid even with an error.
+func (t *term) withoutRivals(ctx context.Context, found []Backup, progress func()) (own []Backup, firstErr error) {
+	if t.cfg.Keep == 0 {
+		return found, nil // nothing is removed, and there may be very many
+	}
+	for _, b := range found {
+		switch err := t.loadHeader(ctx, b); {
+		case err == nil:
+			own = append(own, b)
+			progress()
+		case !errors.Is(err, fs.ErrNotExist):
+			firstErr = cmp.Or(firstErr, err)
+		}
+	}
+	if i := slices.IndexFunc(own, t.isRival); i >= 0 {
+		t.log.Warn("keeping backups that may belong to a clone or to a lost branch of this cluster's history; "+
+			"give a clone its own --backup-to, and delete the files when they are no longer needed",
+			"target", t.cfg.Target.String(), "newest", own[i].Name)
+	}
+	return slices.DeleteFunc(own, t.isRival), firstErr
 }
 
 // old returns the backups to remove. Damaged ones do not count as kept.
