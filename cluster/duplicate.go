@@ -90,6 +90,9 @@ func (n *Node) findDuplicates(ctx context.Context, rt *runtime) map[string]strin
 			if err != nil || nodeOf(info.ServerId) != id || n.acrossRecovery(info) {
 				continue
 			}
+			if info.ClusterId != "" && info.ClusterId != n.ident.ClusterID() {
+				continue // a trial and its original have the same node ids
+			}
 			// One host may have two addresses, but it names only one.
 			host := info.ServerId + " at " + info.Address
 			if len(host) <= maxHostBytes && !slices.Contains(hosts, host) {

@@ -359,9 +359,9 @@ func (f *fence) refusal() error {
 
 // fencedError leaves out paths and addresses, because every client may see it.
 func fencedError(by *clusterpb.RecoveryNotice) error {
-	return fsm.Refusal(fsm.CodeUnavailable, "this node is fenced because the cluster was recovered (%s) without it; "+
-		"nothing was written: use a node of the recovered cluster, or run \"ecpctl cluster\" against this node "+
-		"to see the options", by.Id)
+	return fsm.Refusal(fsm.CodeUnavailable, "this node is fenced because the cluster was recovered (%s) without it, "+
+		"either after a disaster or as a trial on a copy; nothing was written: run \"ecpctl backup FILE\" against "+
+		"this node, and then \"ecpctl cluster\" to see the options", by.Id)
 }
 
 // Fenced reports whether the node must refuse proxies because the cluster was recovered without it.
@@ -381,8 +381,11 @@ func (n *Node) fencedReason() string {
 	}
 	dir := resolvedPath(n.cfg.DataDir)
 	return fmt.Sprintf("the cluster was recovered (%s, running at %s) without the data of %s, which refuses writes "+
-		"and proxies until you decide. To join the recovered cluster, stop the node, move its data directory aside "+
-		"(mv %s %s) and start it again. If the recovery was only a trial, run "+
+		"and proxies until you decide. First save this node's state: run \"ecpctl backup FILE\" against it. "+
+		"Then find out which side is production: either a real recovery replaced this cluster, or somebody ran "+
+		"recover on a copy without --trial, as in a drill. "+
+		"After a real recovery, stop the node, move its data directory aside (mv %s %s) and start it again. "+
+		"If the recovery was only a trial, keep this node's data, stop the copy, and run "+
 		"\"envoy-control-plane recover --data-dir %s --ignore %s --yes\" on the node's host",
 		by.Id, by.Address, n.ident.ServerID(), shellWord(dir), shellWord(dir+".before-"+by.Id), shellWord(dir), by.Id)
 }

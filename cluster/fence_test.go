@@ -83,6 +83,9 @@ func awaitFence(t *testing.T, recovery string, sites ...*site) {
 			}
 			return nil
 		})
+		if _, rest, _ := strings.Cut(healthText(s), "ecpctl backup"); !strings.Contains(rest, join) || !strings.Contains(rest, resume) {
+			t.Errorf("the advice does not start with a backup: %s", healthText(s))
+		}
 		_, err := s.node.Propose(t.Context(), putTenant("fenced"))
 		if fsm.CodeOf(err) != fsm.CodeUnavailable || !strings.Contains(err.Error(), recovery) {
 			t.Errorf("a write on %s: %v", s.cfg.NodeID, err)

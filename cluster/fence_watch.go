@@ -260,7 +260,7 @@ func formerMemberWarning(info *clusterpb.NodeInfo, recovery string) string {
 			"directories aside and start them again", who, recovery)
 	}
 	return fmt.Sprintf("%s has data from before recovery %s, and may accept writes and proxies. Unless the recovery "+
-		"was a trial, stop that node, move its data directory aside and start it again", who, recovery)
+		"was a trial, back up and stop that node, move its data directory aside and start it again", who, recovery)
 }
 
 // formerMemberWarnings returns the warnings of reportFormerMembers. The caller must not modify them.

@@ -106,8 +106,9 @@ func (n *Node) foreign(serverID, clusterID string, recoveries []string) string {
 	reason := fmt.Sprintf("%s and %s have gone through different recoveries of the cluster (%s, %s): stop one of them",
 		serverID, n.ident.ServerID(), cmp.Or(lastRecovery(recoveries), "none"), cmp.Or(lastRecovery(id.Recoveries), "none"))
 	if supersedes(id.Recoveries, recoveries) {
-		reason = fmt.Sprintf("the cluster was recovered (%s) without the data of %s: unless that was a trial, "+
-			"move its data directory aside so that it joins as a new member", lastRecovery(id.Recoveries), serverID)
+		reason = fmt.Sprintf("the cluster was recovered (%s) without the data of %s: back up that node; then, unless the "+
+			"recovery was a trial on a copy, move its data directory aside so that it joins as a new member",
+			lastRecovery(id.Recoveries), serverID)
 	}
 	now := time.Now().UnixNano()
 	if last := n.refusedAt.Load(); now-last > int64(logEvery) && n.refusedAt.CompareAndSwap(last, now) {

@@ -102,6 +102,7 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 		wg sync.WaitGroup
 	)
 	silent := map[string]bool{}
+	var responses []memberResponse
 	for _, m := range rt.gossip.Members() {
 		inGossip[m.GossipAddress] = true
 		if m.Meta.ServerId == self {
@@ -116,14 +117,18 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 					silent[m.Meta.ServerId] = true
 					return
 				}
-				// A trial recovery on a copy responds with the server id of the original.
-				if info.ServerId != self && !dismisses(v.infos[info.ServerId], info) {
-					v.infos[info.ServerId] = info
-				}
+				configured := a == m.RaftAddress() && slices.Contains(addresses, m.GossipAddress)
+				responses = append(responses, memberResponse{info, configured})
 			})
 		}
 	}
 	wg.Wait()
+	for _, r := range onOwnSide(responses, n.ident.ClusterID()) {
+		// A copy that was recovered without --trial responds with the server id of the original.
+		if r.info.ServerId != self && !dismisses(v.infos[r.info.ServerId], r.info) {
+			v.infos[r.info.ServerId] = r.info
+		}
+	}
 	for _, a := range addresses {
 		if !inGossip[a] {
 			v.silent = append(v.silent, a)

@@ -36,6 +36,8 @@ type Recovery struct {
 	ID string
 	// Token is for the same recovery on the other voters.
 	Token string
+	// Trial is true if ID also becomes the cluster ID, see PlanTrialRecovery.
+	Trial bool
 	// Unfinished: an earlier call was interrupted after its decision. Do only completes
 	// it.
 	Unfinished bool
@@ -75,13 +77,22 @@ func ParseVoters(texts []string) ([]Voter, error) {
 // their data ends at the same index and term. They are recovered afterwards, with the token of
 // this recovery.
 func PlanRecovery(dir string, voters []Voter, token string) (*Recovery, error) {
+	return planRecovery(dir, voters, token, false)
+}
+
+func planRecovery(dir string, voters []Voter, token string, trial bool) (*Recovery, error) {
 	e, err := Examine(dir)
 	if err != nil {
 		return nil, err
 	}
-	r := &Recovery{Examination: e, crash: func(string) error { return nil }}
+	r := &Recovery{Examination: e, Trial: trial, crash: func(string) error { return nil }}
 	if e.Identity.Recovering != "" {
 		r.Unfinished, r.ID = true, lastRecovery(e.Identity.Recoveries)
+		r.Trial = r.ID == e.Identity.ClusterId
+		if trial && !r.Trial {
+			return nil, fmt.Errorf("%s has an interrupted recovery that is not a trial; nothing was changed: complete it "+
+				"without --trial, and then repeat this command before you start the node", dir)
+		}
 		return r, nil
 	}
 	if !e.Sound() {
@@ -160,10 +171,13 @@ func (r *Recovery) computeID(token string) error {
 	for _, v := range r.Voters {
 		fmt.Fprintln(sum, v.ID, v.Address)
 	}
+	if r.Trial {
+		fmt.Fprintln(sum, "trial")
+	}
 	r.ID = hex.EncodeToString(sum.Sum(nil)[:8])
 	r.Token = seed + "-" + r.ID
 	if token != "" && (!given || want != r.ID) {
-		return fmt.Errorf("this node does not match recovery %s: either the list of voters differs, or this node's "+
+		return fmt.Errorf("this node does not match recovery %s: either --trial or the list of voters differs, or this node's "+
 			"Raft log (last index %d, term %d) does not end where the first recovered node's log did; a node with a "+
 			"shorter log cannot be a voter, so move its data directory aside and let it join as a new member", want, r.LastIndex, r.LastTerm)
 	}
@@ -209,10 +223,16 @@ func (r *Recovery) decide(s *store.Stores, ident *identity) error {
 	if index != r.Last || !slices.Equal(ident.get().Recoveries, r.Identity.Recoveries) || ident.get().Recovering != "" {
 		return fmt.Errorf("the data directory %s has changed since the recovery was planned", r.Dir)
 	}
+	clusterID := r.State.Identity().GetClusterId()
+	earlier := r.Identity.Recoveries
+	if r.Trial {
+		clusterID = r.ID
+		earlier = nil // or the copy would announce them to the original cluster
+	}
 	snapshot, err := store.Stage(r.Dir, raft.SnapshotMeta{
 		Index: r.LastIndex, Term: r.LastTerm,
 		Configuration: raft.Configuration{Servers: r.Voters}, ConfigurationIndex: 1,
-	}, r.State.Recovered(r.ID))
+	}, r.State.RecoveredAs(clusterID, r.ID))
 	if err != nil {
 		return err
 	}
@@ -223,8 +243,8 @@ func (r *Recovery) decide(s *store.Stores, ident *identity) error {
 		return err
 	}
 	return ident.update(func(id *clusterpb.Identity) error {
-		id.ClusterId, id.Promise = r.State.Identity().GetClusterId(), nil
-		id.Recoveries = append(slices.Clone(id.Recoveries), r.ID)
+		id.ClusterId, id.Promise = clusterID, nil
+		id.Recoveries = append(slices.Clone(earlier), r.ID)
 		id.Recovering = snapshot
 		id.Removed = false // the cluster that removed it no longer exists
 		return nil

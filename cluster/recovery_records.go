@@ -57,6 +57,9 @@ func latestRecords[T any](list []T) []T { return list[max(0, len(list)-maxRecord
 // record stores what the recovered node tells its former members. The record has no effect until
 // identityFile names the recovery.
 func (r *Recovery) record() error {
+	if r.Trial {
+		return nil // a trial replaces no members
+	}
 	records, err := readRecoveryRecords(r.Dir)
 	if err != nil {
 		return err

@@ -170,8 +170,17 @@ func TestDoctorAndRecover(t *testing.T) {
 	if err := json.Unmarshal([]byte(after), &again); err != nil || len(again.Directories[0].Recoveries) > 0 || again.Directories[0].LastIndex != one.LastIndex {
 		t.Errorf("the dry run changed something: %v\n%s", err, after)
 	}
+	copied := t.TempDir()
+	if err := os.CopyFS(copied, os.DirFS(data(0))); err != nil {
+		t.Fatal(err)
+	}
+	stdout, _ = p.run(0, "recover", "--data-dir", copied, "--voters", self, "--trial", "--yes")
+	says(t, stdout, "only for copies", "must not reach")
+	if cluster.StoredIdentity(copied).ClusterId == one.ClusterID || strings.Contains(stdout, "aside") {
+		t.Errorf("the trial replaces the original cluster:\n%s", stdout)
+	}
 	stdout, _ = p.run(0, "recover", "--data-dir", data(0), "--voters", self, "--yes")
-	says(t, stdout, "recovered: ", "aside")
+	says(t, stdout, "recovered: ", "aside", "--trial")
 
 	_, stderr = p.run(1, "recover", "--data-dir", data(1), "--voters", "n1=127.0.0.1:1")
 	says(t, stderr, "n1/<incarnation>")

@@ -16,15 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 )
 
-// recoverCommand makes a new cluster of the data of a surviving node.
-func recoverCommand() *cobra.Command {
-	var dir, token, ignore string
-	var voters []string
-	var yes bool
-	cmd := &cobra.Command{
-		Use:   "recover",
-		Short: "Recover the cluster from a surviving node after a permanent loss of quorum",
-		Long: `Disaster recovery: replace the cluster membership on a stopped surviving node
+const recoverHelp = `Disaster recovery: replace the cluster membership on a stopped surviving node
 after a majority of the voters is permanently lost. Without --yes, this is a dry
 run.
 
@@ -43,17 +35,33 @@ incarnation is the id of its data directory, which the doctor command shows. The
 run the same command on that node with the --recovery value that the first run
 prints.
 
-Nodes that were down during the recovery refuse writes and proxies once they learn
-of it. If the recovery was only a trial, run this command with --ignore on one of
-them, which may be running; all of them then resume. A cluster that kept its quorum
-during a trial on a copy of a data directory ignores the trial automatically.`,
+For a drill or a staging system, recover a copy of a data directory with --trial.
+The copy then gets a cluster id of its own, so it cannot stop the original cluster.
+Use --trial only on copies, which proxies and agents must not reach: they would
+accept the copy's configuration.
+
+Without --trial, nodes that were down during the recovery refuse writes and proxies
+once they learn of it, and so can a cluster that has restarted since. Back them up
+first. If only a copy was recovered, then run this command with --ignore on one of
+them, which may be running; all of them resume. A cluster that has kept its quorum
+since the recovery ignores it automatically.`
+
+// recoverCommand makes a new cluster of the data of a surviving node.
+func recoverCommand() *cobra.Command {
+	var dir, token, ignore string
+	var voters []string
+	var yes, trial bool
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Recover the cluster from a surviving node after a permanent loss of quorum",
+		Long:  recoverHelp,
 		Example: `  envoy-control-plane recover --data-dir /var/lib/ecp --voters cp-0=cp-0.example.com:7000
   envoy-control-plane recover --data-dir /var/lib/ecp --voters cp-0=cp-0.example.com:7000 --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("ignore") {
-				if len(voters) > 0 || token != "" {
-					return config.UsageError{Err: errors.New("--ignore cannot be combined with --voters or --recovery")}
+				if len(voters) > 0 || token != "" || trial {
+					return config.UsageError{Err: errors.New("--ignore cannot be combined with --voters, --recovery or --trial")}
 				}
 				return ignoreRecovery(cmd.OutOrStdout(), dir, ignore, yes)
 			}
@@ -61,7 +69,11 @@ during a trial on a copy of a data directory ignores the trial automatically.`,
 			if err != nil {
 				return config.UsageError{Err: fmt.Errorf("--voters: %w", err)}
 			}
-			r, err := cluster.PlanRecovery(dir, parsed, token)
+			plan := cluster.PlanRecovery
+			if trial {
+				plan = cluster.PlanTrialRecovery
+			}
+			r, err := plan(dir, parsed, token)
 			if err != nil {
 				return err
 			}
@@ -82,6 +94,7 @@ during a trial on a copy of a data directory ignores the trial automatically.`,
 	cmd.Flags().StringVar(&token, "recovery", "", "when recovering several voters, the value that this command printed on the first voter")
 	cmd.Flags().StringVar(&ignore, "ignore", "", "instead of recovering, declare that the recovery with this id was only a trial, "+
 		"so that the original cluster resumes")
+	cmd.Flags().BoolVar(&trial, "trial", false, "give the recovered data a cluster id of its own; only for copies, which proxies must not reach")
 	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery; without this flag nothing is changed")
 	return cmd
 }
@@ -111,6 +124,9 @@ func writeRecovery(out io.Writer, r *cluster.Recovery, yes bool) error {
 	if r.Unfinished {
 		line("recovery", "%s has begun and was not completed: it is completed now", r.ID)
 	} else {
+		if r.Trial {
+			line("new cluster", "%s", r.ID)
+		}
 		line("epoch", "%s becomes %s", r.Epoch(), r.ID)
 		line("data ends at", "index %d, term %d", r.LastIndex, r.LastTerm)
 		if r.LastIndex > r.Committed {
@@ -126,10 +142,16 @@ func writeRecovery(out io.Writer, r *cluster.Recovery, yes bool) error {
 			line("warning", "%s", warning)
 		}
 	}
+	check := "Check with envoy-control-plane doctor that no other survivor has newer data, and that the lost nodes are down."
+	if r.Trial {
+		line("warning", "--trial is only for copies, which proxies and agents must not reach: they would accept the copy's configuration")
+		check = "Check that this data directory is a copy."
+	} else {
+		line("note", "if this is a copy, as in a drill, run recover with --trial before you start it, or it can stop the original cluster")
+	}
 	err := w.Flush()
 	if !yes {
-		_, more := fmt.Fprintf(out, "\nNothing was changed. Check with envoy-control-plane doctor that no other survivor has newer data, and that the lost nodes are down.\nThen add: %s\n",
-			strings.TrimSpace("--yes "+repeatFlags(r)))
+		_, more := fmt.Fprintf(out, "\nNothing was changed. %s\nThen add: %s\n", check, strings.TrimSpace("--yes "+repeatFlags(r)))
 		err = errors.Join(err, more)
 	}
 	return err
@@ -149,6 +171,11 @@ func writeRecovered(out io.Writer, r *cluster.Recovery) error {
 	if len(r.Voters) > 1 {
 		_, more := fmt.Fprintf(out, "Next: run the same command on the other voters, with %s; then start them all.\n", repeatFlags(r))
 		err = errors.Join(err, more)
+	}
+	if r.Trial {
+		_, more := fmt.Fprintln(out, `Give the copy its own addresses, remove the original's --join, --database-url and --backup-to from its settings, and start it.
+Leave the nodes of the original cluster as they are.`)
+		return errors.Join(err, more)
 	}
 	_, more := fmt.Fprintln(out, `Start the node as usual. Move the data directories of all other nodes aside: these nodes then join as new ones and are promoted.
 A node that returns with its old data directory refuses writes and proxies once it learns of the recovery.`)
