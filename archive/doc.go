@@ -38,6 +38,10 @@
 // the cursor, and starts a new epoch if the database is ahead of the state (revert.go). The new
 // timeline branches off after the last shared event. The lost events stay in the old timeline.
 //
+// A clone of the cluster that uses the same database looks the same, except that both timelines
+// continue. A cluster that is restored from a backup therefore replays revocations from all
+// branches, but only those grants that have no later rival (rights.go, branches.go).
+//
 // # Database outages
 //
 // While Postgres is down, events accumulate in the outbox and writes continue. When the outbox is

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -116,12 +118,7 @@ func (s *session) setAside(ctx context.Context, tx pgx.Tx, b *batch, reason *pgc
 	if err != nil {
 		return fmt.Errorf("quarantine the event: %w", err)
 	}
-	data, err := json.Marshal(map[string]any{"quarantined": map[string]string{"sqlstate": reason.Code, "reason": said}})
-	if err != nil {
-		return err
-	}
-	place := &rowSet{events: []row{func() []any { return s.event(ev, pgtext.JSON(data)) }}}
-	stored, err := attempt(ctx, tx, func(tx pgx.Tx) error { return copyRows(ctx, tx, place) })
+	stored, err := s.storePlaceholder(ctx, tx, ev, quarantineNote{SQLState: reason.Code, Reason: said})
 	if err == nil && !stored {
 		err = s.noteGap(ctx, tx, ev.Seq, ev.Seq)
 	}
@@ -130,6 +127,42 @@ func (s *session) setAside(ctx context.Context, tx pgx.Tx, b *batch, reason *pgc
 	}
 	_, err = attempt(ctx, tx, func(tx pgx.Tx) error { return s.putProxies(ctx, tx, b) })
 	return err
+}
+
+// quarantineNote replaces the data of a quarantined event in fleet_events.
+type quarantineNote struct {
+	SQLState string `json:"sqlstate"`
+	Reason   string `json:"reason"`
+	// Data is the JSON of an accessEvent. Operators delete rows from the quarantine, and a restored
+	// cluster must still find every revocation.
+	Data []byte `json:"data_base64,omitempty"`
+}
+
+// storePlaceholder stores the row of a quarantined event, and reports whether Postgres accepted it.
+func (s *session) storePlaceholder(ctx context.Context, tx pgx.Tx, ev *fsmpb.Event, note quarantineNote) (stored bool, err error) {
+	versions := []*fsmpb.Event{ev}
+	if kind := fsm.EventKind(ev); kind == agentRemoved || slices.Contains(permissionKinds, kind) {
+		if note.Data, err = fsm.EventData(ev); err != nil {
+			return false, err
+		}
+		// The database's encoding may be unable to hold the author's name.
+		ascii := proto.CloneOf(ev)
+		ascii.By = strconv.QuoteToASCII(ev.By)
+		ascii.Origin = nil
+		versions = append(versions, ascii)
+	}
+	data, err := json.Marshal(map[string]quarantineNote{"quarantined": note})
+	if err != nil {
+		return false, err
+	}
+	for _, version := range versions {
+		place := &rowSet{events: []row{func() []any { return s.event(version, pgtext.JSON(data)) }}}
+		stored, err = attempt(ctx, tx, func(tx pgx.Tx) error { return copyRows(ctx, tx, place) })
+		if stored || err != nil {
+			break
+		}
+	}
+	return stored, err
 }
 
 // attempt runs f in a savepoint, and undoes it if Postgres refuses the data.

@@ -44,8 +44,9 @@ func (s *session) resolve(ctx context.Context, cursor divergence.Cursor) error {
 	if err != nil {
 		return err
 	}
-	s.log.Error("archive: the nodes' data was reverted to an earlier copy; started a new epoch. "+
-		"Repeat the lost changes that are still needed, especially revocations",
+	s.log.Error("archive: the nodes' data was reverted to an earlier copy, or a clone uses this database; "+
+		"started a new epoch. If there is a clone, disconnect it from the database, and do not repeat its changes. "+
+		"Otherwise, repeat the lost changes that are still needed, especially revocations",
 		"epoch", revert.NewEpoch, "parent_epoch", revert.Epoch, "after_seq", revert.SharedSeq, "lost_events", revert.LostEvents)
 	return errSuperseded
 }
@@ -120,7 +121,8 @@ func revertNotice(st *fsm.State, now time.Time) string {
 	if revert == nil || now.Sub(timeOf(revert.At)) > noticeFor {
 		return ""
 	}
-	return fmt.Sprintf("the nodes' data was reverted to an earlier copy, so a new epoch started at %s "+
+	return fmt.Sprintf("the nodes' data was reverted to an earlier copy, or a clone uses this database, "+
+		"so a new epoch started at %s "+
 		"(lost events: %d; the table fleet_events keeps them in epoch %s, after seq %d)",
 		timeOf(revert.At).Format(time.RFC3339), revert.LostEvents, id.GetParentEpoch(), id.GetParentSeq())
 }

@@ -3,105 +3,156 @@ package archive
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"strings"
-	"time"
+	"log/slog"
 
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// afterBackup selects the events that cluster $1 had after a backup at event $2 of epoch $3. A later
-// epoch that left its parent before that event, as after a reverted disk, has reused the numbers.
-const afterBackup = `archive_epochs e JOIN fleet_events USING (cluster, epoch)
-	LEFT JOIN LATERAL (SELECT created_at FROM archive_epochs WHERE cluster = $1 AND epoch = $3) backup ON true
-	WHERE cluster = $1 AND seq > CASE WHEN e.created_at > backup.created_at THEN least($2, e.parent_seq) ELSE $2 END`
-
-// rightsAfter selects what happened to rights in a cluster after a backup, also after restores in place: these
-// give nobody a right back either. Events of earlier epochs were lost before the backup, so they grant nothing.
-// The times of the events do not order them, because the log time can be rewound.
-const rightsAfter = `SELECT kind, data FROM ` + afterBackup + `
-	AND tenant = '' AND kind IN ('binding_put', 'binding_deleted', 'token_revoked', 'certificate_revoked')
-	AND (kind = 'binding_put' AND e.created_at < backup.created_at) IS NOT TRUE
-	ORDER BY e.created_at, seq`
-
 // repeatRights replays, in a new cluster that was restored from a backup, the permission changes and
-// agent removals that its parent made after the backup. It runs before the epoch's rows are stored,
-// so that the next leader tries again after a failure.
+// agent removals that were made after the backup. It runs before the epoch's rows are stored, so
+// that the next leader tries again after a failure.
+//
+// The history may have several branches, and any of them may be production. So all of them can take
+// access away, but a grant counts only if it is from the backup's cluster and has no later rival.
 func (s *session) repeatRights(ctx context.Context, tx pgx.Tx, st *fsm.State) error {
 	id := st.Identity()
 	if id.GetParentClusterId() == "" || id.GetParentClusterId() == s.clusterID {
 		return nil
 	}
-	rows, err := tx.Query(ctx, rightsAfter, id.GetParentClusterId(), int64(id.GetParentSeq()), id.GetParentEpoch())
+	epochs, err := readEpochTree(ctx, tx)
 	if err != nil {
-		return fmt.Errorf("load the permission changes made after the backup: %w", err)
+		return err
 	}
-	events, err := pgx.CollectRows(rows, pgx.RowToStructByPos[rightsEvent])
-	if err != nil {
-		return fmt.Errorf("load the permission changes made after the backup: %w", err)
+	var enrolments []string
+	for agent := range st.Access().AllAgents() {
+		enrolments = append(enrolments, agent.Enrolment)
 	}
-	for _, e := range events {
-		c, err := e.command()
-		if err == nil && fsm.RequiredLevel(c) > st.FeatureLevel() && c.GetPutBinding() != nil {
-			// The backup's level cannot store this binding, but the one that it replaced must still end.
-			name := c.GetPutBinding().GetName()
-			s.log.Warn("archive: a role binding made after the backup needs a higher feature level; finalize the upgrade and create it again", "binding", name)
-			c.Op = &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: name}}
+	backup := eventID{timeline{id.ParentClusterId, id.ParentEpoch}, id.ParentSeq}
+	for _, tail := range epochs.tailsAfter(backup) {
+		events, err := tail.accessEvents(ctx, tx, enrolments)
+		if err != nil {
+			return fmt.Errorf("load the permission changes made after the backup: %w", err)
 		}
-		if err == nil {
-			err = s.propose(ctx, c)
+		log := s.log.With("from_cluster", tail.clusterID, "from_epoch", tail.epoch)
+		sameCluster := tail.clusterID == backup.clusterID
+		for _, e := range events {
+			if e.Replayed && !sameCluster {
+				continue // the original event decides
+			}
+			authoritative := sameCluster && !epochs.hasLaterRival(eventID{tail.timeline, e.Seq}, e.At)
+			r := accessReplay{cluster: s.cluster, log: log.With("seq", e.Seq, "kind", e.Kind), authoritative: authoritative}
+			if tail.abandoned && e.Kind == "binding_put" {
+				// The backup may have a newer version of the binding, so this is no demotion either.
+				r.log.Warn("archive: skipped a role binding from an epoch that the backup's cluster had left", "data", string(e.Data))
+				continue
+			}
+			if err := r.replay(ctx, e); err != nil {
+				return fmt.Errorf("replay %s: %w", e.Kind, err)
+			}
 		}
-		if refused := (*fsm.Error)(nil); errors.As(err, &refused) {
-			s.log.Debug("archive: skipped a permission change that could not be replayed on the restored state", "kind", e.Kind, "data", string(e.Data), "error", err)
-		} else if err != nil {
-			return fmt.Errorf("replay %s: %w", e.Kind, err)
+		if len(events) > 0 {
+			log.Info("archive: replayed the permission changes that the old cluster made after the backup", "changes", len(events))
 		}
 	}
-	if len(events) > 0 {
-		s.log.Info("archive: replayed the permission changes that the old cluster made after the backup", "changes", len(events))
-	}
-	return s.repeatRemovals(ctx, tx, st)
+	return nil
 }
 
-type rightsEvent struct {
-	Kind string
-	Data json.RawMessage
+// accessReplay replays one event.
+type accessReplay struct {
+	cluster Cluster
+	log     *slog.Logger
+	// authoritative is false if the event may be from a copy. It can then only take access away.
+	authoritative bool
 }
 
-// command returns what has led to the event.
-func (e rightsEvent) command() (*fsmpb.Command, error) {
-	var data struct {
-		Name, Subject, Group, Email, Fingerprint, Message string
-		Signed                                            bool
-		NotAfter                                          *time.Time `json:"not_after"`
-		Grant                                             struct{ Role, Tenant, Fleet string }
+func (r accessReplay) replay(ctx context.Context, e accessEvent) error {
+	if !r.authoritative && e.isExpiry() {
+		return nil // no proxy connects to a copy, so all ephemeral agents expire there
 	}
-	if err := json.Unmarshal(e.Data, &data); err != nil {
-		return nil, err
+	c, err := e.command()
+	if err != nil {
+		r.log.Error("archive: cannot read a permission change made after the backup; repeat it manually", "at", e.At, "error", err)
+		return nil
 	}
-	c := &fsmpb.Command{By: "archive"}
+	if c.GetPutBinding() != nil {
+		return r.putBinding(ctx, c)
+	}
+	_, err = r.propose(ctx, c)
+	return err
+}
+
+// putBinding replays a binding. If that is not allowed or not possible, the access that the binding
+// took away still ends.
+func (r accessReplay) putBinding(ctx context.Context, c *fsmpb.Command) error {
+	put := c.GetPutBinding()
+	st := r.cluster.State()
+	var reason string
 	switch {
-	case e.Kind == "binding_put":
-		role := fsmpb.Grant_Role(fsmpb.Grant_Role_value[strings.ToUpper(data.Grant.Role)])
-		c.Op = &fsmpb.Command_PutBinding{PutBinding: &fsmpb.PutBinding{
-			Name: data.Name, Subject: data.Subject, Group: data.Group, Email: data.Email,
-			Grant: &fsmpb.Grant{Role: role, Tenant: data.Grant.Tenant, Fleet: data.Grant.Fleet},
-		}}
-	case e.Kind == "binding_deleted":
-		c.Op = &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: data.Name}}
-	case e.Kind == "token_revoked" && !data.Signed:
-		c.Op = &fsmpb.Command_RevokeToken{RevokeToken: &fsmpb.RevokeToken{Name: data.Name}}
-	default: // the event of a signed token has its name, that of a certificate the fingerprint
-		revoke := &fsmpb.RevokeCertificate{Fingerprint: cmp.Or(data.Fingerprint, data.Name), Message: data.Message, Token: data.Signed}
-		if data.NotAfter != nil {
-			revoke.NotAfter = data.NotAfter.UnixNano()
+	case !r.authoritative:
+		reason = "it may have been made on a clone, or on another branch of the history"
+	case fsm.RequiredLevel(c) > st.FeatureLevel():
+		reason = "it needs a higher feature level, so finalize the upgrade first"
+	default:
+		if applied, err := r.propose(ctx, c); applied || err != nil {
+			return err
 		}
-		c.Op = &fsmpb.Command_RevokeCertificate{RevokeCertificate: revoke}
+		reason = "the restored state rejects it, for example because its tenant does not exist"
 	}
-	return c, nil
+	current, exists := st.Access().Binding(put.Name)
+	remaining := commonGrant(current, put)
+	if !proto.Equal(remaining, put.Grant) {
+		r.log.Warn("archive: skipped a grant made after the backup; create the role binding again if it is needed",
+			"binding", put.Name, "holder", cmp.Or(put.Subject, put.Group, put.Email),
+			"role", put.Grant.Role.String(), "tenant", put.Grant.Tenant, "fleet", put.Grant.Fleet, "reason", reason)
+	}
+	if !exists {
+		return nil
+	}
+	if remaining != nil {
+		demotion := proto.CloneOf(c)
+		demotion.GetPutBinding().Grant = remaining
+		if applied, err := r.propose(ctx, demotion); applied || err != nil {
+			return err
+		}
+	}
+	_, err := r.propose(ctx, &fsmpb.Command{By: c.By, Op: &fsmpb.Command_DeleteBinding{
+		DeleteBinding: &fsmpb.DeleteBinding{Name: put.Name},
+	}})
+	return err
 }
+
+// propose reports whether the state accepted a command. A rejection is normal, as for a token that is
+// newer than the backup. After an error, such as a lost leadership, the replay must start again.
+func (r accessReplay) propose(ctx context.Context, c *fsmpb.Command) (applied bool, err error) {
+	result, err := r.cluster.Propose(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	rejection := fsm.ResultError(result)
+	if rejection != nil {
+		r.log.Debug("archive: skipped a permission change that could not be replayed on the restored state", "error", rejection)
+	}
+	return rejection == nil, nil
+}
+
+// commonGrant returns the access that both versions of a binding give, or nil if there is none.
+func commonGrant(current *fsmpb.Binding, put *fsmpb.PutBinding) *fsmpb.Grant {
+	if current == nil {
+		return nil
+	}
+	a, b := current.Grant, put.Grant
+	sameHolder := current.Subject == put.Subject && current.Group == put.Group && fsm.SameEmail(current.Email, put.Email)
+	overlap := scopesOverlap(a.Tenant, b.Tenant) && scopesOverlap(a.Fleet, b.Fleet)
+	if !sameHolder || !overlap {
+		return nil
+	}
+	return &fsmpb.Grant{Role: min(a.Role, b.Role), Tenant: cmp.Or(a.Tenant, b.Tenant), Fleet: cmp.Or(a.Fleet, b.Fleet)}
+}
+
+// scopesOverlap compares two tenants or two fleets. The empty name stands for all of them.
+func scopesOverlap(a, b string) bool { return a == "" || b == "" || a == b }

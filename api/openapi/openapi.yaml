@@ -5344,7 +5344,7 @@ components:
         kind: {type: string, description: A property name of EventData}
         by: {type: string}
         # Without a title, generators would name this type EventData too.
-        data: {title: Details, type: object, additionalProperties: true, description: 'See the EventData property named by `kind`. Later builds may add fields and kinds. If the archive could not store the event as JSON, this holds `text`, or `quarantined` with `sqlstate` and `reason`'}
+        data: {title: Details, type: object, additionalProperties: true, description: 'See the EventData property named by `kind`. Later builds may add fields and kinds. If the archive could not store the event as JSON, this holds `text`, or `quarantined` with `sqlstate`, `reason` and, for a permission change or an agent removal, `data_base64`'}
     EventPosition:
       type: object
       description: A WebSocket message that reports the stream position instead of an event
@@ -5571,7 +5571,7 @@ components:
           properties: {identity: *identity, from: *identity, from_index: {type: integer}, from_seq: {type: integer}, sha256: {type: string}}
         state_reverted:
           type: object
-          description: "The archive showed that the nodes' data was reverted to an earlier copy, and a new epoch started (cluster event, since feature level 21)"
+          description: "The archive showed that the nodes' data was reverted to an earlier copy, or a clone uses this database, and a new epoch started (cluster event, since feature level 21)"
           additionalProperties: false
           properties: {identity: *identity}
         read_only_set:
@@ -5884,7 +5884,7 @@ components:
         last_seq: {type: integer, minimum: 0}
         archived_seq: {type: integer, minimum: 0}
         outbox_bytes: {type: integer, minimum: 0}
-        reason: {type: string, description: "Why the archive is down. In other states, a notice that the nodes' data was reverted in the last seven days"}
+        reason: {type: string, description: "Why the archive is down. In other states, a notice that the nodes' data was reverted, or a clone used this database, in the last seven days"}
     Archive:
       type: object
       additionalProperties: false

@@ -66,11 +66,12 @@ func (w Writer) Resolve(ctx context.Context, cluster Cluster, c Cursor) (*fsmpb.
 	}
 	if st.FeatureLevel() < fsm.LevelTime {
 		return nil, fmt.Errorf("the nodes' data was reverted to an earlier copy after event %d (lost events: %d), "+
-			"and new events wait in the outbox; archiving them needs feature level %d: "+
+			"or a clone uses this database; new events wait in the outbox, and archiving them needs feature level %d: "+
 			"upgrade all nodes and run `ecpctl cluster finalize`", revert.SharedSeq, revert.LostEvents, fsm.LevelTime)
 	}
 	if err := propose(ctx, cluster, &fsmpb.Command{Op: &fsmpb.Command_RecordRevert{RecordRevert: revert}}); err != nil {
-		return nil, fmt.Errorf("the nodes' data was reverted to an earlier copy, but a new epoch could not be started: %w", err)
+		return nil, fmt.Errorf("the nodes' data was reverted to an earlier copy, or a clone uses this database, "+
+			"but a new epoch could not be started: %w", err)
 	}
 	return revert, nil
 }
