@@ -139,15 +139,15 @@ func (m *membership) apply(rt *runtime, c change, s raft.Server) error {
 	case nothing:
 		return nil
 	}
-	err := awaitChange(f)
+	err := rt.awaitChange(f)
 	if err == nil {
 		m.n.metrics.changes.WithLabelValues(c.String()).Inc()
 	}
 	return err
 }
 
-func awaitChange(f raft.IndexFuture) error {
-	err := f.Error()
+func (rt *runtime) awaitChange(f raft.IndexFuture) error {
+	err := rt.await(f)
 	switch {
 	case err == nil:
 		return nil
@@ -211,7 +211,7 @@ func (m *membership) add(ctx context.Context, req *clusterpb.JoinRequest) error 
 		return fsm.Refusal(fsm.CodeUnavailable, "the cluster already has the maximum of %d members", len(servers))
 	}
 	m.n.log.Info("adding a node", "server_id", req.ServerId, "address", req.Address)
-	err := awaitChange(rt.raft.AddNonvoter(raft.ServerID(req.ServerId), transport.Address(req.ServerId, req.Address), 0, changeTimeout))
+	err := rt.awaitChange(rt.raft.AddNonvoter(raft.ServerID(req.ServerId), transport.Address(req.ServerId, req.Address), 0, changeTimeout))
 	if err == nil {
 		m.record(ctx, rt, "it joined")
 	}

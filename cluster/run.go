@@ -103,7 +103,15 @@ type runtime struct {
 	proposer  *proposer
 	forwarder *forwarder
 	reader    *reader
+
+	// open ends when the runtime has been closed.
+	open       context.Context //nolint:containedctx // it is the lifetime of the runtime, not of a request
+	markClosed context.CancelFunc
 }
+
+// await waits for a future of Raft. A shutdown never completes those of committed entries that
+// still wait for the state machine, so waiting for them directly would keep the node from stopping.
+func (rt *runtime) await(f raft.Future) error { return waitFuture(rt.open, f) }
 
 // servers returns the newest Raft configuration.
 func (rt *runtime) servers() []raft.Server {
@@ -130,6 +138,7 @@ func onlyVoter(servers []raft.Server, serverID string) bool {
 //  4. gossip.
 func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 	rt := &runtime{proposer: newProposer(n), forwarder: newForwarder(n), reader: newReader(n)}
+	rt.open, rt.markClosed = context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.closeRuntime(rt))
@@ -251,6 +260,7 @@ func (n *Node) stopRuntime(rt *runtime) error {
 
 // closeRuntime closes the parts that have been started.
 func (n *Node) closeRuntime(rt *runtime) error {
+	defer rt.markClosed()
 	var errs []error
 	if rt.gossip != nil {
 		errs = append(errs, rt.gossip.Close())

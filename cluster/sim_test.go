@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	goruntime "runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -104,6 +105,7 @@ func (s *simulation) run() {
 	defer s.end()
 	defer time.AfterFunc(simEternity, func() {
 		path, err := s.trace.save(simArtifacts(), s.seed)
+		debug.SetTraceback("all") // shows which goroutine hangs
 		panic(fmt.Sprintf("seed %d goes on for ever: %s, %v", s.seed, path, err))
 	}).Stop()
 	s.down(func(*simHost) {}, s.hosts...)()

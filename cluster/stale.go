@@ -81,7 +81,7 @@ func (k *machine) applyFromDisk(s *store.Stores) error {
 func (n *Node) persistCommitIndex(rt *runtime) {
 	known, err := rt.stores.Committed()
 	if err == nil && known < n.State().Index() {
-		err = rt.raft.Barrier(changeTimeout).Error()
+		err = rt.await(rt.raft.Barrier(changeTimeout))
 	}
 	if err != nil {
 		n.log.Debug("cannot persist the latest commit index on all nodes", "error", err)
