@@ -32,8 +32,13 @@ const DefaultTrustDomain = "ecp.internal"
 
 const (
 	authorityLife = 10 * 365 * 24 * time.Hour
-	// backdated is how long before its making a certificate is valid, for clocks that are behind.
-	backdated = 5 * time.Minute
+	// clusterBackdated is how long before their creation CAs and node certificates are valid. They
+	// must survive the correction of a clock that was a day or any time zone ahead, because the
+	// command that repairs the cluster's time needs TLS.
+	clusterBackdated = 26 * time.Hour
+	// proxyBackdated is the same for proxy certificates. It is short because their renewal and their
+	// expiry warnings are due at fractions of the validity period.
+	proxyBackdated = 5 * time.Minute
 )
 
 // Authority signs certificates.
@@ -79,7 +84,7 @@ func NewCA(name, trustDomain string, after time.Time) (*Pair, error) {
 	now := time.Now()
 	cert := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "envoy-control-plane " + name + " of " + trustDomain},
-		NotBefore: now.Add(-backdated), NotAfter: now.Add(authorityLife),
+		NotBefore: now.Add(-clusterBackdated), NotAfter: now.Add(authorityLife),
 		URIs: []*url.URL{{Scheme: "spiffe", Host: trustDomain}},
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -164,22 +169,21 @@ type Request struct {
 }
 
 // Issue makes a key and its certificate.
-func (a *Authority) Issue(r Request) (*Pair, error) { return a.issue(r, backdated) }
-
-func (a *Authority) issue(r Request, backdate time.Duration) (*Pair, error) {
+func (a *Authority) Issue(r Request) (*Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate a key: %w", err)
 	}
 	now := time.Now()
 	cert := &x509.Certificate{
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(r.For),
+		NotBefore: now.Add(-proxyBackdated), NotAfter: now.Add(r.For),
 		URIs:        []*url.URL{r.Who.URI(a.trustDomain)},
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	cert.Subject.CommonName = r.CommonName
 	if r.Who.Node != "" {
+		cert.NotBefore = now.Add(-clusterBackdated)
 		cert.ExtKeyUsage = append(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
 	for _, host := range r.Hosts {

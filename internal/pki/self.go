@@ -10,9 +10,6 @@ import (
 const (
 	selfLife    = 7 * 24 * time.Hour
 	selfRenewal = 24 * time.Hour
-	// selfBackdated is generous because a new certificate appears daily, and each would briefly
-	// lock out the clients whose clocks are further behind.
-	selfBackdated = time.Hour
 )
 
 // SelfIssued is a node certificate that exists only in memory, so renewing it needs neither a
@@ -46,7 +43,7 @@ func (s *SelfIssued) current() (*Pair, error) {
 	if age := now.Sub(s.issued); issuer == s.issuer && age > -time.Minute && age < selfRenewal {
 		return s.pair, nil
 	}
-	pair, err := issuer.issue(s.request, selfBackdated)
+	pair, err := issuer.Issue(s.request)
 	if err != nil {
 		return nil, err
 	}
