@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/store"
@@ -23,11 +24,30 @@ type directory struct{ path string }
 
 func (d *directory) String() string { return d.path }
 
+// unitDirectory is the directory that the systemd units provide for backups.
+const unitDirectory = "/var/lib/envoy-control-plane-backups"
+
+// withAdvice adds the remedy to an error about access to the directory. The unit's sandbox makes most
+// paths read-only, denies access to /home, and hides the contents of /tmp.
+func (d *directory) withAdvice(err error) error {
+	unwritable := errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission)
+	if !unwritable && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	remedy := "use " + unitDirectory + ", or run `systemctl edit envoy-control-plane` and add ReadWritePaths=" + d.path +
+		" and SupplementaryGroups= with a group that can write there (home and temporary directories stay hidden)"
+	if filepath.Clean(d.path) == unitDirectory {
+		remedy = "check that it has StateDirectory=" + filepath.Base(unitDirectory)
+	}
+	return fmt.Errorf("%w; --backup-to must be an existing directory that the node can write to: "+
+		"under the systemd unit, %s, and restart the node", err, remedy)
+}
+
 // List implements Target.
 func (d *directory) List(_ context.Context, prefix string) ([]Object, error) {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
-		return nil, fmt.Errorf("list backups: %w", err)
+		return nil, fmt.Errorf("list backups: %w", d.withAdvice(err))
 	}
 	var out []Object
 	for _, e := range entries {
@@ -50,7 +70,7 @@ func (d *directory) List(_ context.Context, prefix string) ([]Object, error) {
 func (d *directory) Put(ctx context.Context, name string, size int64, r io.Reader) error {
 	f, err := os.CreateTemp(d.path, "."+name+".*"+partSuffix)
 	if err != nil {
-		return fmt.Errorf("write backup: %w", err)
+		return fmt.Errorf("write backup: %w", d.withAdvice(err))
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()

@@ -14,12 +14,15 @@ root="$(realpath "$(dirname "$self")/../../..")"
 guide="$root/docs/deploy/manual-certificates.md"
 suite=bookworm
 data=/var/lib/private/envoy-control-plane
+backups=/var/lib/envoy-control-plane-backups
 
 step() { printf '== %s\n' "$*"; }
 fail() { printf '%s: %s\n' "$0" "$*" >&2; exit 1; }
 
 # shellcheck source=/dev/null
 source "$(dirname "$self")/agent.sh"
+# shellcheck source=/dev/null
+source "$(dirname "$self")/backups.sh"
 # shellcheck source=/dev/null
 source "$(dirname "$self")/from_source.sh"
 # shellcheck source=/dev/null
@@ -43,6 +46,7 @@ main() {
   boot
   one_node
   upgrade
+  backups_steps
   removal
   first_of_three
   enable_enrolment
@@ -214,6 +218,8 @@ removal() {
   [[ "$(of_unit ActiveState)" != active ]] || fail "the node of a removed package goes on"
   apt purge envoy-control-plane
   grep -q "$data stays" "$work/apt.log" || fail "purge does not say where the data is"
+  grep -q "$data-backups stays" "$work/apt.log" || fail "purge does not say where the backups are"
+  has_backup "$backups" || fail "purge has deleted the backups"
   apt install ./envoy-control-plane_1_amd64.deb
   in_debian systemctl start envoy-control-plane
   eventually has_fleet edge

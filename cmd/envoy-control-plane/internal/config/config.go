@@ -242,7 +242,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&c.proxyMetrics, "proxy-metrics", nil, "names of the proxy metrics to store, comma-separated; * is a wildcard; none: store no metrics (default: load, error, latency and health metrics)")
 	flags.DurationVar(&c.ProxyMetricsInterval, "proxy-metrics-interval", time.Minute, "resolution of stored proxy metrics; must be at least 10s and divide an hour evenly")
 	flags.DurationVar(&c.ProxyMetricsRetention, "proxy-metrics-retention", 14*24*time.Hour, "how long proxy metrics are kept, in whole days; 0: forever")
-	flags.StringVar(&c.backupTo, "backup-to", "", "where the leader stores backups: a directory, or s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true (default: no backups)")
+	flags.StringVar(&c.backupTo, "backup-to", "", "where the leader stores backups: a directory (under the systemd unit, /var/lib/envoy-control-plane-backups), or s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true (default: no backups)")
 	flags.DurationVar(&c.BackupEvery, "backup-every", time.Hour, "interval between backups")
 	flags.IntVar(&c.BackupKeep, "backup-keep", 30, "number of most recent backups to keep; 0: all")
 	flags.DurationVar(&c.BackupKeepFor, "backup-keep-for", 0, "also keep all backups younger than this duration")
