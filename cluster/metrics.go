@@ -63,7 +63,7 @@ func newDescs() descs {
 	}
 	return descs{
 		leader:       d("ecp_raft_leader", "1 on the leader, 0 elsewhere."),
-		voter:        d("ecp_raft_voter", "1 on voters, 0 elsewhere."),
+		voter:        d("ecp_raft_voter", "1 on voters, 0 elsewhere and on a node that has left Raft after a storage failure."),
 		state:        d("ecp_raft_state", "1 for the current Raft state of this node, 0 for the other states.", "state"),
 		term:         d("ecp_raft_term", "Current Raft term."),
 		commit:       d("ecp_raft_commit_index", "Highest log index known to be committed."),
@@ -123,6 +123,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	r := rt.raft
 	now := r.State()
+	if c.n.failed.Load() != nil {
+		now = raft.Shutdown // Raft overwrites this state if it steps down while it stops
+	}
 	for _, s := range []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown} {
 		gauge(d.state, one(now == s), s.String())
 	}
@@ -155,7 +158,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		voters++
 		votes = votes || string(s.ID) == c.n.ident.ServerID()
 	}
-	gauge(d.voter, one(votes))
+	gauge(d.voter, one(votes && now != raft.Shutdown))
 	gauge(d.nodes, voters, "voter")
 	gauge(d.nodes, others, "nonvoter")
 	gauge(d.gossip, float64(len(rt.gossip.Members())))

@@ -27,15 +27,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has lost quorum"
-          description: At least half of the voters are unreachable. No writes are committed until quorum is restored.
+          description: At least half of the voters are unreachable or have lost their storage. No writes are committed until quorum is restored. Run "ecpctl cluster" before you restart a node.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/NoQuorum.md
       - alert: NodeDown
-        expr: up{job=~"envoy-control.*"} == 0
+        expr: up{job=~"envoy-control.*"} == 0 or ecp_raft_state{state="Shutdown"} == 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is unreachable"
-          description: Prometheus has been unable to scrape the node for 2 minutes. A voter that stays down is replaced after --replace-after.
+          summary: "{{ $labels.instance }} {{ if $labels.state }}has lost its storage and left Raft{{ else }}is unreachable{{ end }}"
+          description: Prometheus has been unable to scrape the node for 2 minutes, or its storage has failed. Run "ecpctl cluster" before you restart it. A voter that stays down is replaced after --replace-after.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/NodeDown.md
       - alert: NodeNotReady
         expr: ecp_cluster_ready == 0

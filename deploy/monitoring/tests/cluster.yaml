@@ -173,9 +173,26 @@ tests:
         exp_samples:
           - labels: '{alertname="NodeDown"}'
             value: 1
+  - name: "NodeDown fires for a running node that has left Raft"
+    interval: 1m
+    input_series:
+      - series: 'up{job="envoy-control-plane", instance="a"}'
+        values: '1x60'
+      - series: 'ecp_raft_state{job="envoy-control-plane", instance="a", state="Shutdown"}'
+        values: '0 1x60'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="NodeDown", alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - labels: '{alertname="NodeDown"}'
+            value: 1
   - name: "NodeDown stays silent: back within two minutes; a foreign target"
     interval: 1m
     input_series:
+      - series: 'ecp_raft_state{job="envoy-control-plane", instance="a", state="Shutdown"}'
+        values: '1 0x60'
+      - series: 'ecp_raft_state{job="envoy-control-plane", instance="a", state="Follower"}'
+        values: '0 1x60'
       - series: 'up{job="envoy-control-plane", instance="a"}'
         values: '1 0 1x60'
       - series: 'up{job="node", instance="x"}'
