@@ -22,12 +22,18 @@ const watchEvery = 100 * time.Millisecond
 // error the node leaves Raft for good and serves the state in memory.
 func (n *Node) watchStore(ctx context.Context) error {
 	rt := n.rt.Load()
+	if rt == nil {
+		return nil // the node has stopped already
+	}
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	quiet, short := false, shortage{}
 	for {
 		select {
 		case <-ctx.Done():
+			return nil
+		case err := <-rt.identityLost:
+			n.leaveRaft(rt, cmp.Or(rt.stores.Watch.Failed(), err))
 			return nil
 		case <-tick.C:
 		}
@@ -60,6 +66,10 @@ func (n *Node) watchFiles(ctx context.Context) error {
 	rt := n.rt.Load()
 	for pause(ctx, checkFilesEvery) {
 		rt.stores.Watch.CheckFiles()
+		if err := checkIdentity(n.cfg.DataDir, n.ident.ServerID()); err != nil {
+			rt.identityLost <- err
+			break
+		}
 	}
 	return nil
 }

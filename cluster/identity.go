@@ -81,6 +81,19 @@ func readIdentity(dir string) (*identity, error) {
 	return i, nil
 }
 
+// checkIdentity returns a store.ErrFileLost if the server could not restart with the identity in dir.
+// It compares the content, because every update replaces the file.
+func checkIdentity(dir, serverID string) error {
+	stored, err := readIdentity(dir)
+	if err == nil && stored.ServerID() == serverID {
+		return nil
+	}
+	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
+		return nil // a lack of permission or of file descriptors says nothing about the file
+	}
+	return fmt.Errorf("%s: %w", filepath.Join(dir, identityFile), store.ErrFileLost)
+}
+
 // create makes a new incarnation, unless the directory has a Raft log already.
 func (i *identity) create(nodeID string) error {
 	if _, err := os.Stat(filepath.Join(i.dir, "raft.db")); err == nil {

@@ -59,11 +59,46 @@ func TestIdleLeaderLosesItsFiles(t *testing.T) {
 		if health := healthText(lead); lead.node.IsLeader() || !strings.Contains(health, "deleted or replaced") {
 			t.Fatalf("the node has not left Raft; its health is %q", health)
 		}
+		if gauge(t, lead, "ecp_raft_voter") != 0 {
+			t.Error("the node still counts toward the quorum in the NoQuorum alert")
+		}
 		later := propose(t, others(sites, lead)[0].node, "later")
 		if index, err := lead.node.ReadIndex(t.Context()); err == nil && index < later.GetIndex() {
 			t.Error("a strong read misses a write")
 		}
 	})
+}
+
+func TestNodeLosesItsIdentity(t *testing.T) {
+	replaceWith := func(content string) func(string) error {
+		return func(dir string) error { return writeFile(dir, identityFile, []byte(content)) }
+	}
+	for name, lose := range map[string]func(dir string) error{
+		"deleted":             func(dir string) error { return os.Remove(filepath.Join(dir, identityFile)) },
+		"emptied":             replaceWith(""),
+		"another incarnation": replaceWith(`{"nodeId": "n1", "incarnation": "other"}`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				s := newSites(t, 1, nil)[0]
+				s.up()
+				awaitReady(t, s)
+				kept := propose(t, s.node, "kept")
+				must(t, lose(s.cfg.DataDir))
+				time.Sleep(3 * time.Second)
+
+				if _, err := s.node.Propose(t.Context(), putTenant("refused")); fsm.CodeOf(err) != fsm.CodeNoLeader {
+					t.Errorf("a later write: %v", err)
+				}
+				if health := healthText(s); !strings.Contains(health, identityFile) || !strings.Contains(health, "ecpctl backup") {
+					t.Errorf("the health is %q", health)
+				}
+				if index, err := s.node.ReadIndex(t.Context()); err != nil || index < kept.GetIndex() {
+					t.Errorf("a strong read has index %d: %v", index, err)
+				}
+			})
+		})
+	}
 }
 
 func TestOtherStatErrorsStopNoNode(t *testing.T) {
@@ -72,9 +107,11 @@ func TestOtherStatErrorsStopNoNode(t *testing.T) {
 		s.up()
 		awaitReady(t, s)
 		// A link to itself makes stat fail even for root, which permissions do not.
-		vote := filepath.Join(s.cfg.DataDir, "vote.db")
-		must(t, os.Symlink(vote, vote+".loop"))
-		must(t, os.Rename(vote+".loop", vote))
+		for _, name := range []string{"vote.db", identityFile} {
+			path := filepath.Join(s.cfg.DataDir, name)
+			must(t, os.Symlink(path, path+".loop"))
+			must(t, os.Rename(path+".loop", path))
+		}
 		time.Sleep(3 * time.Second)
 		propose(t, s.node, "accepted")
 	})

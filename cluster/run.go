@@ -107,6 +107,8 @@ type runtime struct {
 	// open ends when the runtime has been closed.
 	open       context.Context //nolint:containedctx // it is the lifetime of the runtime, not of a request
 	markClosed context.CancelFunc
+	// identityLost passes at most one error from watchFiles to watchStore.
+	identityLost chan error
 }
 
 // await waits for a future of Raft. A shutdown never completes those of committed entries that
@@ -139,6 +141,7 @@ func onlyVoter(servers []raft.Server, serverID string) bool {
 func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 	rt := &runtime{proposer: newProposer(n), forwarder: newForwarder(n), reader: newReader(n)}
 	rt.open, rt.markClosed = context.WithCancel(context.WithoutCancel(ctx))
+	rt.identityLost = make(chan error, 1)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.closeRuntime(rt))
