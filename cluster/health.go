@@ -167,6 +167,7 @@ func (n *Node) Report(ctx context.Context) (*fsmpb.ClusterReport, error) {
 	for _, s := range servers {
 		r := nodeReport(s, infos[string(s.ID)], n.leaderServer())
 		reportBlocked(r, string(s.ID), infos)
+		rt.peers.reportHandshake(r, string(s.ID), infos)
 		// If a node has several incarnations, the one that answers is reported.
 		if old := byNode[r.Id]; old == nil || (r.Healthy && !old.Healthy) || (r.Build != "" && old.Build == "") {
 			byNode[r.Id] = r

@@ -286,6 +286,7 @@ func (p *peers) connect(key string) (rpcConn, error) {
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		target, addresses := p.resolve(key)
 		socket, err := p.dialer.ConnectAny(ctx, clusterpb.Hello_RPC, target, addresses)
+		conn.dialError.Store(&err)
 		if err == nil {
 			conn.socket.Store(&socket)
 		}

@@ -16,6 +16,8 @@ import (
 type grpcConn struct {
 	*grpc.ClientConn
 	socket atomic.Pointer[net.Conn]
+	// dialError is the result of the last attempt to connect, which gRPC passes on only as text.
+	dialError atomic.Pointer[error]
 }
 
 // acked returns how many bytes the peer has acknowledged on the current socket.

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/dialerror"
 )
 
 // DialFunc connects to a host and port. It looks up the name at each call.
@@ -116,7 +118,10 @@ func (d *Dialer) Connect(ctx context.Context, kind clusterpb.Hello_Kind, target,
 	}
 	if err != nil {
 		raw.Close()
-		return nil, nil, fmt.Errorf("handshake with %s: %w", address, err)
+		if ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			return nil, nil, fmt.Errorf("handshake with %s: %w", address, err)
+		}
+		return nil, nil, &dialerror.Handshake{Address: address, Err: err, Closed: ended(err)}
 	}
 	return conn, welcome, nil
 }
