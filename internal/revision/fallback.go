@@ -43,9 +43,10 @@ type Fallbacks struct {
 // comparison does not keep its revisions in memory.
 type comparison struct{ r, fallback weak.Pointer[fsm.Revision] }
 
-// HasNewAccessRules reports whether a revision's policies may refuse requests that a fallback admits.
-// A proxy that is assigned such a revision must not start from the fallback. Any other change keeps the
-// fallback, which protects against a revision that breaks proxies. It reports false if either is nil.
+// HasNewAccessRules reports whether a revision's policies or fixed responses may refuse requests that
+// a fallback admits. A proxy that is assigned such a revision must not start from the fallback. Any
+// other change keeps the fallback, which protects against a revision that breaks proxies. It reports
+// false if either is nil.
 func (f *Fallbacks) HasNewAccessRules(r, fallback *fsm.Revision) bool {
 	if r == nil || fallback == nil || r.SameType(fallback, fsm.TypeDocument) {
 		return false
@@ -58,13 +59,13 @@ func (f *Fallbacks) HasNewAccessRules(r, fallback *fsm.Revision) bool {
 		if f.results == nil || len(f.results) == maxComparisons {
 			f.results = map[comparison]bool{}
 		}
-		result = hasNewAccessRules(r, fallback)
+		result = hasNewPolicies(r, fallback) || hasNewBlocks(r, fallback)
 		f.results[pair] = result
 	}
 	return result
 }
 
-func hasNewAccessRules(r, fallback *fsm.Revision) bool {
+func hasNewPolicies(r, fallback *fsm.Revision) bool {
 	hasPolicies := false
 	for _, kind := range []string{securityPolicies, clientPolicies} {
 		for policy, old := range pairs(r, fallback, fsm.TypeDocument, kind) {
