@@ -220,9 +220,31 @@ func (s *Server) deleteEndpoints(c *call) (*answer, error) {
 		return &answer{body: out}, nil // sources still supply the service
 	}
 	if warnings, back := c.emptiedBy(after, command.Tenant, command.Service); warnings != nil {
+		if outlivesDeletion(after, command.Tenant, command.Service) {
+			for i := range warnings {
+				warnings[i].Detail += " in the control plane, but " + deletionAdvice(command.Tenant, command.Service)
+			}
+		}
 		out.Warnings, out.RollbackTo = &warnings, back
 	}
 	return &answer{body: out}, nil
+}
+
+// outlivesDeletion reports whether a service was deleted while it had endpoints. Envoy ignores the
+// removal of endpoints in delta xDS, so only an empty list stops its traffic.
+func outlivesDeletion(st *fsm.State, tenant, service string) bool {
+	if _, exists := st.Endpoints(tenant, service); exists {
+		return false
+	}
+	for latest := range st.PastEndpoints(tenant, service) {
+		return fsm.HasEndpoints(latest.GetEndpoints().GetBody())
+	}
+	return false
+}
+
+func deletionAdvice(tenant, service string) string {
+	return fmt.Sprintf("proxies that use delta xDS (the default) keep sending traffic to the last endpoints until they restart; "+
+		"to stop it, run: ecpctl endpoints put %s --empty --tenant %s", wire.ShellWord(service), tenant)
 }
 
 // emptiedBy warns about the clusters in the caller's fleets that a service leaves without endpoints.

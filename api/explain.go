@@ -2,7 +2,9 @@ package api
 
 import (
 	"fmt"
+	"sync"
 
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -44,11 +46,18 @@ func (s *Server) explainRequest(c *call) (*answer, error) {
 	})(s, c)
 }
 
-// explainedFleet returns a revision of a fleet with the current endpoints and secrets.
+// explainedFleet is like storedFleet, and charges the work to a request.
 func explainedFleet(c *call, st *fsm.State, fleet string, rev *fsm.Revision) explain.Fleet {
-	tenant := c.param("tenant")
+	out := storedFleet(st, c.param("tenant"), fleet, rev)
+	out.Reserve = c.reserve
+	return out
+}
+
+// storedFleet returns a revision of a fleet with the current endpoints and secrets.
+func storedFleet(st *fsm.State, tenant, fleet string, rev *fsm.Revision) explain.Fleet {
+	rejections := sync.OnceValue(func() *sitelist.Rejections { return sitelist.RejectionsOf(st, tenant, fleet) })
 	return explain.Fleet{
-		Revision: rev, Reserve: c.reserve,
+		Revision: rev,
 		Endpoints: func(service string) []byte {
 			e, _ := st.Endpoints(tenant, service)
 			body, _ := fsm.ServedEndpoints(e)
@@ -57,6 +66,13 @@ func explainedFleet(c *call, st *fsm.State, fleet string, rev *fsm.Revision) exp
 		HasSecret: func(name string) bool {
 			secret, ok := st.Secret(tenant, name)
 			return ok && fsm.Serves(secret, fleet)
+		},
+		Discrepancy: func(typeURL, name string) string {
+			if typeURL == fsm.TypeEndpoints && outlivesDeletion(st, tenant, name) {
+				return fmt.Sprintf("the endpoints of service %s were deleted, but %s", name, deletionAdvice(tenant, name))
+			}
+			text, _ := rejections().Describe(typeURL, name)
+			return text
 		},
 	}
 }

@@ -78,7 +78,9 @@ func TestEmptiedServices(t *testing.T) {
 	if w := decoded[wire.EndpointsWritten](r.post(shopPath+"/rollback", `{"to":1}`), 200); w.Warnings != nil || w.RollbackTo != 0 {
 		t.Errorf("back to 1: %+v", w)
 	}
-	if d := decoded[wire.Deleted](r.delete(shopPath+"?force=true"), 200); d.Warnings == nil || details(*d.Warnings) != emptied || d.RollbackTo != 5 {
+	deleted := strings.ReplaceAll(emptied, "left", "left in the control plane, but proxies that use delta xDS (the default) keep sending "+
+		"traffic to the last endpoints until they restart; to stop it, run: ecpctl endpoints put shop --empty --tenant default")
+	if d := decoded[wire.Deleted](r.delete(shopPath+"?force=true"), 200); d.Warnings == nil || details(*d.Warnings) != deleted || d.RollbackTo != 5 {
 		t.Errorf("deleted: %+v", d)
 	}
 	if got := history(r, shopPath); got != "5:2 4:0 3:0 2:0 1:2" {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/revert"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -92,12 +93,45 @@ func (c *call) reportRenewals(st *fsm.State, body *wire.Changed, renewals []rene
 			body.RestoredCertificates = append(body.RestoredCertificates, x.host)
 			continue
 		}
-		usual, _ := defaultIssuer(st, tenant, x.host)
-		issuer := cmp.Or(x.spec.GetIssuer(), usual, "ISSUER")
+		issuer := renewalIssuer(st, tenant, x.host, x.spec)
 		body.Notices = append(body.Notices, wire.FieldError{Detail: fmt.Sprintf(
 			"the certificate of %s is no longer renewed (%s); to renew it again, run: ecpctl expose %s --issuer %s --fleet %s --tenant %s",
 			x.host, x.obstacle, wire.ShellWord(x.site), wire.ShellWord(issuer), c.param("fleet"), tenant)})
 	}
+}
+
+// renewalIssuer returns the issuer to suggest for a certificate. Its former settings may be nil.
+func renewalIssuer(st *fsm.State, tenant, host string, former *fsmpb.CertificateSpec) string {
+	if _, exists := st.Issuer(tenant, former.GetIssuer()); exists && checkLocalCertificate(st, tenant, former) == nil {
+		return former.GetIssuer()
+	}
+	usual, _ := defaultIssuer(st, tenant, host)
+	return cmp.Or(usual, "ISSUER")
+}
+
+// renewCommand returns the command that resumes the renewal of a site's certificate, or "" if it is
+// renewed or was uploaded. Unlike a manual rollback, an automatic one restores no renewal.
+func renewCommand(st *fsm.State, tenant string, s *wire.Site) string {
+	name := s.Certificate.Secret
+	secret, _ := st.Secret(tenant, name)
+	former := secret.GetStoppedRenewal().GetSpec()
+	wasRenewed := former != nil || secret.GetBy() == fsm.ByCertificates
+	if _, managed := st.Certificate(tenant, name); managed || !wasRenewed {
+		return ""
+	}
+	issuer := wire.ShellWord(renewalIssuer(st, tenant, s.Host, former))
+	dnsNames := former.GetNames()
+	if chain := secret.GetInfo().GetCertificates(); former == nil && len(chain) > 0 {
+		dnsNames = chain[0].GetDnsNames()
+	}
+	// The command expose orders one certificate for each name, into a secret of that name.
+	suitsExpose := name == s.Host && len(dnsNames) <= 1
+	if s.Spec != nil && suitsExpose {
+		host := wire.ShellWord(cmp.Or(s.AliasOf, s.Host))
+		return fmt.Sprintf("ecpctl expose %s --issuer %s --fleet %s --tenant %s", host, issuer, s.Fleet, tenant)
+	}
+	return fmt.Sprintf("ecpctl certificates put %s --names %s --issuer %s --tenant %s",
+		wire.ShellWord(name), wire.ShellWord(cmp.Or(strings.Join(dnsNames, ","), s.Host)), issuer, tenant)
 }
 
 // renewAfterRollback restores the renewals that a rollback to source needs. That revision has their

@@ -99,6 +99,7 @@ type Server struct {
 	progress *coalescer[target, bool]
 	steps    *coalescer[target, wire.RolloutStep]
 	unused   *coalescer[unusedQuery, []wire.UnusedResource]
+	lacking  *coalescer[target, []wire.MissingSecret]
 
 	// profiles holds one element for each profile that is being recorded.
 	profiles chan struct{}
@@ -136,6 +137,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		bodies: decode.NewBudgets(), hub: hub, translations: translations, draining: make(chan struct{}), stopped: make(chan struct{}),
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
+		lacking:  newCoalescer[target, []wire.MissingSecret](),
 		profiles: make(chan struct{}, maxProfiles), turns: newTurns(cfg), bundles: bundles, sites: sitelist.NewCache(),
 	}
 	s.failingSites = newFailingSites()

@@ -298,6 +298,9 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 	if out.Spec != nil {
 		out.Source = wire.SiteFromExpose
 	}
+	if out.Certificate != nil {
+		out.Certificate.RenewCommand = renewCommand(st, f.GetTenant(), out)
+	}
 	if !detailed && out.Spec != nil && out.Spec.Maintenance != "" {
 		out.Spec = new(*out.Spec) // the original is cached
 		out.Spec.Maintenance = ""

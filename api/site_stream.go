@@ -84,6 +84,7 @@ func rankStreams(c *call, st *fsm.State, f *siteFleet, live traffic.Fleet, absen
 	nameClusters(st, f.Fleet, &live)
 	judge := sitelist.NewStreams(f.all.Streams, &live, summarizeTraffic(st, f.Fleet, &live, absent), len(absent) > 0)
 	backend := f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
+	rejections := sitelist.RejectionsOf(st, f.GetTenant(), f.GetName())
 	search := strings.ToLower(c.query.Get("search"))
 	for _, stream := range f.all.Streams {
 		if !streamMatches(stream, search) {
@@ -100,6 +101,12 @@ func rankStreams(c *call, st *fsm.State, f *siteFleet, live traffic.Fleet, absen
 		if problem, _ := served.CertificateProblem(st, f.GetTenant(), f.GetName(), time.Now()); problem != "" {
 			r.Traffic.Health = wire.TrafficFailing
 			r.Traffic.Reason = problem
+		}
+		for _, name := range stream.Secrets {
+			if reason, certain := rejections.Describe(fsm.TypeSecret, name); certain {
+				r.Traffic.Health = wire.TrafficFailing
+				r.Traffic.Reason = reason
+			}
 		}
 		r.Backends, r.MoreBackends = firstOf(r.Backends, maxListedBackends)
 		r.Hostnames, r.MoreHostnames = firstOf(r.Hostnames, maxStreamHostnames)

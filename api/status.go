@@ -75,6 +75,9 @@ func (w *watch) run(ctx context.Context) (any, error) {
 			return nil, err
 		}
 		if status.Converged || status.Proxies.Rejected > 0 || time.Until(w.until) <= 0 {
+			if status.MissingSecrets, err = w.s.lacking.do(ctx, w.target, w.findMissingSecrets); err != nil {
+				return nil, err
+			}
 			status.Unused, err = w.s.unusedIn(ctx, unusedQuery{w.target, true})
 			return status, err
 		}

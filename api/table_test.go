@@ -141,7 +141,7 @@ func shapes() map[string]any {
 		"Upgrade": wire.Upgrade{}, "UpgradeMachine": wire.UpgradeMachine{}, "UpgradeStart": wire.UpgradeStart{}, "UpgradeRevert": wire.UpgradeRevert{},
 		"AgentFacts": wire.AgentFacts{}, "EnvoyFacts": wire.EnvoyFacts{}, "ClusterHealth": wire.ClusterHealth{}, "UnhealthyHost": wire.UnhealthyHost{},
 
-		"LiveNames": wire.LiveNames{}, "OIDCProvider": wire.OIDCProvider{}, "UnusedResource": wire.UnusedResource{},
+		"LiveNames": wire.LiveNames{}, "OIDCProvider": wire.OIDCProvider{}, "UnusedResource": wire.UnusedResource{}, "MissingSecret": wire.MissingSecret{},
 	}
 }
 

@@ -4027,6 +4027,7 @@ components:
         secret: {type: string}
         expires: {type: string, format: date-time, description: 'Absent while the fleet has no such secret, or the certificate has not been issued yet'}
         days_left: {type: integer, description: Negative once the certificate has expired}
+        renew_command: {type: string, description: 'Present if the certificate was issued automatically, but is no longer renewed. The command resumes the renewals'}
     SiteTraffic:
       type: object
       additionalProperties: false
@@ -5259,6 +5260,15 @@ components:
         pending: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/PendingProxy'}}
         missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}}
         unused: {type: array, maxItems: 100, description: Resources in the revision that no proxy requests. They do not prevent proxies from being synced, items: {$ref: '#/components/schemas/UnusedResource'}}
+        missing_secrets: {type: array, maxItems: 100, description: Secrets that the newest revision needs and the proxies cannot get. A revision converges without a secret unless it adds a use of it, items: {$ref: '#/components/schemas/MissingSecret'}}
+    MissingSecret:
+      type: object
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: {type: string}
+        sites: {type: array, items: {type: string}, description: The hosts of the sites that need the secret}
+        objects: {type: array, items: {type: string}, description: 'The documents and Envoy resources that refer to the secret, or have routes that need it. A document is given by its ID, and a resource as TYPE_URL/NAME'}
     UnusedResource:
       type: object
       additionalProperties: false

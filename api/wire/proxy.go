@@ -112,6 +112,19 @@ type FleetStatus struct {
 	Orphaned []string `json:"orphaned,omitempty"`
 	// Unused names the first 100 resources that no proxy asks for. Proxies are synced without them.
 	Unused []UnusedResource `json:"unused,omitempty"`
+	// MissingSecrets names the first 100 secrets that the newest revision needs and the proxies cannot
+	// get. A revision converges without a secret unless it adds a use of it.
+	MissingSecrets []MissingSecret `json:"missing_secrets,omitempty"`
+}
+
+// MissingSecret is a secret that a fleet needs, but that does not exist or is restricted to other fleets.
+type MissingSecret struct {
+	Name string `json:"name"`
+	// Sites are the hosts of the sites that need the secret.
+	Sites []string `json:"sites,omitempty"`
+	// Objects are the documents and Envoy resources that refer to the secret, or have routes that need
+	// it. A document is given by its ID, and a resource as TYPE_URL/NAME.
+	Objects []string `json:"objects,omitempty"`
 }
 
 // UnusedResource is a resource of a revision that no proxy asks for.

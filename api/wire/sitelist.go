@@ -127,6 +127,9 @@ type SiteCertificate struct {
 	// issued yet. DaysLeft is negative once the certificate has expired.
 	Expires  time.Time `json:"expires,omitzero"`
 	DaysLeft *int      `json:"days_left,omitempty"`
+	// RenewCommand is set if the certificate was issued automatically, but is no longer renewed. It is
+	// the command that resumes the renewals.
+	RenewCommand string `json:"renew_command,omitempty"`
 }
 
 // SiteTraffic describes the requests to a site or to one of its routes during a window.

@@ -66,7 +66,10 @@ export function Backend({ backend: b, most }: { backend: SiteBackend; most: numb
 
 export function Certificate({ site: { certificate, urls } }: { site: Site }) {
   if (!certificate) return <small>{urls.some((url) => url.startsWith("https:")) ? "not a stored secret" : "HTTP only"}</small>;
-  return certificate.expires ? <TimeLeft until={certificate.expires} /> : <Badge state="failing">missing</Badge>;
+  return <>
+    {certificate.expires ? <TimeLeft until={certificate.expires} /> : <Badge state="failing">missing</Badge>}
+    {certificate.renew_command && <div><small>not renewed; run <code>{certificate.renew_command}</code></small></div>}
+  </>;
 }
 
 export function Protection({ site: { protection } }: { site: Site }) {

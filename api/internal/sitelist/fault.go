@@ -7,7 +7,6 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
@@ -34,32 +33,22 @@ func (f fault) addTo(x *wire.SiteTraffic) {
 	x.Health, x.Reason = f.worsen(x.Health), f.reason+x.Reason
 }
 
-// AddRejections records the rejections of one connected proxy.
-func (l *Live) AddRejections(rejections []*fsmpb.Rejection) {
-	if len(rejections) > 0 {
-		l.Rejecting++
+// join returns the worse health of two faults, with the reasons of both.
+func (f fault) join(other fault) fault {
+	if f.reason == "" || other.reason == "" {
+		return cmp.Or(f, other)
 	}
-	for _, r := range rejections {
-		if r.GetTypeUrl() != fsm.TypeSecret || !xdscluster.HasSecretNames(r.GetDetail()) {
-			continue
-		}
-		if l.rejectedSecrets == nil {
-			l.rejectedSecrets = map[string]bool{}
-		}
-		for _, name := range r.GetResources() {
-			l.rejectedSecrets[name] = true
-		}
-	}
+	f.health = other.worsen(f.health)
+	f.reason += "; " + other.reason
+	return f
 }
 
 func (l *Live) fault(site *explain.Site) fault {
-	for _, name := range site.Secrets {
-		if l.rejectedSecrets[name] {
-			reason := fmt.Sprintf("a proxy rejects secret %s; TLS handshakes fail unless that proxy still has the previous certificate, "+
-				"which a restart discards", name)
-			return fault{health: wire.TrafficFailing, reason: reason}
-		}
-	}
+	return l.rejectedCertificate(site).join(l.servingFault(site))
+}
+
+// servingFault returns the fault of a site on the proxies that have accepted its certificates.
+func (l *Live) servingFault(site *explain.Site) fault {
 	if problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, l.Now); problem != "" {
 		return fault{health: wire.TrafficFailing, reason: problem, pending: pending}
 	}
@@ -84,12 +73,16 @@ func (l *Live) fault(site *explain.Site) fault {
 }
 
 // backendFault is failing if no cluster has a healthy endpoint on most proxies, and degraded if some
-// endpoint is unhealthy. A cluster whose unhealthy endpoints serve their requests is not down.
+// endpoint is unhealthy or rejected. A cluster whose unhealthy endpoints serve their requests is not down.
 func (l *Live) backendFault(clusters []string) fault {
 	down, reason := 0, ""
+	var rejected fault
 	for _, name := range clusters {
 		name = l.servingCluster(name)
 		cluster, _ := l.Revision.Resource(fsm.TypeCluster, name)
+		if text := l.rejectedBackend(cluster); text != "" {
+			rejected = fault{health: wire.TrafficDegraded, reason: text, backend: true}
+		}
 		if service := l.emptyService(cluster); service != "" {
 			down, reason = down+1, "service "+service+" has no endpoints"
 		} else if h := l.Routes.Unhealthy[l.StatName(name, cluster.GetBody())]; h != nil {
@@ -110,11 +103,11 @@ func (l *Live) backendFault(clusters []string) fault {
 	}
 	switch {
 	case reason == "":
-		return fault{}
+		return rejected
 	case down == len(clusters):
-		return fault{health: wire.TrafficFailing, reason: "no healthy backend: " + reason, backend: true}
+		return rejected.join(fault{health: wire.TrafficFailing, reason: "no healthy backend: " + reason, backend: true})
 	}
-	return fault{health: wire.TrafficDegraded, reason: reason, backend: true}
+	return rejected.join(fault{health: wire.TrafficDegraded, reason: reason, backend: true})
 }
 
 // servingCluster returns the member that gets the requests of a cluster with a standby, and any other

@@ -49,8 +49,7 @@ type Live struct {
 	// StatName returns the statistics name of an encoded cluster.
 	StatName func(name string, body []byte) string
 
-	// rejectedSecrets has the secrets that a connected proxy rejects.
-	rejectedSecrets map[string]bool
+	rejections Rejections
 	// routeNames has the names of a site's rules by their statistics. It is filled on demand.
 	routeNames map[*explain.Site]map[wire.RouteMetrics][]string
 }

@@ -64,9 +64,11 @@ func (e *evaluation) loadServing(name string, cluster *clusterv3.Cluster) error 
 	if err != nil || standby == "" || cluster.GetType() != clusterv3.Cluster_EDS {
 		return err
 	}
-	if fsm.HasEndpoints(e.fleet.Endpoints(cluster.GetEdsClusterConfig().GetServiceName())) {
+	service := cluster.GetEdsClusterConfig().GetServiceName()
+	if fsm.HasEndpoints(e.fleet.Endpoints(service)) {
 		return nil
 	}
+	e.checkDiscrepancy(fsm.TypeEndpoints, service)
 	cluster.Reset()
 	return e.load(fsm.TypeCluster, standby, cluster)
 }
@@ -74,12 +76,16 @@ func (e *evaluation) loadServing(name string, cluster *clusterv3.Cluster) error 
 // addEndpoints lists a cluster's endpoints in b, and warns if the cluster is unusable.
 func (e *evaluation) addEndpoints(b *wire.ExplainedBackend, cluster *clusterv3.Cluster, ifEmpty string) error {
 	assignment, origin := cluster.GetLoadAssignment(), "cluster "+b.Cluster
+	proxiesDiffer := false
 	switch eds := cluster.GetEdsClusterConfig(); {
 	case cluster.GetType() == clusterv3.Cluster_EDS && revision.FromUs(eds.GetEdsConfig()):
 		service := cmp.Or(eds.GetServiceName(), b.Cluster)
 		assignment, origin = &endpointv3.ClusterLoadAssignment{}, fmt.Sprintf("service %s (%s)", service, origin)
 		if err := e.decode(e.fleet.Endpoints(service), assignment); err != nil {
 			return fmt.Errorf("endpoints %s: %w", service, err)
+		}
+		if b.Weight > 0 {
+			proxiesDiffer = e.checkDiscrepancy(fsm.TypeEndpoints, service)
 		}
 	case cluster.GetType() == clusterv3.Cluster_EDS, cluster.GetType() == clusterv3.Cluster_ORIGINAL_DST,
 		cluster.GetClusterType() != nil && assignment == nil:
@@ -105,7 +111,7 @@ func (e *evaluation) addEndpoints(b *wire.ExplainedBackend, cluster *clusterv3.C
 	}
 	var upstream tlsv3.UpstreamTlsContext
 	switch {
-	case b.Weight == 0:
+	case b.Weight == 0, !usable && proxiesDiffer:
 	case !usable && b.Cluster == fsm.GeneratedPrefix+"unavailable":
 		e.warn("%s stands for the route's invalid backends, so Envoy %s", origin, ifEmpty)
 	case !usable && len(b.Endpoints) == 0:

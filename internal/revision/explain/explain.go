@@ -36,6 +36,9 @@ type Fleet struct {
 	Endpoints func(service string) []byte
 	// HasSecret reports whether a secret exists and the fleet may use it.
 	HasSecret func(name string) bool
+	// Discrepancy, if set, says why proxies may not be using the stored state of a service's endpoints
+	// or of a secret. It returns "" if no reason is known.
+	Discrepancy func(typeURL, name string) string
 	// Reserve, if set, is called before some bytes are decoded. It may wait, and its error ends the work.
 	Reserve func(bytes int) error
 }
@@ -86,6 +89,18 @@ func (e *evaluation) respond(status int, format string, args ...any) {
 
 func (e *evaluation) warn(format string, args ...any) {
 	e.out.Warnings = appendNew(e.out.Warnings, fmt.Sprintf(format, args...))
+}
+
+// checkDiscrepancy warns of the result of [Fleet.Discrepancy], and reports whether there is one.
+func (e *evaluation) checkDiscrepancy(typeURL, name string) bool {
+	if e.fleet.Discrepancy == nil {
+		return false
+	}
+	text := e.fleet.Discrepancy(typeURL, name)
+	if text != "" {
+		e.warn("%s", text)
+	}
+	return text != ""
 }
 
 func (e *evaluation) note(format string, args ...any) {

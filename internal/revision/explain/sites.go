@@ -11,6 +11,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
@@ -41,6 +42,9 @@ type Site struct {
 	URLs, Protection, Policies, Clusters, Secrets []string
 	// Credentials are the secrets with the site's passwords and API keys.
 	Credentials []string
+	// RouteSources are the documents and raw resources with the site's routes, named as in
+	// [wire.MissingSecret].
+	RouteSources []string
 	// Rules are the routes that forward. They have no Traffic.
 	Rules []*wire.SiteRule
 	// Statistics has the distinct [names.RouteStat] of each rule that has one. Uncounted is the number
@@ -107,6 +111,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 	x := &exchange{evaluation: m.evaluation(), config: config, host: v}
 	var rules []*wire.SiteRule
 	policies, credentials := map[string]bool{}, map[string]bool{}
+	sources := map[string]bool{}
 	var previous *routev3.Route
 	var outlines []*routev3.Route
 	maintenance := false
@@ -125,6 +130,10 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 		}
 		for _, name := range described.Secrets {
 			credentials[name], cost = true, cost+len(name)
+		}
+		if id := routeSource(config, source, route); id != "" && !sources[id] {
+			sources[id] = true
+			cost += len(id)
 		}
 		if route.GetRoute() != nil {
 			rule := siteRule(m.describeRoute(previous, route, i, described), routeMetrics(v, route))
@@ -153,11 +162,26 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 		site.Maintenance = site.Maintenance || maintenance
 		site.Rules, site.Policies = append(site.Rules, rules...), slices.AppendSeq(site.Policies, maps.Keys(policies))
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
+		site.RouteSources = slices.AppendSeq(site.RouteSources, maps.Keys(sources))
 		if g := in.gateOf(names.Site(domain)); g != nil {
 			site.addGate(in, g, protection[g], forwards)
 			m.findRedirectLoop(site, in, outlines)
 		}
 	}
+}
+
+// routeSource returns an item of [Site.RouteSources], or "" for a route that the translator adds.
+func routeSource(config routeConfig, host revision.Host, route *routev3.Route) string {
+	switch {
+	case host.Resource != "":
+		return fsm.TypeVirtualHost + "/" + host.Resource
+	case !host.Generated:
+		return fsm.TypeRoute + "/" + config.GetName()
+	}
+	if parts := strings.SplitN(route.GetName(), "/", 4); len(parts) == 4 {
+		return strings.Join(parts[:3], "/")
+	}
+	return ""
 }
 
 func (s *Site) addGate(in *entrance, g *gate, protection []string, forwards bool) {
@@ -237,6 +261,8 @@ func (s *Site) finish() {
 		slices.Sort(*list)
 		*list = append([]string{}, slices.Compact(*list)...)
 	}
+	slices.Sort(s.RouteSources)
+	s.RouteSources = slices.Compact(s.RouteSources)
 	slices.SortStableFunc(s.URLs, func(a, b string) int { return cmp.Compare(b[:len("https")], a[:len("https")]) })
 }
 

@@ -6,6 +6,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
@@ -29,7 +30,7 @@ func (e *evaluation) handshake(socket *corev3.TransportSocket) (bool, error) {
 	return true, nil
 }
 
-// checkSecrets warns of the secrets in a TLS context that proxies request but do not receive.
+// checkSecrets warns of the secrets in a TLS context that proxies request but do not receive or accept.
 func (e *evaluation) checkSecrets(config *tlsv3.CommonTlsContext, consequence string) {
 	secrets := append([]*tlsv3.SdsSecretConfig{
 		config.GetValidationContextSdsSecretConfig(),
@@ -37,7 +38,12 @@ func (e *evaluation) checkSecrets(config *tlsv3.CommonTlsContext, consequence st
 	}, config.GetTlsCertificateSdsSecretConfigs()...)
 	var missing []string
 	for _, secret := range secrets {
-		if revision.FromUs(secret.GetSdsConfig()) && !e.fleet.HasSecret(secret.GetName()) {
+		if !revision.FromUs(secret.GetSdsConfig()) {
+			continue
+		}
+		if e.fleet.HasSecret(secret.GetName()) {
+			e.checkDiscrepancy(fsm.TypeSecret, secret.GetName())
+		} else {
 			missing = append(missing, secret.GetName())
 		}
 	}
