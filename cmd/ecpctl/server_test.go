@@ -39,6 +39,8 @@ type singleNode struct {
 	*apitest.Cluster
 	// demoted means that cp-0 is no voter, keepsVote that it ignores a demotion.
 	demoted, keepsVote atomic.Bool
+	// lacksSecret means that proxies are pending unless a query is about a revision.
+	lacksSecret atomic.Bool
 
 	mu      sync.Mutex
 	proxies []*fsmpb.ProxySync
@@ -59,7 +61,7 @@ func (l *singleNode) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer,
 			map[string]error{"cp-1": errors.New("no answer")}
 	case q.GetRollout() != nil:
 		return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: &fsmpb.RolloutAnswer{Proxies: uint32(len(l.proxies))}}}}, nil
-	case q.GetFleet() == nil:
+	case q.GetFleet() == nil, l.lacksSecret.Load() && q.GetFleet().GetRevision() == 0:
 		return nil, nil
 	}
 	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Fleet{Fleet: &fsmpb.FleetAnswer{Proxies: l.proxies}}}}, nil

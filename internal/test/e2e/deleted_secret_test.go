@@ -88,6 +88,11 @@ func TestADeletedSecretBlocksNoOtherSite(t *testing.T) {
 				t.Error("the restarted proxy serves a deleted certificate")
 			}
 
+			documents := c.ecpctl(0, "", "get", "documents", "--fleet", "edge", "-o", "json")
+			if out := c.ecpctl(3, documents, "apply", "-f", "-", "--fleet", "edge", "--wait=1s"); !strings.Contains(out, "secret deleted") {
+				t.Errorf("an unchanged apply does not name the secret:\n%s", out)
+			}
+
 			reports := map[string]string{"proxies": "deleted, which does not exist", "sites": "the certificate is missing"}
 			for command, want := range reports {
 				if out := c.ecpctl(0, "", command, "--fleet", "edge"); !strings.Contains(out, want) {

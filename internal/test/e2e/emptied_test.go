@@ -43,7 +43,7 @@ func TestEmptiedServiceComesBack(t *testing.T) {
 	answers(http.StatusOK)
 
 	// A connected Envoy keeps endpoints that are deleted, and has heard of it before the new route.
-	c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
+	said = c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
 	c.ecpctl(0, "", "apply", "-f", "../../../deploy/examples/canary.yaml", "--fleet", "edge")
 	testkit.Eventually(t, "the new route", func() error { return routed(port, "/v2", "hello from v2") })
 	if err := routed(port, "/", "demo"); err != nil {
@@ -51,4 +51,22 @@ func TestEmptiedServiceComesBack(t *testing.T) {
 	}
 	c.ecpctl(0, "", "endpoints", "rollback", "web")
 	c.ecpctl(0, "", "endpoints", "get", "web")
+
+	c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
+	stop := regexp.MustCompile(`to stop it, run: ecpctl (.*)`).FindStringSubmatch(said)
+	if stop == nil {
+		t.Fatalf("no command that stops the traffic: %s", said)
+	}
+	c.ecpctl(0, "", strings.Fields(stop[1])...)
+	answers(http.StatusServiceUnavailable)
+
+	// Envoy rejects a hostname as an address.
+	c.ecpctl(0, `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web, endpoints: [
+  {lb_endpoints: [{endpoint: {address: {socket_address: {address: localhost, port_value: 1}}}}]}]}`, "endpoints", "put", "-f", "-", "--no-probe")
+	testkit.Eventually(t, "the rejection is shown", func() error {
+		if out := c.ecpctl(0, "", "sites"); !strings.Contains(out, "rejects the endpoints of service web") {
+			return fmt.Errorf("the sites are:\n%s", out)
+		}
+		return nil
+	})
 }

@@ -69,7 +69,8 @@ that is down, and then exits with code 4. --no-probe skips the probe.
 
 The revision is rolled out to a few proxies first, and to the rest if it succeeds there; see
 "ecpctl rollout". With --wait, the command waits until all connected proxies have the revision. If a
-proxy rejects it (NACK), the command fails immediately with Envoy's error message.
+proxy rejects it (NACK), the command fails immediately with Envoy's error message. The wait also
+times out, with code 3, if the proxies lack a deleted secret that a site in the files needs.
 
 If the revision is rolled back, the endpoints and secrets that were applied with it stay in effect,
 and the command lists them. With --atomic, the command reverts them too, except for those that it
@@ -162,7 +163,7 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 	if !f.Wait.On {
 		return nil
 	}
-	done.Status, err = AwaitChange(ctx, env, c, f, done.Change, repeatPlan(env, c, f, p))
+	done.Status, err = AwaitChange(ctx, env, c, f, done.Change, p.scope(), repeatPlan(env, c, f, p))
 	if err != nil && (p.hasLive() || RolledBackTo(err) > 0) {
 		cleanUp(ctx, env, c, f, done, err)
 	}

@@ -65,7 +65,7 @@ func Revise(
 	}
 	SayRestoredCertificates(env, changed)
 	if f.Wait.On && !f.DryRun {
-		done.Status, err = AwaitChange(ctx, env, c, f, changed, nil)
+		done.Status, err = AwaitChange(ctx, env, c, f, changed, nil, nil)
 	}
 	if f.RollbackTo > 0 && ctx.Err() == nil {
 		done.Leftovers = ReportLeftovers(ctx, env, c, f.Fleet, f.RollbackTo)

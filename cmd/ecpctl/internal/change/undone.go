@@ -18,11 +18,11 @@ import (
 type Repeat func(context.Context) (*wire.Changed, error)
 
 // AwaitChange is like [await], but a wait for the site check also fails if the change was reverted
-// meanwhile. repeat may be nil.
+// meanwhile. own and repeat may be nil.
 func AwaitChange(
-	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, changed *wire.Changed, repeat Repeat,
+	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, changed *wire.Changed, own Scope, repeat Repeat,
 ) (*wire.FleetStatus, error) {
-	status, err := await(ctx, env, c, f.Fleet, changed.Revision, f.Wait)
+	status, err := await(ctx, env, c, f.Fleet, changed.Revision, f.Wait, own)
 	lingers := f.Wait.Goal == WaitHealthy || f.Wait.Goal == waitChecked
 	if err != nil || !lingers {
 		return status, err

@@ -46,7 +46,9 @@ func AddWaitFlag(cmd *cobra.Command, w *cli.Wait) {
 
 // await waits until a fleet's connected proxies have a revision, and prints those that do not. It ends
 // at once when the rollout of the revision fails or pauses. Its errors have the exit codes of --wait.
-func await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, w cli.Wait) (*wire.FleetStatus, error) {
+func await(
+	ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, w cli.Wait, own Scope,
+) (*wire.FleetStatus, error) {
 	var until time.Time
 	if w.Limit > 0 {
 		until = time.Now().Add(w.Limit)
@@ -60,13 +62,16 @@ func await(ctx context.Context, env *cli.Env, c *client.Client, fleet string, re
 	if unlimited {
 		until, w.Limit = time.Now().Add(lastWait), lastWait
 	}
-	status, err := converge(ctx, c, fleet, r.To, until)
+	status, err := converge(ctx, c, fleet, r.To, own, until)
 	if err == nil && unlimited && !status.Converged && len(status.Missing) > 0 && status.Proxies.Rejected == 0 {
 		until, w.Limit = until.Add(lostNodeWait-lastWait), lostNodeWait
-		status, err = converge(ctx, c, fleet, r.To, until)
+		status, err = converge(ctx, c, fleet, r.To, own, until)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if names := own.missingSecrets(status); status.Converged && names != nil {
+		return failForSecrets(ctx, env, c, fleet, names)
 	}
 	if err := sayStatus(env, status, w.Limit); err != nil {
 		return status, err
@@ -194,23 +199,32 @@ func rolloutLine(r *wire.Rollout) string {
 	return fmt.Sprintf("revision %d: step %d of %d, %d of %s synced", r.To, r.Step, len(r.Steps), step.Synced, cli.Plural(int(step.Proxies), "proxy"))
 }
 
-// converge waits until a fleet's connected proxies have a revision, one rejects it, or the time is up.
-func converge(ctx context.Context, c *client.Client, fleet string, revision uint64, until time.Time) (*wire.FleetStatus, error) {
+// converge waits until a fleet's connected proxies have a revision and the secrets that own needs, one
+// rejects the revision, or the time is up.
+func converge(
+	ctx context.Context, c *client.Client, fleet string, revision uint64, own Scope, until time.Time,
+) (*wire.FleetStatus, error) {
 	for {
 		hold := min(max(time.Until(until), 0), MaxLongPoll)
 		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision, Wait: hold.Round(time.Millisecond)})
 		if err != nil {
 			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
 		}
-		if status.Proxies.Rejected > 0 || status.Converged || time.Until(until) <= 0 {
+		complete := status.Converged && own.missingSecrets(status) == nil
+		if status.Proxies.Rejected > 0 || complete || time.Until(until) <= 0 {
 			return status, nil
 		}
-		if hold < time.Second { // a node may answer at once
-			select {
-			case <-time.After(PollInterval):
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
+		var pause time.Duration
+		switch { // in both cases, a node may respond immediately
+		case hold < time.Second:
+			pause = PollInterval
+		case status.Converged:
+			pause = secretPollInterval
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -230,6 +244,7 @@ func sayStatus(env *cli.Env, s *wire.FleetStatus, wait time.Duration) error {
 	}
 	if s.Converged {
 		warnOfMissingNodes(env, s)
+		warnOfMissingSecrets(env, s)
 	} else {
 		sayUnsynced(env, s)
 	}

@@ -115,12 +115,13 @@ func sourcesOf(e *wire.Endpoints) map[int]string {
 
 func endpointsPut(env *cli.Env) *cobra.Command {
 	var files []string
+	var empty bool
 	cmd := &cobra.Command{
-		Use:   "put {SERVICE HOST:PORT... | -f FILE}",
+		Use:   "put {SERVICE HOST:PORT... | SERVICE --empty | -f FILE}",
 		Short: "Replace the endpoints of a service",
 		Long: `Replace the endpoints of a service. Specify the addresses, or files with ClusterLoadAssignments
 whose cluster_name is the service name. Addresses must be IP addresses, because Envoy does not
-resolve host names in EDS.
+resolve host names in EDS. To stop all traffic to the service, use --empty.
 
 If a service discovery source manages the service, use --add to serve these endpoints alongside the
 discovered ones, or --instead to override the source until you run "ecpctl endpoints delete".
@@ -135,8 +136,9 @@ them. Without a terminal, it only prints a notice.`,
 	f := &change.Flags{}
 	change.AddProbeFlag(cmd, f)
 	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
+	cmd.Flags().BoolVar(&empty, "empty", false, "store an empty list, so that proxies stop sending traffic to the service")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		p, err := endpointsPlan(env, files, args)
+		p, err := endpointsPlan(env, files, args, empty)
 		if err != nil {
 			return err
 		}
@@ -156,15 +158,19 @@ func addPart(cmd *cobra.Command) func() string {
 }
 
 // endpointsPlan makes a plan of the files, or of a service and its addresses.
-func endpointsPlan(env *cli.Env, files, args []string) (*change.Plan, error) {
+func endpointsPlan(env *cli.Env, files, args []string, empty bool) (*change.Plan, error) {
+	onlyService := len(args) == 1 && len(files) == 0
+	if empty && !onlyService {
+		return nil, cli.Misuse("--empty needs a service, and accepts no addresses or files")
+	}
 	if len(files) > 0 {
 		if len(args) > 0 {
 			return nil, cli.Misuse("specify either files or a service and its addresses, not both")
 		}
 		return change.ReadLivePlan(env, envoyfile.TypeEndpoints, files)
 	}
-	if len(args) < 2 {
-		return nil, cli.Misuse("specify a service and its addresses, or -f; to remove all endpoints, use \"ecpctl endpoints delete\"")
+	if len(args) < 2 && !empty {
+		return nil, cli.Misuse("specify a service and its addresses, or -f; to remove all endpoints, use --empty, or \"ecpctl endpoints delete\" for an unused service")
 	}
 	raw, err := newAssignment(args[0], args[1:])
 	if err != nil {
@@ -179,6 +185,9 @@ func endpointsDelete(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete SERVICE",
 		Short: "Delete the endpoints of a service",
+		Long: `Delete the endpoints of a service. Proxies that use delta xDS, which is the default, keep sending
+traffic to deleted endpoints until they restart. To stop the traffic, use "ecpctl endpoints put"
+with --empty.`,
 		Example: `  ecpctl endpoints delete api
   ecpctl endpoints delete web --force`,
 		Args:              cobra.ExactArgs(1),
@@ -204,7 +213,7 @@ func endpointsDelete(env *cli.Env) *cobra.Command {
 // Envoy: gRPC rejects endpoints without a locality, and ignores localities without a weight.
 func newAssignment(service string, hostPorts []string) (json.RawMessage, error) {
 	type object = map[string]any
-	var hosts []object
+	hosts := []object{}
 	for _, at := range hostPorts {
 		host, port, err := net.SplitHostPort(at)
 		if err != nil || net.ParseIP(host) == nil {

@@ -155,7 +155,9 @@ func (e *exposure) run(ctx context.Context) error {
 		noteSimilarSite(ctx, e.Env, e.c, e.Fleet, e.Host)
 	}
 	if e.f.Wait.On && done.Change != nil {
-		if e.status, err = change.AwaitChange(ctx, e.Env, e.c, &e.f.Flags, done.Change, e.repeat); err != nil {
+		own := change.Scope{}
+		own.AddSite(e.Host, done.Spec)
+		if e.status, err = change.AwaitChange(ctx, e.Env, e.c, &e.f.Flags, done.Change, own, e.repeat); err != nil {
 			return cli.WithHint(err, e.rolloutHint(err))
 		}
 	}

@@ -154,7 +154,11 @@ func (r *setRun) write(ctx context.Context) error {
 	if !r.f.Wait.On {
 		return nil
 	}
-	if r.result.Status, err = change.AwaitChange(ctx, r.Env, r.c, &r.f.Flags, done.Change, r.repeat); err != nil {
+	own := change.Scope{}
+	for _, s := range done.Sites {
+		own.AddSite(s.Host, s.Spec)
+	}
+	if r.result.Status, err = change.AwaitChange(ctx, r.Env, r.c, &r.f.Flags, done.Change, own, r.repeat); err != nil {
 		r.noteLeftovers(ctx, err)
 		return err
 	}

@@ -25,8 +25,10 @@ Several fleets can serve the same hostname, so -o json and -o yaml print a list 
 
 HEALTH is failing with an unusable certificate, without a healthy backend, or if half of the latest
 requests get errors: 5xx, cut-off responses or gRPC server errors. It is degraded from 1% of errors,
-with an unhealthy endpoint, or if ten or more requests all get a 4xx that no policy asked for. It is
-slow if half wait a second or more for the response headers. DETAIL gives the most frequent cause;
+with unhealthy or rejected endpoints, or if ten or more requests all get a 4xx that no policy asked
+for. It is slow if half wait a second or more for the response headers.
+
+DETAIL says if the certificate is no longer renewed, and gives the most frequent cause of failures;
 "ecpctl logs" lists the requests. A failing HOST is shown with the last change before the failure, and
 the command that reverts it. A site that responds with the page of "expose --maintenance" has the
 HEALTH maintenance. The exit code does not depend on health.`
@@ -201,6 +203,12 @@ func printSiteRows(t *cli.Table, all *wire.Sites) {
 		if s.AliasOf != "" {
 			detail = cli.Advice("alias of " + s.AliasOf + cli.Prefixed("; ", string(detail)))
 		}
+		if advice := renewalAdvice(s.Certificate); advice != "" {
+			if detail != "" {
+				detail += "; "
+			}
+			detail += advice
+		}
 		t.Row(slices.Concat([]any{s.Host, s.Fleet}, trafficCells(&s.Traffic), []any{
 			siteBackends(&s, 2), certificateLife(s.Certificate), strings.Join(s.Protection, ","), detail,
 		})...)
@@ -237,6 +245,9 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	t.Row("URLs:", strings.Join(s.URLs, " "))
 	t.Row("Backends:", siteBackends(s, 10))
 	t.Row("Certificate:", certificate)
+	if advice := renewalAdvice(s.Certificate); advice != "" {
+		t.Row("Warning:", advice)
+	}
 	t.Row("Protection:", strings.Join(s.Protection, ","))
 	if s.Spec != nil && s.Spec.Public != nil {
 		t.Row("Public:", strings.Join(s.Spec.Public, " "))
@@ -369,6 +380,14 @@ func backendAddresses(backends []wire.SiteBackend, limit int) string {
 		shown = append(shown, fmt.Sprint("+", more))
 	}
 	return strings.Join(shown, ",")
+}
+
+// renewalAdvice returns "" unless the renewal of a certificate, which may be nil, has stopped.
+func renewalAdvice(c *wire.SiteCertificate) cli.Advice {
+	if c == nil || c.RenewCommand == "" {
+		return ""
+	}
+	return cli.Advice("certificate not renewed; run: " + c.RenewCommand)
 }
 
 func certificateLife(c *wire.SiteCertificate) string {
