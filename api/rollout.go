@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )
 
 // gateInEffect is the check whether the proxies have all that a change needs; cluster/rollout makes it.
@@ -136,6 +137,7 @@ func listRollouts(s *Server, c *call, st *fsm.State) (any, error) {
 
 // explainedRollout is like rolloutJSON, but the reason for a failure names the documents involved.
 func (s *Server) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.Rollout) wire.Rollout {
+	r = sitecheck.WithRevert(st, r)
 	out := rolloutJSON(r)
 	if r.GetProxy() != "" {
 		out.Reason = s.blame(ctx, st, target{r.GetTenant(), r.GetFleet(), r.GetTo()}, "", out.Reason)

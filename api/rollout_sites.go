@@ -49,6 +49,9 @@ func addSiteCheck(out *wire.Rollout, st *fsm.State, r *fsmpb.Rollout) {
 // culpritOf returns the rollout, possibly r itself, whose broken site has rolled r back or keeps it
 // from becoming stable. It returns nil if there is none.
 func culpritOf(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
+	if r.GetRevertedBy() > 0 {
+		return r
+	}
 	if r.GetEndedAt() == 0 {
 		if held := st.HeldRollout(r.GetTenant(), r.GetFleet()); held.GetSites().GetLastGood() < r.GetTo() {
 			return held

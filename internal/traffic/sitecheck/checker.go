@@ -7,10 +7,11 @@
 //  1. Find the changed rules that had steady successes (rule.go, evidence.go).
 //  2. Judge each one by its traffic since the change (judge.go).
 //  3. If one looks broken, find out whether a rollback would help, with a probe if possible (veto.go).
-//  4. Plan the smallest change that undoes the damage, and refuse it if it could do harm (undo.go).
+//  4. Plan the smallest change that undoes the damage, and refuse it if it could do harm (undo.go,
+//     upgrade.go).
 //
 // A false rollback is worse than a missed one. So failures alone never decide, and missing evidence
-// counts in favour of the change. Only the verdict enters the Raft log.
+// counts in favour of the change. Only the verdict and the repair enter the Raft log.
 package sitecheck
 
 import (
@@ -179,10 +180,14 @@ func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final ui
 		} else {
 			v = e.verdict(ctx)
 		}
+		if v.GetRevert() != nil && !e.canRevert() {
+			v = e.proposePlainRevert(ctx, v)
+		}
 		if v == nil {
 			continue
 		}
-		v.Tenant, v.Fleet, v.To, v.Newest = f.Tenant, f.Name, r.To, f.Revision
+		v.Tenant, v.Fleet, v.To = f.Tenant, f.Name, r.To
+		v.Newest = cmp.Or(v.Newest, f.Revision)
 		verdicts = append(verdicts, v)
 		if r != held && v.Sites.Result >= fsmpb.SiteCheck_SUSPECT {
 			c.log.Warn("a site has lost its successes after a change", "tenant", f.Tenant, "fleet", f.Name, "revision", r.To, "reason", v.Sites.Detail)
@@ -192,7 +197,7 @@ func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final ui
 		return
 	}
 	op := &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: verdicts}}
-	if _, err := c.cluster.Propose(ctx, &fsmpb.Command{By: "rollout", Op: op}); err != nil {
+	if _, err := c.cluster.Propose(ctx, &fsmpb.Command{By: author, Op: op}); err != nil {
 		c.log.Debug("cannot record a site check yet", "tenant", f.Tenant, "fleet", f.Name, "error", err)
 	}
 }

@@ -119,7 +119,7 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 	versions := []version{{spans: []*trafficpb.Span{spanOf(l[i].from)}}}
 	for _, s := range l[i+1:] {
 		v := &versions[len(versions)-1]
-		if s.info.RollbackOf > 0 || s.info.RevertOf > 0 {
+		if s.info.RollbackOf > 0 || IsRevert(s.info) {
 			// The first entries in the log of this revision are the failures that it has ended.
 			delivered := time.Unix(0, max(s.info.At, s.rollout.GetSpreadAt()))
 			span := v.spans[len(v.spans)-1]
@@ -131,7 +131,7 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 		case changed != nil:
 			names = namesOf(key.site, changed.Old)
 			v.aspects, v.detail = changed.Aspects, changed.Detail
-			v.restored = s.info.RevertOf > 0
+			v.restored = IsRevert(s.info)
 			versions = append(versions, version{spans: []*trafficpb.Span{spanOf(s.from)}})
 		case renamed != nil:
 			names = namesOf(key.site, renamed.Old)
@@ -157,7 +157,7 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 	spans := []*trafficpb.Span{spanOf(l[i].to)}
 	for _, s := range slices.Backward(l[:i]) {
 		switch changed, renamed := s.diff().changed[key], s.diff().renamed[key]; {
-		case changed != nil && s.info.RevertOf > 0:
+		case changed != nil && IsRevert(s.info):
 			return nil // even before it is complete, or the same failures would cause another revert
 		case (changed != nil || renamed != nil) && s.rollout.GetSpreadAt() == 0:
 			return spans

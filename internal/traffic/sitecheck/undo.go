@@ -31,8 +31,16 @@ func (e *evaluation) planUndo(ctx context.Context, v *fsmpb.RolloutVerdict) erro
 		if err := e.checkUndone(since); err != nil {
 			return err
 		}
-		return e.checkHarmless(ctx, target)
+		if refusal := e.checkHarmless(ctx, target); refusal != nil {
+			return e.planDocumentRevert(ctx, v, since, refusal)
+		}
+		return nil
 	}
+	return e.planRevert(ctx, v, faulty)
+}
+
+// planRevert adds a revert of the faulty revisions to the verdict.
+func (e *evaluation) planRevert(ctx context.Context, v *fsmpb.RolloutVerdict, faulty []uint64) error {
 	if err := e.checkUndone(faulty); err != nil {
 		return err
 	}
@@ -47,19 +55,28 @@ func (e *evaluation) planUndo(ctx context.Context, v *fsmpb.RolloutVerdict) erro
 	return nil
 }
 
-// canRevert reports whether single revisions of the fleet can be undone. The Kubernetes controller
+// mayRevert reports whether single revisions of the fleet can be undone. The Kubernetes controller
 // expects a rollback: it is its fleets' only author, and applies the innocent changes again.
-func (e *evaluation) canRevert() bool {
+func (e *evaluation) mayRevert() bool {
 	managed := e.fleet.Labels[kinds.LabelManagedBy] != ""
-	return e.checker.PlanRevert != nil && e.state.FeatureLevel() >= fsm.LevelProbes && !managed
+	return e.checker.PlanRevert != nil && !managed
+}
+
+// canRevert also requires a feature level at which a verdict can contain the revert.
+func (e *evaluation) canRevert() bool {
+	return e.mayRevert() && e.state.FeatureLevel() >= fsm.LevelProbes
 }
 
 // isFaulty reports whether a revision has changed where the requests of a broken rule go.
 func (e *evaluation) isFaulty(n uint64) bool {
-	if r, _ := e.state.Rollout(e.fleet.Tenant, e.fleet.Name, n); r.GetRevertedBy() > 0 || e.isOwnRevert(n) {
+	if r, _ := e.state.Rollout(e.fleet.Tenant, e.fleet.Name, n); WithRevert(e.state, r).GetRevertedBy() > 0 || e.isOwnRevert(n) {
 		return false // together, they have changed nothing
 	}
-	changes := e.lineage.changesOf(e.state, e.fleet, n)
+	return e.explainsFailure(n, e.lineage.changesOf(e.state, e.fleet, n))
+}
+
+// explainsFailure reports whether changes in revision n may have broken one of the broken rules.
+func (e *evaluation) explainsFailure(n uint64, changes *diff) bool {
 	return slices.ContainsFunc(e.rules, func(r *rule) bool {
 		return r.result == fsmpb.SiteCheck_BROKEN && n > r.lastGood && changes.mayBreak(r)
 	})
@@ -68,7 +85,7 @@ func (e *evaluation) isFaulty(n uint64) bool {
 // isOwnRevert reports whether the site check has made a revision.
 func (e *evaluation) isOwnRevert(n uint64) bool {
 	for r := range e.state.Rollouts(e.fleet.Tenant, e.fleet.Name) {
-		if r.RevertedBy == n {
+		if WithRevert(e.state, r).RevertedBy == n {
 			return true
 		}
 	}
@@ -92,24 +109,39 @@ func (e *evaluation) without(ctx context.Context, faulty []uint64) (*fsm.Revisio
 	if len(faulty) == 0 {
 		return nil, errors.New("no single revision explains the failures")
 	}
-	if r, _ := st.Rollout(f.Tenant, f.Name, f.Revision); r.GetState() == fsmpb.Rollout_PAUSED && r.SpreadAt == 0 {
+	if r, _ := st.Rollout(f.Tenant, f.Name, f.Revision); isPausedCanary(r) {
 		return nil, fmt.Errorf("that would end the pause of revision %d", f.Revision)
 	}
 	for _, n := range slices.Backward(faulty) {
-		change, err := e.checker.PlanRevert(ctx, st, f.Tenant, f.Name, n)
+		next, err := e.simulateRevert(ctx, st, n)
 		if err != nil {
-			return nil, err
-		}
-		change.Force = true // the guards are for people
-		command := &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}
-		next, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: st.Stamp(), Commands: []*fsmpb.Command{command}})
-		if err := fsm.ResultError(results[0]); err != nil {
 			return nil, err
 		}
 		st = next
 	}
-	result, _ := st.Revision(f.Tenant, f.Name, 0)
-	return result, nil
+	return e.newestIn(st), nil
+}
+
+// isPausedCanary reports whether a rollout, which may be nil, has paused before it reached all proxies.
+func isPausedCanary(r *fsmpb.Rollout) bool {
+	return r.GetState() == fsmpb.Rollout_PAUSED && r.SpreadAt == 0
+}
+
+// simulateRevert returns the state after a revert of revision n.
+func (e *evaluation) simulateRevert(ctx context.Context, st *fsm.State, n uint64) (*fsm.State, error) {
+	change, err := e.checker.PlanRevert(ctx, st, e.fleet.Tenant, e.fleet.Name, n)
+	if err != nil {
+		return nil, err
+	}
+	change.Force = true // the guards are for people
+	command := &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}
+	next, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: st.Stamp(), Commands: []*fsmpb.Command{command}})
+	return next, fsm.ResultError(results[0])
+}
+
+func (e *evaluation) newestIn(st *fsm.State) *fsm.Revision {
+	rev, _ := st.Revision(e.fleet.Tenant, e.fleet.Name, 0)
+	return rev
 }
 
 // checkHarmless refuses to give the fleet the content of target if that could remove a protection, or

@@ -92,6 +92,9 @@ type world struct {
 	canProbe atomic.Bool
 	probes   atomic.Int64
 
+	// translator is the translator's version, or "" for a fleet without documents.
+	translator string
+
 	configs  map[uint64][]route
 	backends map[string]journal.Outcome
 	recovers map[string]time.Time // when a backend starts to work
@@ -109,6 +112,14 @@ type world struct {
 
 func newWorld(t testing.TB, seed uint64, proxies int, routes ...route) *world {
 	t.Helper()
+	w := newEmptyWorld(t, seed, proxies, fsm.SupportedLevel)
+	w.apply(routes...)
+	return w
+}
+
+// newEmptyWorld returns a world whose fleet has no revision.
+func newEmptyWorld(t testing.TB, seed uint64, proxies int, level uint32) *world {
+	t.Helper()
 	w := &world{
 		t: t, rand: rand.New(rand.NewPCG(seed, 1)), began: time.Now(), configs: map[uint64][]route{}, resign: func() {},
 		recovers: map[string]time.Time{},
@@ -121,7 +132,7 @@ func newWorld(t testing.TB, seed uint64, proxies int, routes ...route) *world {
 	w.elect()
 	t.Cleanup(func() { w.resign() })
 	w.do(&fsmpb.Command{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{
-		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: fsm.SupportedLevel,
+		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: level,
 	}}})
 	w.configure(nil)
 	for i := range w.nodes {
@@ -138,7 +149,6 @@ func newWorld(t testing.TB, seed uint64, proxies int, routes ...route) *world {
 			}},
 		}}})
 	}
-	w.apply(routes...)
 	return w
 }
 
@@ -310,6 +320,9 @@ func (w *world) changeTo(routes []route) *fsmpb.ChangeFleet {
 		body, err := proto.Marshal(m)
 		w.check(err)
 		change.Upsert = append(change.Upsert, &fsmpb.Resource{TypeUrl: id[0], Name: id[1], Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
+	}
+	if w.translator != "" {
+		w.addTranslation(change)
 	}
 	return change
 }
