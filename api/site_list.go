@@ -311,7 +311,10 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		rules := f.live.Rules(site)
 		out.Rules = rules[:min(len(rules), maxSiteRules)]
 		out.MoreRules = len(rules) - len(out.Rules)
-		f.live.AddChanges(c.ctx, out, f.all, site)
+		f.live.AddChanges(c.ctx, out, f.all, site, func(q *trafficpb.Query) []*trafficpb.Answer {
+			answers, _ := s.gatherTraffic(c.ctx, q) // like the figures, it omits the proxies of missing nodes
+			return answers
+		})
 		out.Timeline = f.live.Timeline(site)
 	}
 	if f.backend == nil {

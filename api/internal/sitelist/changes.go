@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )
 
 // maxChanges is the number of changes that the API shows for a site, and of the fleet's revisions that
@@ -30,11 +31,16 @@ type change struct {
 	undoes bool
 	// certificate is set if it may have changed the site's certificate.
 	certificate bool
+	// createsSite is set if all of the site's rules are new.
+	createsSite bool
+	// delivered is when it reached all proxies, or zero if it has not.
+	delivered time.Time
 }
 
 // AddChanges adds a site's recent changes to out, which must have its health and rules. If the site or
-// a rule is failing, it also names the last change that preceded the failure.
-func (l *Live) AddChanges(ctx context.Context, out *wire.Site, list *List, site *explain.Site) {
+// a rule is failing, it also names the last change that preceded the failure, unless the failing
+// rules have worked with it.
+func (l *Live) AddChanges(ctx context.Context, out *wire.Site, list *List, site *explain.Site, gather Gather) {
 	revisions := l.revisions(ctx, list, site)
 	changesOf := func(site *explain.Site) []change {
 		all := slices.DeleteFunc(append(l.liveChanges(site), revisions...), func(c change) bool { return l.Now.Sub(c.At) > maxChangeAge })
@@ -57,13 +63,13 @@ func (l *Live) AddChanges(ctx context.Context, out *wire.Site, list *List, site 
 		}
 	}
 	if failing.Clusters != nil {
-		out.LastChange = l.blame(&failing, changesOf(&failing))
+		out.LastChange = l.blame(&failing, changesOf(&failing), gather)
 	} else if out.Traffic.Health == wire.TrafficFailing {
-		out.LastChange = l.blame(site, changes)
+		out.LastChange = l.blame(site, changes, gather)
 	}
 }
 
-func (l *Live) blame(site *explain.Site, changes []change) *wire.SiteHistoryEntry {
+func (l *Live) blame(site *explain.Site, changes []change, gather Gather) *wire.SiteHistoryEntry {
 	unusable := func(at time.Time) bool {
 		problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, at)
 		return problem != "" && !pending
@@ -83,12 +89,13 @@ func (l *Live) blame(site *explain.Site, changes []change) *wire.SiteHistoryEntr
 	if f.health == wire.TrafficFailing {
 		began, lastError = l.Now, l.Now
 	}
+	lastWorked := l.lastWorked(site, gather)
 	for _, c := range changes {
 		switch {
 		case c.certificate && c.Kind == wire.SiteChangeSecret:
 		case c.undoes && c.At.After(lastError):
 			return nil // the errors may all be from before this repair
-		case !c.At.After(began):
+		case !c.At.After(began) && !l.workedWith(c, site, lastWorked):
 			return &c.SiteHistoryEntry
 		}
 	}
@@ -136,12 +143,17 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 		}
 		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
 		// No command may restore a failed revision.
-		if r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1); r.GetState() != fsmpb.Rollout_DEGRADED && !l.replacedFailingBackend(n, site) {
+		r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1)
+		failed := sitecheck.WithRevert(l.State, r).GetState() == fsmpb.Rollout_DEGRADED
+		if !failed && !l.replacedFailingBackend(n, site) {
 			entry.Revert = l.revert("rollback --fleet", l.Fleet, n-1)
 			entry.RevertOnly = l.revertOnly(list, n)
 		}
-		undoes := rev.Info.GetRollbackOf() != 0 || rev.Info.GetRevertOf() != 0
-		out = append(out, change{entry, undoes, t.aspects == 0 || t.aspects&impact.Other != 0})
+		undoes := rev.Info.GetRollbackOf() != 0 || sitecheck.IsRevert(rev.Info)
+		out = append(out, change{
+			SiteHistoryEntry: entry, undoes: undoes, certificate: t.aspects == 0 || t.aspects&impact.Other != 0,
+			createsSite: !t.altersRules && t.addedRules >= len(site.Rules), delivered: l.deliveredAt(n, at),
+		})
 	}
 	return out
 }
@@ -175,6 +187,7 @@ func (l *Live) liveChanges(site *explain.Site) (out []change) {
 		}
 		if e.GetAt() > own.GetAt() {
 			c.At, c.Detail = time.Unix(0, e.GetAt()).UTC(), "changed by service discovery"
+			c.delivered = c.At
 			out = append(out, c)
 		}
 	}
@@ -192,6 +205,7 @@ func (l *Live) replacements(c change, command string, hash []byte, past []*fsmpb
 	hashOf := func(p *fsmpb.Past) []byte { return slices.Concat(p.GetEndpoints().GetHash(), p.GetSecret().GetHash()) }
 	for i, p := range past {
 		c.At, c.Revert = time.Unix(0, p.GetUntil()).UTC(), l.revert(command, c.Name, p.GetNumber())
+		c.delivered = c.At
 		c.undoes = slices.ContainsFunc(past[i:], func(p *fsmpb.Past) bool { return bytes.Equal(hashOf(p), hash) })
 		out, hash = append(out, c), hashOf(p)
 	}

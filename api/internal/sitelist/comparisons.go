@@ -21,6 +21,9 @@ const maxComparisonBytes = 32 << 20
 type touch struct {
 	detail  string
 	aspects impact.Aspect
+	// addedRules counts the new rules, and altersRules is set if any other was changed or removed.
+	addedRules  int
+	altersRules bool
 }
 
 // touches has the sites that a revision changed, by host. It is nil if the difference is too large.
@@ -32,7 +35,15 @@ func touchesOf(diff impact.Diff) touches {
 	}
 	sites := touches{}
 	for _, c := range diff.Changes {
-		sites[c.Site] = touch{cmp.Or(sites[c.Site].detail, c.Detail), sites[c.Site].aspects | c.Aspects}
+		t := sites[c.Site]
+		t.detail = cmp.Or(t.detail, c.Detail)
+		t.aspects |= c.Aspects
+		if c.Old == nil {
+			t.addedRules++
+		} else {
+			t.altersRules = true
+		}
+		sites[c.Site] = t
 	}
 	return sites
 }
