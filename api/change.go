@@ -189,6 +189,9 @@ func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, r *fsmpb.
 	body.Changed, body.Documents = changesJSON(r.GetChanged())
 	body.Warnings, body.Notices = s.changeFindings(c.ctx, after, ch, r)
 	body.Notices = append(body.Notices, c.probes.takeFindings()...)
+	if c.probes != nil {
+		body.Probed = sortedSet(c.probes.passed)
+	}
 	if ch == nil {
 		body.Warnings = append(body.Warnings, missingCredentials(after, c.param("tenant"), c.param("fleet"), r)...)
 		body.Warnings = append(body.Warnings, revertedAccessRules(after, c.param("tenant"), c.param("fleet"), r)...)

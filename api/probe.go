@@ -41,6 +41,8 @@ type writeProbes struct {
 	// when it has run.
 	early, late []fleetProbe
 	findings    []wire.FieldError
+	// passed describes the backends without a finding.
+	passed []string
 	// refusal is the code of a finding that refuses the write, or "".
 	refusal wire.Code
 }
@@ -336,6 +338,7 @@ func (s *Server) logProbe(c *call, fleet string, plan *preflight.Plan) {
 }
 
 func (w *writeProbes) record(p fleetProbe, findings []preflight.Finding) {
+	w.passed = append(w.passed, p.plan.Passed()...)
 	for _, finding := range findings[:min(len(findings), maxProbeFindings)] {
 		item := wire.FieldError{Code: wire.CodeBackendUnreachable, Detail: finding.String()}
 		switch finding.Severity {

@@ -16,8 +16,9 @@ import (
 )
 
 // portBackends responds to probes by the backend's port: port 1 refuses connections, port 2 hangs,
-// port 3 has no result, port 4 closes the connection, port 5 does so only for HEAD, and any other is
-// the status. A path that is rewritten to /missing gets 404, and /up gets 200.
+// port 3 has no result, port 4 closes the connection, port 5 does so only for HEAD, port 6 responds
+// with 404 only to HEAD, and any other is the status.
+// A path that is rewritten to /missing gets 404, and /up gets 200.
 type portBackends struct {
 	mu sync.Mutex
 	// requests has each request so far, as "ADDRESS PATH", and then any forwarded scheme.
@@ -52,8 +53,11 @@ func (b *portBackends) Send(_ context.Context, p probe.Probe) (*probe.Report, er
 		if strings.Contains(r.Route.String(), "/missing") {
 			port = http.StatusNotFound
 		}
-		if r.Path == "/up" || port == 5 && r.UseGet {
+		if r.Path == "/up" || (port == 5 || port == 6) && r.UseGet {
 			port = http.StatusOK
+		}
+		if port == 6 {
+			port = http.StatusNotFound
 		}
 		result := probe.Result{Outcome: probe.Responded, Status: port, Reason: fmt.Sprint("responds with ", port)}
 		switch {
@@ -148,6 +152,9 @@ func TestProbeFindings(t *testing.T) {
 		{"wrong port", working, targets("10.0.0.5:1"), "refuse wait", "unreachable: " + site + "10.0.0.5:1 refused the connection from" + old},
 		{"bad gateway", working, targets("10.0.0.6:502"), "refuse wait", "unreachable: " + site + "10.0.0.6:502 responds with 502 to HEAD / from" + old},
 		{"closing", working, targets("10.0.0.6:4"), "refuse wait", "unreachable: " + site + "10.0.0.6:4 closed the connection from" + old},
+		{"404 only to HEAD", working, targets("10.0.0.6:6"), "", ""},
+		{"from only GET to 404 only to HEAD", targets("10.0.0.5:5"), targets("10.0.0.6:6"), "", ""},
+		{"from 404 only to HEAD to no index page", targets("10.0.0.5:6"), targets("10.0.0.6:404"), "", ""},
 		{"only GET", working, targets("10.0.0.6:5"), "", ""},
 		{
 			"from only GET to a wrong port", targets("10.0.0.5:5"), targets("10.0.0.5:1"), "refuse wait",
@@ -235,6 +242,22 @@ func TestProbeFindings(t *testing.T) {
 			if wrote := r.ledger.state().Index() != index; wrote == refused {
 				t.Errorf("%s, with %s: refused is %t, and wrote is %t", c.name, mode, refused, wrote)
 			}
+		}
+	}
+}
+
+func TestPassedProbeIsDescribed(t *testing.T) {
+	t.Parallel()
+	r, _ := newProbingRig(t, targets("10.0.0.5:200"))
+	for _, step := range []struct{ target, want string }{
+		{"10.0.0.6:200", "app.example.com /: 10.0.0.6:200 responds with 200 to HEAD / from proxy edge-1"},
+		{"10.0.0.6:6", "app.example.com /: 10.0.0.6:6 responds with 200 to GET / from proxy edge-1"},
+		{"10.0.0.6:3", ""},
+		{"10.0.0.6:500", ""},
+	} {
+		changed := decoded[wire.SiteChanged](r.patchSite("?probe=wait", "{"+targets(step.target)+"}"), 200).Change
+		if got := strings.Join(changed.Probed, "\n"); got != step.want {
+			t.Errorf("%s: got %q, want %q", step.target, got, step.want)
 		}
 	}
 }

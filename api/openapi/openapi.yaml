@@ -3589,6 +3589,10 @@ components:
         impact_truncated: {type: boolean, description: The change is too large to find all affected rules}
         restored: {type: integer, minimum: 1, description: The revision whose content an abort restores}
         reverted: *reverted
+        probed:
+          type: array
+          description: The responses of the new backends that passed their probe
+          items: {type: string}
         restored_certificates:
           type: array
           description: The managed certificates that a rollback or a revert renews again, because it restores their sites
@@ -3943,7 +3947,7 @@ components:
     SiteHistoryEntry:
       type: object
       additionalProperties: false
-      description: A change that affected a site. A site's `last_change` is the last one before the site or one of its rules began to fail.
+      description: A change that affected a site. A site's `last_change` is the last one before the site or one of its rules began to fail, unless the failing rules have worked with it.
       required: [kind, name, at]
       properties:
         kind: {type: string, enum: [revision, endpoints, secret]}

@@ -121,6 +121,8 @@ type Changed struct {
 	Reverted []uint64 `json:"reverted,omitempty"`
 	// RestoredCertificates names the managed certificates that a rollback or a revert renews again.
 	RestoredCertificates []string `json:"restored_certificates,omitempty"`
+	// Probed describes the responses of the new backends that passed their probe.
+	Probed []string `json:"probed,omitempty"`
 }
 
 // Affected tells whom the change of a dry run would reach, and what it would do there.

@@ -45,15 +45,22 @@ func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]F
 	var findings []Finding
 	for _, t := range p.trials {
 		o := t.outcome(results)
-		if severity := o.severity(); severity != 0 {
+		switch severity := o.severity(); {
+		case severity != 0:
 			findings = append(findings, Finding{Rule: t.rule, Severity: severity, Detail: o.detail()})
-		} else if o.best.health == unknown && err == nil {
+		case o.best.health != unknown:
+			o.old = observation{} // only a failure needs the comparison
+			p.passed = append(p.passed, Finding{Rule: t.rule, Detail: o.detail()}.String())
+		case err == nil:
 			err = fmt.Errorf("%w: %s %s", probe.ErrNoResult, o.best.address, o.best.reason())
 		}
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return findings, err
 }
+
+// Passed describes the new backends that have responded to [Plan.Run] without a finding.
+func (p *Plan) Passed() []string { return p.passed }
 
 // outcome is a trial with its results.
 type outcome struct {
@@ -71,6 +78,10 @@ func (t trial) outcome(results []observation) outcome {
 	var observations []observation
 	for _, a := range t.backend {
 		o := a.observation(results)
+		if o.betterWithGet != nil {
+			o = *o.betterWithGet
+			o.address = a.address
+		}
 		o.health = t.relevant(o)
 		observations = append(observations, o)
 	}

@@ -64,6 +64,9 @@ type observation struct {
 	proxy, method string
 	// passesHealthCheck is set if the backend refuses the request, but responds to its health check.
 	passesHealthCheck bool
+	// betterWithGet is the result of GET, if the application responded to HEAD with a worse status. It
+	// counts only for a new backend: a better predecessor would cause more refusals.
+	betterWithGet *observation
 }
 
 // works reports whether the server responded without an error of its own. A health check does not
@@ -96,7 +99,10 @@ func (p *Plan) observe(ctx context.Context, sender probe.Sender, optional bool) 
 	for i, second := range results {
 		first := &observations[origins[i].request]
 		switch {
-		case first.health != unusable, second.health == unknown, second.health == unusable:
+		case second.health == unknown, second.health >= first.health:
+		case origins[i].isSuspect:
+			first.betterWithGet = &second
+		case first.health != unusable:
 		case !origins[i].isHealthCheck:
 			*first = second
 		case second.result.Status/100 == 2:
@@ -112,26 +118,49 @@ type origin struct {
 	// request is an index into Plan.requests.
 	request       int
 	isHealthCheck bool
+	// isSuspect is set if the first request is among the suspectRequests.
+	isSuspect bool
 }
 
 // secondRequests returns other requests for the backends that accept connections, but seem unusable. A
 // working one may close the connection after HEAD, or respond with 503 on a path that it does not serve.
 // Such a result cannot simply be ignored, because a backend that is still starting has the same one.
+// The suspectRequests are also repeated with GET.
 func (p *Plan) secondRequests(observations []observation) (requests []probe.Request, origins []origin) {
+	suspect := p.suspectRequests(observations)
 	for i, o := range observations {
-		if o.health != unusable || o.result.Outcome == probe.Unreachable {
+		seemsUnusable := o.health == unusable && o.result.Outcome != probe.Unreachable
+		if !seemsUnusable && !suspect[i] {
 			continue
 		}
 		r := p.requests[i]
 		r.UseGet = true
 		requests = append(requests, r)
-		origins = append(origins, origin{request: i})
-		if check, found := healthCheckOf(r); found {
+		origins = append(origins, origin{request: i, isSuspect: suspect[i]})
+		if check, found := healthCheckOf(r); found && seemsUnusable {
 			requests = append(requests, check)
 			origins = append(origins, origin{request: i, isHealthCheck: true})
 		}
 	}
 	return requests, origins
+}
+
+// suspectRequests returns the indexes of the requests whose status may count against a new backend. Some
+// frameworks have no route for HEAD, and respond to it with 404 or another error.
+func (p *Plan) suspectRequests(observations []observation) map[int]bool {
+	suspect := map[int]bool{}
+	for _, t := range p.trials {
+		old := bestOf(t.predecessor, observations).health
+		if old != serving && old != unusable { // an unusable one may yet serve its second request
+			continue
+		}
+		for _, a := range t.backend {
+			if h := t.relevant(a.observation(observations)); h == rejecting || h == failing {
+				suspect[a.request] = true
+			}
+		}
+	}
+	return suspect
 }
 
 // healthCheckOf returns the request of a backend's HTTP health check, to which no rewrite applies.

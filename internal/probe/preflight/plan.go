@@ -4,7 +4,7 @@
 // that loses something which works is down or suspect, so a new site, or a fix during an outage, is
 // never held. Only a loop is always down, since it harms the proxy's other sites.
 //
-// Planning reads two revisions and contacts nobody. Package probe sends the requests. There is no
+// Planning reads two revisions and contacts nobody. Package probe sends the requests. There is no shared
 // state, so any goroutine may call these functions.
 package preflight
 
@@ -56,6 +56,8 @@ type Plan struct {
 	planned map[ruleKey]bool
 	// full is set once a rule has exceeded the limit.
 	full bool
+	// passed is set by Run.
+	passed []string
 }
 
 // trial compares one new backend of a rule with the rule's predecessor.
