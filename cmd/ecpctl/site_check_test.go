@@ -164,3 +164,18 @@ func TestSiteCheckOfOlderFleetsAndNodes(t *testing.T) {
 	})
 	ecpctl(t, s.url, "", "create", "fleet", "edge", "--site-check", "off").exits(cli.ExitFailed).complains("upgrade the nodes")
 }
+
+func TestWaitWithoutVerdictPrintsTheProbe(t *testing.T) {
+	t.Parallel()
+	const probed = "shop.test /: 10.0.0.5:80 responds with 200"
+	s := newCanned(t)
+	s.on("POST /tenants/default/apply", 200, wire.Applied{Change: &wire.Changed{Revision: 2, Probed: []string{probed}}})
+	s.on("GET /tenants/default/fleets/edge/status", 200, wire.FleetStatus{Revision: 2, Converged: true})
+	s.on("GET /tenants/default/fleets/edge/revisions", 200, wire.List[wire.Revision]{})
+	s.on("GET /tenants/default/fleets/edge/rollout", 200, wire.Rollout{
+		From: 1, To: 2, State: wire.RolloutHealthy, Step: 1, Steps: []wire.RolloutStep{{Proxies: 1}},
+		SiteCheck: &wire.SiteCheck{Mode: wire.SiteCheckRollback, Result: wire.SiteCheckUnknown},
+	})
+	ecpctl(t, s.url, oneCluster, strings.Fields(applyToEdge+"--wait=healthy --fail-on-notice")...).
+		exits(cli.ExitDone).complains("no verdict", "the probe passed: "+probed)
+}

@@ -84,3 +84,14 @@ func (p pipeline) revertAlone(faulty uint64) {
 	p.spread()
 	judge(&fsmpb.RolloutVerdict{To: 4, Sites: &fsmpb.SiteCheck{Result: fsmpb.SiteCheck_PASSED}})
 }
+
+func TestWaitMentionsAnEarlierRevert(t *testing.T) {
+	t.Parallel()
+	p, _, bad := stableSite(t)
+	p.run(bad, applyToEdge).exits(cli.ExitDone)
+	p.at("/rollout", func() {
+		p.revertAlone(2)
+		p.node.verdict(t, fsmpb.RolloutVerdict_BAKED, "")
+	}).run(siteFiles(t, 81, "3s"), applyToEdge+"--wait=healthy").
+		exits(cli.ExitDone).complains("notice: the earlier revision 2", "revision 4 has reverted it")
+}

@@ -108,3 +108,20 @@ func NoteSiteCheck(ctx context.Context, env *cli.Env, c *client.Client, fleet st
 			fleet, env.TenantFlag())
 	}
 }
+
+// maxProbesShown is how many passed probes a wait prints.
+const maxProbesShown = 5
+
+// noteProbes prints the probes that a change has passed, if traffic gave the site check no evidence.
+func noteProbes(env *cli.Env, r *wire.Rollout, probed []string) {
+	hasNoVerdict := r.SiteCheck != nil && r.SiteCheck.Result == wire.SiteCheckUnknown
+	if !hasNoVerdict || r.State != wire.RolloutHealthy {
+		return
+	}
+	for _, result := range probed[:min(len(probed), maxProbesShown)] {
+		env.Note("the probe passed: %s", cli.Clean(result))
+	}
+	if more := len(probed) - maxProbesShown; more > 0 {
+		env.Note("the probe also passed for %s", cli.Plural(more, "other backend"))
+	}
+}

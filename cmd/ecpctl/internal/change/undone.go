@@ -22,7 +22,7 @@ type Repeat func(context.Context) (*wire.Changed, error)
 func AwaitChange(
 	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, changed *wire.Changed, own Scope, repeat Repeat,
 ) (*wire.FleetStatus, error) {
-	status, err := await(ctx, env, c, f.Fleet, changed.Revision, f.Wait, own)
+	status, err := await(ctx, env, c, f.Fleet, changed, f.Wait, own)
 	lingers := f.Wait.Goal == WaitHealthy || f.Wait.Goal == waitChecked
 	if err != nil || !lingers {
 		return status, err
@@ -32,10 +32,28 @@ func AwaitChange(
 		warnUnchecked(env, err)
 		return status, nil
 	}
+	if len(later) > 0 {
+		noteEarlierReverts(ctx, env, c, f.Fleet, changed.Revision)
+	}
 	if err := checkOwnRevision(env, changed, later); err != nil || repeat == nil {
 		return status, err
 	}
 	return status, checkRepeated(ctx, env, changed.Revision, later, repeat)
+}
+
+// noteEarlierReverts names the revisions before own that the site check has reverted since. A script may
+// wait only for its last write. That write has succeeded, so the exit code does not change.
+func noteEarlierReverts(ctx context.Context, env *cli.Env, c *client.Client, fleet string, own uint64) {
+	for r, err := range c.Rollouts(ctx, fleet) {
+		if err != nil {
+			warnUnchecked(env, err)
+			return
+		}
+		if r.To < own && own < r.RevertedBy {
+			env.Note("notice: the earlier revision %d (by %s) broke a site, and revision %d has reverted it: %s",
+				r.To, cli.Clean(r.By), r.RevertedBy, cli.Clean(r.Reason))
+		}
+	}
 }
 
 // WatchRollout prints the progress of a revision until it is stable. It also fails if the site check has

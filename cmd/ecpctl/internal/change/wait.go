@@ -47,13 +47,13 @@ func AddWaitFlag(cmd *cobra.Command, w *cli.Wait) {
 // await waits until a fleet's connected proxies have a revision, and prints those that do not. It ends
 // at once when the rollout of the revision fails or pauses. Its errors have the exit codes of --wait.
 func await(
-	ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, w cli.Wait, own Scope,
+	ctx context.Context, env *cli.Env, c *client.Client, fleet string, changed *wire.Changed, w cli.Wait, own Scope,
 ) (*wire.FleetStatus, error) {
 	var until time.Time
 	if w.Limit > 0 {
 		until = time.Now().Add(w.Limit)
 	}
-	r, err := FollowRollout(ctx, env, c, fleet, revision, w.Goal, until, env.Progress)
+	r, err := FollowRollout(ctx, env, c, fleet, changed.Revision, w.Goal, until, env.Progress)
 	env.Progress("")
 	if err != nil {
 		return nil, err
@@ -77,6 +77,7 @@ func await(
 		return status, err
 	}
 	NoteSiteCheck(ctx, env, c, fleet, r)
+	noteProbes(env, r, changed.Probed)
 	if w.Goal == waitChecked && status.Proxies.Connected > 0 && !time.Now().Before(until) &&
 		(mayRollBack(r) || mayBeReverted(ctx, c, fleet, r)) {
 		err = &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("timed out: the site check of revision %d had no verdict after %s", r.To, w.Limit)}
