@@ -97,6 +97,9 @@ func (e *evaluation) proposePlainRevert(ctx context.Context, v *fsmpb.RolloutVer
 	change.Force = true // the guards are for people
 	change.Strategy = e.revertStrategy(newest)
 	result, err := e.checker.cluster.Propose(ctx, &fsmpb.Command{By: author, Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
+	if err == nil {
+		err = fsm.ResultError(result)
+	}
 	if err != nil {
 		e.checker.log.Warn("cannot revert a change that broke a site", "tenant", f.Tenant, "fleet", f.Name, "error", err)
 		if !e.final {

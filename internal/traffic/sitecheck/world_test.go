@@ -210,7 +210,7 @@ func (w *world) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, err
 	st, results, events := w.State().Apply(w.State().Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c}})
 	w.state.Store(st)
 	w.driver.Applied(st, events)
-	return results[0], fsm.ResultError(results[0])
+	return results[0], nil
 }
 
 func (w *world) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
@@ -259,6 +259,7 @@ func (w *world) do(c *fsmpb.Command) *fsmpb.Result {
 	w.t.Helper()
 	result, err := w.Propose(w.t.Context(), c)
 	w.check(err)
+	w.check(fsm.ResultError(result))
 	return result
 }
 
