@@ -120,7 +120,7 @@ func shapes() map[string]any {
 		"ProxyReport": wire.Report[wire.ReportedProxies]{}, "ReportedProxies": wire.ReportedProxies{},
 		"AvailabilityReport": wire.Report[wire.ReportedAvailability]{}, "ReportedAvailability": wire.ReportedAvailability{},
 		"MetricReport": wire.Report[wire.ReportedMetric]{}, "ReportedMetric": wire.ReportedMetric{},
-		"SlowProxy": wire.SlowProxy{},
+		"SlowProxy": wire.SlowProxy{}, "ReportedRestore": wire.ReportedRestore{},
 
 		"RequestLog": wire.RequestLog{}, "LoggedRequest": wire.LoggedRequest{},
 

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strconv"
 
@@ -42,12 +43,49 @@ func (a *Archive) Changes(ctx context.Context, tenant string, query wire.ReportQ
 			}
 			return pgx.CollectRows(rows, scanChange)
 		})
+		if err != nil {
+			return err
+		}
 		if len(r.spans) > 0 {
 			out.AsOf = r.asOf([]extent{{position: position{seq: maxSeq}}})
 		}
+		out.Restores, err = r.restores(ctx, q, out.Next)
 		return err
 	})
 	return out, err
+}
+
+// restores returns the restores between a page's cursor and the next one, newest first. They are
+// events of the cluster, so a tenant is told nothing about the backup.
+func (r *reading) restores(ctx context.Context, q *reportQuery, next string) ([]wire.ReportedRestore, error) {
+	newest, oldest := eventCursor{Seq: maxSeq}, eventCursor{}
+	if err := errors.Join(decodeCursor(q.Cursor, &newest), decodeCursor(next, &oldest)); err != nil {
+		return nil, err
+	}
+	var out []wire.ReportedRestore
+	for _, sp := range r.spans {
+		first, through := max(sp.first, oldest.Seq), min(sp.through, newest.Seq)
+		if first > through {
+			continue
+		}
+		rows, err := r.tx.Query(ctx, `SELECT seq, log_index, at, by FROM fleet_events
+			WHERE cluster = $1 AND epoch = $2 AND tenant = '' AND kind = 'state_restored'
+			AND seq BETWEEN $3 AND $4 AND at >= $5 AND at < $6 ORDER BY seq DESC`,
+			sp.clusterID, sp.epoch, int64(first), int64(through), q.Since, q.Until)
+		if err != nil {
+			return nil, err
+		}
+		var restore wire.ReportedRestore
+		_, err = pgx.ForEachRow(rows, []any{&restore.Seq, &restore.Index, &restore.At, &restore.By}, func() error {
+			restore.At = restore.At.UTC()
+			out = append(out, restore)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
 }
 
 func (q *reportQuery) changes(sp span, below eventCursor, limit int) (string, []any) {

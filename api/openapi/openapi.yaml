@@ -5674,6 +5674,22 @@ components:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}
         as_of: {type: string, format: date-time, description: The report is complete up to this time; absent until there is data}
+        restores:
+          type: array
+          items: {$ref: '#/components/schemas/ReportedRestore'}
+          description: |
+            The restores among this page's items, newest first; each is on exactly one page. They do not count against `limit`,
+            and `fleet`, `kind` and `by` do not apply to them.
+    ReportedRestore:
+      type: object
+      description: A restore of a backup, after which revision numbers may repeat
+      additionalProperties: false
+      required: [seq, index, at, by]
+      properties:
+        seq: {type: integer, minimum: 0, description: Changes with a higher `seq` came after the restore}
+        index: {$ref: '#/components/schemas/Index'}
+        at: {type: string, format: date-time}
+        by: {type: string}
     ReportedChange:
       type: object
       additionalProperties: false
@@ -5700,6 +5716,7 @@ components:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}
         as_of: {type: string, format: date-time, description: The report is complete up to this time; absent until there is data}
+        restores: &no_restores {type: array, items: {$ref: '#/components/schemas/ReportedRestore'}, description: Absent from this report}
     ReportedConvergence:
       type: object
       additionalProperties: false
@@ -5741,6 +5758,7 @@ components:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}
         as_of: {type: string, format: date-time, description: The report is complete up to this time; absent until there is data}
+        restores: *no_restores
     ReportedRejections:
       type: object
       additionalProperties: false
@@ -5766,6 +5784,7 @@ components:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}
         as_of: {type: string, format: date-time, description: The report is complete up to this time; absent until there is data}
+        restores: *no_restores
     ReportedProxies:
       type: object
       additionalProperties: false
@@ -5786,6 +5805,7 @@ components:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}
         as_of: {type: string, format: date-time, description: The report is complete up to this time; absent until there is data}
+        restores: *no_restores
     ReportedAvailability:
       type: object
       additionalProperties: false
@@ -5807,6 +5827,7 @@ components:
         since: {type: string, format: date-time}
         until: {type: string, format: date-time}
         as_of: {type: string, format: date-time, description: Always absent}
+        restores: *no_restores
     ReportedMetric:
       type: object
       additionalProperties: false

@@ -32,6 +32,18 @@ type Report[T any] struct {
 	Until time.Time `json:"until"`
 	// AsOf is the time up to which the report is complete; absent while it has nothing.
 	AsOf time.Time `json:"as_of,omitzero"`
+	// Restores has the restores among the page's items, newest first. Only the report of changes has
+	// them. They do not count against the limit, and no filter except the time range applies to them.
+	Restores []ReportedRestore `json:"restores,omitempty"`
+}
+
+// ReportedRestore is a restore of a backup, after which revision numbers may repeat.
+type ReportedRestore struct {
+	// Seq places the restore among the changes: those with a higher Seq came after it.
+	Seq   uint64    `json:"seq"`
+	Index uint64    `json:"index"`
+	At    time.Time `json:"at"`
+	By    string    `json:"by"`
 }
 
 // ReportedChange is one event that is not a transition of a proxy.

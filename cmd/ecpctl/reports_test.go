@@ -2,6 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"net/http"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -34,5 +37,34 @@ func TestReports(t *testing.T) {
 			}
 			ecpctl(t, s, "", append(report, "--since", "soon")...).exits(cli.ExitUsage).complains("--since must be a time")
 		})
+	}
+}
+
+// Each restore is shown once and in its place, although every subject's pages list it.
+func TestReportedRestores(t *testing.T) {
+	t.Parallel()
+	type report = wire.Report[wire.ReportedChange]
+	restores := []wire.ReportedRestore{{Seq: 9, By: "user9"}, {Seq: 5, By: "user5"}, {Seq: 1, By: "user1"}}
+	s := newCanned(t)
+	s.onFunc("GET /tenants/default/reports/changes", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+		switch q := r.URL.Query(); {
+		case q.Get("by") != "bob":
+			reply(w, 200, report{Restores: restores})
+		case q.Get("cursor") == "":
+			reply(w, 200, report{Items: []wire.ReportedChange{{Seq: 7, By: "user7"}}, Restores: restores[:1], Next: "more"})
+		default:
+			reply(w, 200, report{Items: []wire.ReportedChange{{Seq: 3, By: "user3"}}, Restores: restores[1:]})
+		}
+	})
+	for limit, want := range map[string]string{"0": "user9 user7 user5 user3 user1", "1": "user9 user7"} {
+		r := ecpctl(t, s.url, "", "reports", "changes", "--by", "bob", "--limit", limit).exits(cli.ExitDone)
+		r.prints("state_restored  restored a backup")
+		if got := regexp.MustCompile(`user\d`).FindAllString(r.out, -1); strings.Join(got, " ") != want {
+			t.Errorf("--limit %s shows %v, want %s", limit, got, want)
+		}
+	}
+	r := ecpctl(t, s.url, "", "reports", "changes", "--by", "bob", "-o", "json").exits(cli.ExitDone)
+	if got := decode[report](r); len(got.Items) != 2 || len(got.Restores) != 3 {
+		t.Errorf("printed %s", r.out)
 	}
 }

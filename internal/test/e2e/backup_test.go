@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -45,6 +46,10 @@ func TestBackupRestoreSeed(t *testing.T) {
 	c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", "edge", "--wait=2m")
 	testkit.Eventually(t, "Envoy uses the repeated change", func() error { return routed(ports[0], "/", "after") })
 	c.archivedOnce() // with the events that the restore has undone
+	changes := c.ecpctl(0, "", "reports", "changes", "--fleet", "edge", "--kind", "revision_created")
+	if !regexp.MustCompile(`revision 2.*\n.*state_restored.*\n.*revision 2`).MatchString(changes) {
+		t.Errorf("the report lacks the restore between the repeated revisions:\n%s", changes)
+	}
 
 	green := startSeeded(t, file, b.Cluster, c.database) // with the same archive
 	var cluster struct{ ID, Epoch string }

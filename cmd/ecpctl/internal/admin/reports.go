@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -49,7 +50,8 @@ func (f *reportFlags) add(cmd *cobra.Command, rows int) *pflag.FlagSet {
 // runReport reads pages until it has as many rows as --limit, and prints them.
 func runReport[T any](
 	env *cli.Env, f *reportFlags,
-	ask func(*client.Client, context.Context, client.ReportQuery) (*wire.Report[T], error), rows func(t *cli.Table, items []T),
+	ask func(*client.Client, context.Context, client.ReportQuery) (*wire.Report[T], error),
+	rows func(*cli.Table, *wire.Report[T]),
 ) func(*cobra.Command, []string) error {
 	return env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		q := f.q
@@ -58,6 +60,7 @@ func runReport[T any](
 			return err
 		}
 		var all *wire.Report[T]
+		var restores []wire.ReportedRestore
 		read, unfinished := 0, 0 // rows, and subjects that have more of them
 		items, next, err := newest(subjects(q.By), q.Limit, changedAt[T], func(by string, limit int, cursor string) ([]T, string, error) {
 			q.By, q.Limit, q.Cursor = by, limit, cursor
@@ -66,6 +69,7 @@ func runReport[T any](
 				return nil, "", err
 			}
 			all, q.Since, q.Until = page, page.Since, page.Until // all pages are about the same time
+			restores = append(restores, page.Restores...)
 			read += len(page.Items)
 			if cursor != "" {
 				unfinished--
@@ -79,11 +83,25 @@ func runReport[T any](
 			return err
 		}
 		all.Items, all.Next = items, next
-		if env.WantsTable() && (read > len(items) || unfinished > 0) {
+		truncated := read > len(items) || unfinished > 0
+		all.Restores = mergeRestores(restores, items, truncated)
+		if env.WantsTable() && truncated {
 			env.Note("there are more rows; use --limit 0 to show all")
 		}
-		return env.Show(all, func(t *cli.Table) { rows(t, all.Items) })
+		return env.Show(all, func(t *cli.Table) { rows(t, all) })
 	})
+}
+
+// mergeRestores sorts the restores of all pages and subjects, newest first and without duplicates. If
+// the items are truncated, so are the restores.
+func mergeRestores[T any](restores []wire.ReportedRestore, items []T, truncated bool) []wire.ReportedRestore {
+	changes, _ := any(items).([]wire.ReportedChange)
+	if truncated && len(changes) > 0 {
+		oldest := changes[len(changes)-1].Seq
+		restores = slices.DeleteFunc(restores, func(r wire.ReportedRestore) bool { return r.Seq < oldest })
+	}
+	slices.SortFunc(restores, func(a, b wire.ReportedRestore) int { return cmp.Compare(b.Seq, a.Seq) })
+	return slices.CompactFunc(restores, func(a, b wire.ReportedRestore) bool { return a.Seq == b.Seq })
 }
 
 // changedAt returns the time of a reported change. Other reports are never about several subjects, and keep their order.
@@ -102,7 +120,11 @@ func reportChanges(env *cli.Env) *cobra.Command {
 		Use:   "changes",
 		Short: "Show changes and their authors, newest first",
 		Long: `Show changes and their authors. Unlike "ecpctl history", this report omits proxy connections. It
-covers the last 30 days by default, and at most 366 days.`,
+covers the last 30 days by default, and at most 366 days.
+
+Revision numbers can repeat after a backup is restored, so each restore has a row, regardless of
+--fleet, --kind and --by. These rows do not count against --limit. JSON and YAML list them under
+"restores".`,
 		Example: `  ecpctl reports changes --fleet edge --by alice
   ecpctl reports changes --kind endpoints_put --since 24h --limit 0 -o json`,
 		Args: cli.NoArguments,
@@ -111,18 +133,30 @@ covers the last 30 days by default, and at most 366 days.`,
 	flags.StringVar(&f.q.Kind, "kind", "", "show only this kind of event, such as revision_created or fleet_put")
 	flags.StringVar(&f.q.By, "by", "", byUsage("changes"))
 	cli.CompleteFlag(cmd, "kind", cli.OneOf(eventKinds))
-	cmd.RunE = runReport(env, &f, (*client.Client).ReportChanges, func(t *cli.Table, items []wire.ReportedChange) {
-		t.Row("AT", "BY", "FLEET", "KIND", "WHAT")
-		for _, c := range items {
-			words := describeEvent(wire.Event{Data: c.Data})
-			generated := change.NewList(c.Documents, c.Changed).Generated // not counted, as in the history
-			if n := c.Changes + c.DocumentChanges - len(generated); n > 0 {
-				words = cli.Plural(n, "change") + ", " + words
-			}
-			t.Row(c.At, c.By, c.Fleet, c.Kind, words)
-		}
-	})
+	cmd.RunE = runReport(env, &f, (*client.Client).ReportChanges, changeRows)
 	return cmd
+}
+
+// changeRows prints the changes, with the restores between them.
+func changeRows(t *cli.Table, page *wire.Report[wire.ReportedChange]) {
+	restores := page.Restores
+	restoresAfter := func(seq uint64) {
+		for len(restores) > 0 && restores[0].Seq > seq {
+			t.Row(restores[0].At, restores[0].By, "", "state_restored", "restored a backup")
+			restores = restores[1:]
+		}
+	}
+	t.Row("AT", "BY", "FLEET", "KIND", "WHAT")
+	for _, c := range page.Items {
+		restoresAfter(c.Seq)
+		words := describeEvent(wire.Event{Data: c.Data})
+		generated := change.NewList(c.Documents, c.Changed).Generated // not counted, as in the history
+		if n := c.Changes + c.DocumentChanges - len(generated); n > 0 {
+			words = cli.Plural(n, "change") + ", " + words
+		}
+		t.Row(c.At, c.By, c.Fleet, c.Kind, words)
+	}
+	restoresAfter(0)
 }
 
 func reportConvergence(env *cli.Env) *cobra.Command {
@@ -139,10 +173,10 @@ the last 30 days by default, and at most 366 days.`,
 		Args: cli.NoArguments,
 	}
 	f.add(cmd, 20)
-	cmd.RunE = runReport(env, &f, (*client.Client).ReportConvergence, func(t *cli.Table, items []wire.ReportedConvergence) {
+	cmd.RunE = runReport(env, &f, (*client.Client).ReportConvergence, func(t *cli.Table, page *wire.Report[wire.ReportedConvergence]) {
 		t.Optional("PENDING", "ALL", "BY", "P99", "SLOWEST", "DEPARTED", "P50")
 		t.Row("AT", "FLEET", "REVISION", "BY", "SYNCED", "REJECTED", "DEPARTED", "PENDING", "P50", "P99", "ALL", "SLOWEST", "MESSAGE")
-		for _, c := range items {
+		for _, c := range page.Items {
 			if c.Expected == 0 { // no proxy was connected, or no node has reported yet
 				t.Row(c.At, c.Fleet, c.Revision, c.By, "", "", "", "", "", "", "", "", c.Message)
 				continue
@@ -186,10 +220,10 @@ the last 30 days by default, and at most 366 days.`,
 		Args: cli.NoArguments,
 	}
 	f.add(cmd, 20)
-	cmd.RunE = runReport(env, &f, (*client.Client).ReportRejections, func(t *cli.Table, items []wire.ReportedRejections) {
+	cmd.RunE = runReport(env, &f, (*client.Client).ReportRejections, func(t *cli.Table, page *wire.Report[wire.ReportedRejections]) {
 		t.Optional("REVISIONS", "PROXY")
 		t.Row("COUNT", "PROXIES", "FLEET", "TYPE", "REVISIONS", "LAST", "PROXY", "DETAIL")
-		for _, r := range items {
+		for _, r := range page.Items {
 			t.Row(r.Count, r.Proxies, r.Fleet, r.Type, revisions(r.FirstRevision, r.LastRevision), r.LastAt, r.Proxy, r.Detail)
 		}
 	})
@@ -210,9 +244,9 @@ by default, and at most 366 days.`,
 	}
 	f.add(cmd, 0).StringVar(&f.q.Interval, "interval", "", "aggregation interval: day or month (default: day)")
 	cli.CompleteFlag(cmd, "interval", cli.OneOf("day month"))
-	cmd.RunE = runReport(env, &f, (*client.Client).ReportProxies, func(t *cli.Table, items []wire.ReportedProxies) {
+	cmd.RunE = runReport(env, &f, (*client.Client).ReportProxies, func(t *cli.Table, page *wire.Report[wire.ReportedProxies]) {
 		t.Row("FROM", "BUILD", "CONNECTED", "DISCONNECTED")
-		for _, p := range items {
+		for _, p := range page.Items {
 			t.Row(p.From, p.Build, decimal(p.Connected, 1), decimal(p.Disconnected, 1))
 		}
 	})
@@ -240,9 +274,9 @@ most five years.`,
 		Args: cli.NoArguments,
 	}
 	f.add(cmd, 0)
-	cmd.RunE = runReport(env, &f, (*client.Client).ReportAvailability, func(t *cli.Table, items []wire.ReportedAvailability) {
+	cmd.RunE = runReport(env, &f, (*client.Client).ReportAvailability, func(t *cli.Table, page *wire.Report[wire.ReportedAvailability]) {
 		t.Row("MONTH", "THROUGH", "FLEET", "AVAILABILITY", "CONNECTED", "DISCONNECTED")
-		for _, x := range items {
+		for _, x := range page.Items {
 			t.Row(x.From.UTC().Format("2006-01"), x.To.UTC().Format(time.RFC3339), x.Fleet,
 				decimal(100*x.Availability, 3)+" %", decimal(x.Connected, 1), decimal(x.Disconnected, 1))
 		}
@@ -274,10 +308,10 @@ control plane stores the metrics selected by its --proxy-metrics setting.`,
 	flags.StringVar(&f.q.Interval, "interval", "", "aggregation interval: minute, hour or day (default: minute)")
 	cli.CompleteFlag(cmd, "group", cli.OneOf("fleet proxy"))
 	cli.CompleteFlag(cmd, "interval", cli.OneOf("minute hour day"))
-	report := runReport(env, &f, (*client.Client).ReportMetrics, func(t *cli.Table, items []wire.ReportedMetric) {
+	report := runReport(env, &f, (*client.Client).ReportMetrics, func(t *cli.Table, page *wire.Report[wire.ReportedMetric]) {
 		t.Optional("PROXIES", "COUNT", "P99", "P50", "MAX", "MIN", "P90")
 		t.Row("FROM", "FLEET", "PROXY", "LABELS", "PROXIES", "COUNT", "VALUE", "PER SECOND", "MIN", "MAX", "P50", "P90", "P99")
-		for _, m := range items {
+		for _, m := range page.Items {
 			rate := ""
 			if m.Kind == "counter" {
 				rate = decimal(m.PerSecond(), 2)
