@@ -173,6 +173,7 @@ func copying(rows []row) pgx.CopyFromSource {
 func (s *session) noteGap(ctx context.Context, tx pgx.Tx, from, to uint64) error {
 	s.log.Error("archive: the outbox dropped events before they were stored", "from_seq", from, "to_seq", to, "epoch", s.epoch)
 	s.metrics.gaps.Add(float64(to - from + 1))
+	s.bases.planned = false
 	_, err := tx.Exec(ctx, `INSERT INTO archive_gaps (cluster, epoch, from_seq, to_seq, node)
 		VALUES ($1, $2, $3, $4, $5)`, s.clusterID, s.epoch, int64(from), int64(to), s.cfg.Node)
 	return err

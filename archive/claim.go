@@ -165,6 +165,7 @@ func (s *session) reread(ctx context.Context) error {
 		}
 		if seq != s.cursor {
 			s.log.Warn("archive: the cursor changed in the database; resuming from its new position", "was", s.cursor, "is", seq)
+			s.bases.planned = false // bases may be lost too
 		}
 		s.cursor, s.checked = seq, time.Now()
 		return nil

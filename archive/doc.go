@@ -31,6 +31,12 @@
 // loses both, and the writer resumes from the earlier position. Events that the outbox has dropped
 // by then are recorded as a row in archive_gaps.
 //
+// # Past revisions
+//
+// An event holds only a revision's changes, so a past revision is built from a chain of events
+// (chain.go). If a fleet's chain is broken, for example by a gap, the leader copies the fleet's
+// revisions from memory as a new base (base.go), while no batch is pending (base_queue.go).
+//
 // # Reverted disks
 //
 // If the nodes' data is reverted to an earlier copy, the cluster reuses sequence numbers and terms

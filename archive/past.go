@@ -22,13 +22,17 @@ const (
 )
 
 // Revision returns a past revision of a fleet with all its resources: the newest one with
-// the number. It is built from the changes that led to it. If one of them is missing, it is
-// refused.
+// the number. It is built from the changes that led to it since the fleet's first revision or a
+// base. If one of them is missing, it is refused.
 func (a *Archive) Revision(ctx context.Context, tenant, fleet string, n uint64) (*fsm.Revision, error) {
 	var out *fsm.Revision
 	err := a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
-		p := &past{reading: r, tenant: tenant, fleet: fleet}
-		chain, err := p.chain(ctx, n)
+		p := &past{reading: r, fleetKey: fleetKey{tenant, fleet}}
+		links, err := p.links(ctx, n)
+		if err != nil {
+			return err
+		}
+		chain, err := p.chain(links, n)
 		if err != nil {
 			return err
 		}
@@ -49,13 +53,7 @@ func (a *Archive) Revision(ctx context.Context, tenant, fleet string, n uint64) 
 // past builds a revision.
 type past struct {
 	*reading
-	tenant, fleet string
-}
-
-// link is one of the changes that led to a revision.
-type link struct {
-	timeline
-	seq uint64
+	fleetKey
 }
 
 // ancestry returns the spans that led to the present content, newest first. After a restore
@@ -95,68 +93,11 @@ func (p *past) ancestry(ctx context.Context) ([]span, error) {
 	return out, nil
 }
 
-// chain returns the changes that led to a revision, newest first: the revision n, the newest n-1
-// before it, and so on down to 1. If the event of a revision is in quarantine, the revision has no row
-// here. Then it is refused, and so are all that build on it.
-func (p *past) chain(ctx context.Context, n uint64) ([]link, error) {
-	spans, err := p.ancestry(ctx)
-	if err != nil {
-		return nil, err
-	}
-	missing := fsm.Refusal(fsm.CodeRevisionNotFound, "revision %d of fleet %q was not found in memory or in the archive", n, p.fleet)
-	var chain []link
-	var gaps []span
-	for want := n; want > 0 && len(spans) > 0; spans = spans[1:] {
-		sp := spans[0]
-		rows, err := p.tx.Query(ctx, `SELECT seq, revision FROM fleet_revisions
-			WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND fleet = $4 AND revision <= $5 AND seq BETWEEN $6 AND $7 ORDER BY seq DESC`,
-			sp.clusterID, sp.epoch, p.tenant, p.fleet, int64(want), int64(sp.first), int64(sp.through))
-		if err != nil {
-			return nil, err
-		}
-		var seq, revision int64
-		whole := sp // the part of the span between the links
-		_, err = pgx.ForEachRow(rows, []any{&seq, &revision}, func() error {
-			if want == 0 || uint64(revision) != want {
-				return nil
-			}
-			if want == n {
-				whole.through = uint64(seq)
-			}
-			chain = append(chain, link{sp.timeline, uint64(seq)})
-			if want--; want == 0 {
-				whole.first = uint64(seq)
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-		if len(chain) > 0 {
-			gaps = append(gaps, whole)
-		}
-	}
-	if uint64(len(chain)) != n || n == 0 {
-		return nil, missing
-	}
-	for _, sp := range gaps {
-		var gap bool
-		err := p.tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM archive_gaps
-			WHERE cluster = $1 AND epoch = $2 AND to_seq >= $3 AND from_seq <= $4)`,
-			sp.clusterID, sp.epoch, int64(sp.first), int64(sp.through)).Scan(&gap)
-		if err != nil {
-			return nil, err
-		}
-		if gap {
-			return nil, fsm.Refusal(fsm.CodeRevisionNotFound,
-				"the archive is missing some of the changes that led to revision %d of fleet %q", n, p.fleet)
-		}
-	}
-	return chain, nil
-}
-
 // info describes the revision that a change made.
 func (p *past) info(ctx context.Context, l link) (*fsmpb.Revision, error) {
+	if l.copyID != "" {
+		return p.copiedInfo(ctx, l)
+	}
 	info := &fsmpb.Revision{Tenant: p.tenant, Fleet: p.fleet}
 	var revision, index, rollbackOf, revertOf int64
 	var at time.Time
@@ -201,6 +142,10 @@ func (p *past) resources(ctx context.Context, chain []link) ([]*fsmpb.Resource, 
 	clusters, epochs, seqs := make([]string, len(chain)), make([]string, len(chain)), make([]int64, len(chain))
 	for i, l := range chain {
 		clusters[i], epochs[i], seqs[i] = l.clusterID, l.epoch, int64(l.seq)
+		if l.copyID != "" {
+			epochs[i] = p.resourceKey(l.epoch, l.copyID)
+			seqs[i] = int64(l.revision)
+		}
 	}
 	rows, err := p.tx.Query(ctx, pastResources, clusters, epochs, seqs)
 	if err != nil {

@@ -63,6 +63,7 @@ func (s *session) storeAlone(ctx context.Context, b *batch, cause error) error {
 	})
 	if err == nil {
 		s.quarantined.Add(1)
+		s.bases.noteQuarantined(b.events[0])
 		s.log.Error("archive: quarantined an event that Postgres rejected", "seq", b.to, "epoch", s.epoch,
 			"tenant", b.events[0].Tenant, "kind", fsm.EventKind(b.events[0]), "sqlstate", reason.Code, "reason", reason.Message)
 	}

@@ -30,6 +30,7 @@ const (
 	stepCommit step = "commit" // all rows are sent
 	stepAck    step = "ack"    // committed, not yet acknowledged
 	stepDone   step = "done"   // acknowledged
+	stepBase   step = "base"   // before each transaction of a base, if a fleet needs one
 )
 
 // timeline is an epoch of a cluster: within it, a seq names one event.
@@ -55,6 +56,8 @@ type session struct {
 	digested    uint64
 	digestAt    time.Time
 	digestMonth month
+
+	bases baseQueue
 }
 
 // begin opens a transaction with timeouts. They are part of the statement, so that they
@@ -96,6 +99,7 @@ func (a *Archive) open(ctx context.Context) (*session, error) {
 	s := &session{
 		Archive: a, conn: conn, term: term,
 		timeline: timeline{st.Identity().GetClusterId(), st.Identity().GetEpoch()},
+		bases:    baseQueue{rejected: map[fleetKey]*fsmpb.Revision{}},
 	}
 	if err := s.start(ctx, st); err != nil {
 		s.close()
@@ -165,10 +169,12 @@ func (s *session) writeOnce(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
+	s.bases.plan(st)
 	if err := s.acknowledge(ctx, st); err != nil || b.full {
 		return b.full, err
 	}
-	return s.digestSome(ctx), nil
+	moreBases := s.storeBases(ctx)
+	return s.digestSome(ctx) || moreBases, nil
 }
 
 // configure gives the cluster this node's settings.
