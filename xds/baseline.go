@@ -39,3 +39,8 @@ func (h *hub) baselineOf(key fleetKey, revision uint64) *session.Baseline {
 	}
 	return &session.Baseline{Revision: from, ChangeIndex: to.Info.GetIndex()}
 }
+
+// Baseline lets the stream's session tell whether a rejection counts against a revision.
+func (st *stream) Baseline(revision uint64) *session.Baseline {
+	return st.server.hub.baselineOf(st.fleet.key, revision)
+}

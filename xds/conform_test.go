@@ -237,7 +237,8 @@ func TestTypesAreIndependent(t *testing.T) {
 		c.accept("endpoints a")
 		c.wantNothing()
 		testkit.Until(t, "each as it was answered", func() bool {
-			return f.typeOf(fsm.TypeRoute).RejectedDetail == "no" && f.typeOf(fsm.TypeEndpoints).Acked != "" && f.typeOf(fsm.TypeListener).RejectedDetail == ""
+			return f.typeOf(fsm.TypeRoute).RejectedDetail == "no (route r)" &&
+				f.typeOf(fsm.TypeEndpoints).Acked != "" && f.typeOf(fsm.TypeListener).RejectedDetail == ""
 		})
 	})
 }
@@ -278,7 +279,9 @@ func TestANackIsItsErrorDetail(t *testing.T) {
 		r = c.next()
 		c.version[r.url] = r.version
 		c.nack(r, "b is bad", "a", "b")
-		testkit.Until(t, "rejected", func() bool { return f.typeOf(fsm.TypeEndpoints).RejectedDetail == "b is bad" })
+		c.ack(c.want("endpoints a"), "a", "b")
+		c.nack(c.next(), "b is bad", "a", "b")
+		testkit.Until(t, "rejected", func() bool { return f.typeOf(fsm.TypeEndpoints).RejectedDetail == "b is bad (service b)" })
 		c.wantNothing()
 	})
 }

@@ -21,7 +21,7 @@ import (
 type goal struct {
 	fleet    fleetKey
 	revision uint64
-	// baseline determines which missing or invalid secrets are ignored. If it is nil, none are.
+	// baseline determines which missing secrets and rejections are ignored. If it is nil, none are.
 	baseline *session.Baseline
 	// ignores tells which streams do not count, nil for none.
 	ignores func(*stream) bool

@@ -70,6 +70,7 @@ func TestRollbackAfterRejection(t *testing.T) {
 		c.accept("cluster a")
 		f.replace(cluster(t, "a", 2), cluster(t, "b", 1))
 		c.nack(c.want("cluster a b"), "no")
+		c.nackEach("cluster a", "cluster b")
 		c.wantNothing()
 		rev := f.replace(cluster(t, "a", 1))
 		c.accept(c.byProtocol("cluster a", "cluster a -b")) // b was never accepted
@@ -262,6 +263,7 @@ func TestClaimsAfterARejection(t *testing.T) {
 			good := c.accept("cluster a c")
 			f.replace(cluster(t, "a", 2), cluster(t, "b", 1), cluster(t, "c", 1))
 			c.nack(c.want(c.byProtocol("cluster a b c", "cluster a b")), "no")
+			c.nackEach("cluster a", "cluster b")
 			f.replace(cluster(t, "a", 1), cluster(t, "c", 1))
 			c.want(c.byProtocol("cluster a c", "cluster a -b"))
 			c.close()

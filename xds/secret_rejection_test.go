@@ -148,21 +148,21 @@ func (s *tlsSites) wantRejected(names ...string) {
 	})
 }
 
-func (s *tlsSites) wantVerdict(revision uint64, want fsmpb.ProxySync_State) {
-	s.t.Helper()
-	if got := s.settled(revision); got.State != want {
-		s.t.Fatalf("revision %d: got %v, want %v", revision, got, want)
+func (f *fixture) wantVerdict(revision uint64, want fsmpb.ProxySync_State) {
+	f.t.Helper()
+	if got := f.settled(revision); got.State != want {
+		f.t.Fatalf("revision %d: got %v, want %v", revision, got, want)
 	}
 }
 
 // reconnect ends the proxy's stream, and waits for the next one.
-func (s *tlsSites) reconnect() {
-	old := s.server.tracked()
+func (f *fixture) reconnect() {
+	old := f.server.tracked()
 	for _, st := range old {
 		st.end(status.Error(codes.Unavailable, "reconnect"))
 	}
-	testkit.Until(s.t, "a new stream", func() bool {
-		return slices.ContainsFunc(s.server.tracked(), func(st *stream) bool { return !slices.Contains(old, st) })
+	testkit.Until(f.t, "a new stream", func() bool {
+		return slices.ContainsFunc(f.server.tracked(), func(st *stream) bool { return !slices.Contains(old, st) })
 	})
 }
 
@@ -252,13 +252,16 @@ func TestSecretsStayRejectedIfNoneIsInvalid(t *testing.T) {
 		c.nack(c.want("secret a b"), cannotLoad, "a", "b")
 		c.ack(c.want("secret a"), "a", "b")
 		c.nack(c.want("secret b"), cannotLoad, "a", "b") // Envoy had stopped at the first one
-		c.ack(c.want("secret b"), "a", "b")
 		c.wantNothing()
-		if got := f.sync("p1", 0); got.State != fsmpb.ProxySync_REJECTED || got.RejectedDetail != cannotLoad {
+		if got := f.sync("p1", 0); got.State != fsmpb.ProxySync_REJECTED || got.RejectedDetail != cannotLoad+" (secret b)" {
 			t.Fatalf("got %v", got)
 		}
 		f.secret("a", "two")
-		c.ack(c.want("secret a b"), "a", "b")
+		c.ack(c.want("secret a"), "a", "b")
+		c.wantNothing()
+		f.wantVerdict(0, fsmpb.ProxySync_REJECTED)
+		f.secret("b", "two")
+		c.ack(c.want("secret b"), "a", "b")
 		testkit.Until(t, "the recovery", func() bool { return len(f.proxy("p1").GetRejections()) == 0 })
 	})
 }
@@ -274,13 +277,12 @@ func TestInvalidCertificateHidesNoOtherRejection(t *testing.T) {
 		c.ack(c.want("secret a b"), "a", "b")
 		f.secret("a", "invalid")
 		c.nack(c.want("secret a"), cannotLoad, "a", "b")
-		c.nack(c.want("secret a"), cannotLoad, "a", "b")
 		c.wantNothing()
 
 		f.secret("b", "two")
 		c.nack(c.want("secret b"), "no such file", "a", "b")
 		c.wantNothing()
-		if got := f.sync("p1", 0); got.RejectedDetail != "no such file" {
+		if got := f.sync("p1", 0); got.RejectedDetail != "no such file; "+cannotLoad+" (secrets a, b)" {
 			t.Errorf("got %v", got)
 		}
 	})

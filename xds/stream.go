@@ -176,6 +176,7 @@ func (st *stream) tell(now time.Time) {
 	for _, f := range st.session.Facts() {
 		switch f := f.(type) {
 		case session.Rejected:
+			f.Revision = st.at(now).BlamedRevision(f)
 			if !f.Known && !st.standby.Load() {
 				st.server.hub.followRejected(st, now)
 			}

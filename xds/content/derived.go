@@ -57,11 +57,12 @@ func (c *Content) with(kept []*Item, from *Content) *Content {
 		return c
 	}
 	items := overlay(c.items, kept)
-	if sameItems(items, from.items) {
+	if c.Partial == from.Partial && sameItems(items, from.items) {
 		return from
 	}
 	u := newContent(c.Kind, items, c.Exhaustive)
 	u.Base, u.private, u.Guessed = c.Base, from.private, from.Guessed
+	u.Partial = c.Partial
 	return u
 }
 

@@ -44,6 +44,8 @@ type Frame struct {
 	OnlyProbes bool
 	// NeedsManagers means that the frame has a listener with discovered managers.
 	NeedsManagers bool
+	// revalidated has the names of the certificates that Envoy will validate again.
+	revalidated []string
 
 	// afterRejections caches what AfterRejection returns; guarded by To.mu.
 	afterRejections map[*Content]*Content

@@ -72,6 +72,7 @@ func (c *Content) WithManagersFrom(revisions func() []*fsm.Revision, needed func
 	}
 	u := newContent(c.Kind, overlay(c.items, found), c.Exhaustive)
 	u.Base, u.private = c.Base, true
+	u.Partial = c.Partial
 	return u
 }
 

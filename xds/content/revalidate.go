@@ -2,6 +2,7 @@ package content
 
 import (
 	"crypto/rand"
+	"slices"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
@@ -23,6 +24,9 @@ func (e *Encoder) encodeForRevalidation(f *Frame) []byte {
 		open := *i
 		open.sealed = nil
 		open.body = withComment(i.body, comment)
+		if len(open.body) != len(i.body) {
+			f.revalidated = append(f.revalidated, i.Name)
+		}
 		commented.diff.changed = append(commented.diff.changed, &open)
 	}
 	if f.Protocol == Delta {
@@ -49,10 +53,19 @@ func withComment(body []byte, comment string) []byte {
 	return encoded.Marshal(secret)
 }
 
-// SentNames returns the sorted names in a response with secrets. The state-of-the-world protocol
-// cannot remove secrets.
+// Revalidated returns the sorted names in a response with secrets or extensions whose ACK can be
+// trusted even if Envoy has seen them before.
+func (f *Frame) Revalidated() []string {
+	return sortedSet(slices.Concat(f.revalidated, f.diff.removed))
+}
+
+// NewestVersion returns the version of the newest resource in the frame.
+func (f *Frame) NewestVersion() string { return newest(f.diff.changed) }
+
+// SentNames returns the sorted names that a response changes or removes. The state-of-the-world protocol
+// can remove only endpoints and the types that are sent whole.
 func (f *Frame) SentNames() []string {
-	if f.Protocol == Delta {
+	if f.Protocol == Delta || f.To.Kind.SentWhole || f.To.Kind.IsEndpoints() {
 		return sortedSet(f.names())
 	}
 	names := make([]string, len(f.diff.changed))

@@ -40,7 +40,7 @@ func (v *View) SecretUse(baseline *fsm.Revision, secret string) SecretUse {
 				continue
 			}
 			old, _ := baseline.Resource(url, res.Name)
-			use.Unchanged = use.Unchanged && !addsUse(old, res, secret)
+			use.Unchanged = use.Unchanged && !addsUse(old, res, resourceID{fsm.TypeSecret, secret})
 			use.Generated = use.Generated && v.Source.IsGenerated(res.Name)
 		}
 	}
@@ -48,45 +48,54 @@ func (v *View) SecretUse(baseline *fsm.Revision, secret string) SecretUse {
 	return use
 }
 
-// addsUse reports whether a resource uses a secret in a way that its old version, which may be nil,
-// does not. One listener serves many sites, so listeners are compared by filter chain.
-func addsUse(old, res *fsmpb.Resource, secret string) bool {
-	if old.GetVersion() == res.Version {
+// addsUse reports whether a resource uses another one in a way that its old version, which may be
+// nil, does not. Listeners and route configurations serve many sites, so they are compared by filter
+// chain and by route.
+func addsUse(old, res *fsmpb.Resource, used resourceID) bool {
+	if fsm.VersionHash(old.GetVersion()) == fsm.VersionHash(res.Version) {
 		return false
 	}
-	if res.TypeUrl != fsm.TypeListener {
+	if res.TypeUrl != fsm.TypeListener && res.TypeUrl != fsm.TypeRoute {
 		return true
 	}
-	before, after := listenerUses(old.GetBody(), secret), listenerUses(res.Body, secret)
+	before, after := usesIn(old, used), usesIn(res, used)
 	for use := range after {
 		if !before[use] {
 			return true
 		}
 	}
-	return len(after) == 0 // the reference has an encoding that listenerUses does not recognize
+	return len(after) == 0 // the reference has an encoding that usesIn does not recognize
 }
 
 // sdsName is envoy.extensions.transport_sockets.tls.v3.SdsSecretConfig.name.
 const sdsName protowire.Number = 1
 
-// listenerUses returns the encoded fields of a listener that name a secret. A field of a filter chain
-// is prefixed with the chain's name and match, which identify its connections. Another field with the
-// same text counts too, which can only make a use look new.
-func listenerUses(listener []byte, secret string) map[string]bool {
-	name := encoded.Append(nil, sdsName, []byte(secret))
+// usesIn returns the encoded fields of a listener or route configuration that contain a name. A field of
+// a filter chain or virtual host is prefixed with the fields that identify its traffic. Another field
+// with the same text counts too, which can only make a use look new.
+func usesIn(res *fsmpb.Resource, used resourceID) map[string]bool {
+	text := protowire.AppendString(nil, used.name)
+	if used.url == fsm.TypeSecret { // often named after a hostname, which many other fields contain
+		text = encoded.Append(nil, sdsName, []byte(used.name))
+	}
 	uses := map[string]bool{}
-	for number, field := range encoded.Fields(listener) {
-		if !bytes.Contains(field, name) {
+	for number, field := range encoded.Fields(res.GetBody()) {
+		if !bytes.Contains(field, text) {
 			continue
 		}
-		if number != encoded.ListenerChains && number != encoded.ListenerDefaultChain {
+		site := encoded.Last(field, number)
+		var identity []byte
+		switch isListener := res.TypeUrl == fsm.TypeListener; {
+		case isListener && (number == encoded.ListenerChains || number == encoded.ListenerDefaultChain):
+			identity = slices.Concat(encoded.Last(site, encoded.ChainName), encoded.Last(site, encoded.ChainMatch))
+		case !isListener && number == encoded.TableHosts:
+			identity = bytes.Join(encoded.All(site, encoded.HostDomains), []byte{0})
+		default:
 			uses[string(field)] = true
 			continue
 		}
-		chain := encoded.Last(field, number)
-		identity := slices.Concat(encoded.Last(chain, encoded.ChainName), encoded.Last(chain, encoded.ChainMatch))
-		for _, part := range encoded.Fields(chain) {
-			if bytes.Contains(part, name) {
+		for _, part := range encoded.Fields(site) {
+			if bytes.Contains(part, text) {
 				uses[string(identity)+string(part)] = true
 			}
 		}

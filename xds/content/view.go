@@ -22,6 +22,10 @@ type View struct {
 	known [len(WellKnown)]atomic.Pointer[Set]
 	// secretUses caches SecretUse by secretUseKey.
 	secretUses sync.Map
+	// touched caches Touches by touchKey, and users is its index. Only a rejection fills them.
+	touched   sync.Map
+	usersOnce sync.Once
+	users     map[resourceID][]*fsmpb.Resource
 
 	mu      sync.Mutex
 	sets    map[string]*Set // by type URL

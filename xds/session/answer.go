@@ -55,8 +55,6 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 	case f.Heartbeat && r.Rejected:
 		s.rejectHeartbeat(t, f, r)
 	case f.Heartbeat:
-	case r.Rejected && needsBisection(t, f, r.RejectText):
-		s.bisect(t, done, r.RejectText, now)
 	case r.Rejected:
 		s.nack(t, done, r, now)
 	default:
@@ -76,9 +74,11 @@ func (s *Session) ack(t *typeState, done flight, now time.Time) {
 	if !t.resumed && (t.acked == nil || t.acked.TTL == 0) {
 		t.heartbeats.renewedAt = done.since.UnixNano()
 	}
-	if s.acceptsUnused(t, f) {
-		x := t.earlierRejection
-		t.park(f, &rejection{version: x.Version, detail: x.Detail, at: time.Unix(0, x.At)})
+	if s.isolations != nil {
+		if iso := s.isolationOf(t); iso != nil {
+			s.isolateACK(t, iso, f)
+		}
+		s.dropFaultsOfReplacedUses(done)
 	}
 	s.recordAccepted(t, f.To)
 }
@@ -98,15 +98,17 @@ func (s *Session) recordAccepted(t *typeState, c *content.Content) {
 
 // nack processes the NACK of a response.
 func (s *Session) nack(t *typeState, done flight, r *Request, now time.Time) {
+	if s.isolateNACK(t, done, r.RejectText, now) {
+		return
+	}
+	s.endIsolation(t)
 	f := done.frame
 	x := &rejection{version: f.Version, detail: r.RejectText, at: now, revision: t.sentRevision, backoff: minResend}
 	repeated := t.rejected != nil && t.rejected.resent && t.rejected.version == f.Version
 	if repeated {
 		x.backoff = min(2*t.rejected.backoff, maxResend)
 	}
-	earlier := t.parked
 	t.reject(done, x)
-	t.keepParked(earlier)
 	if repeated {
 		return
 	}
@@ -136,6 +138,14 @@ func (s *Session) distrust(t *typeState, r *fsmpb.Rejection) {
 	// The state stores only the first few names of a large response; the revision has all of them.
 	names := slices.Concat(r.Resources, s.host.NamesOf(r.Revision, t.kind.URL))
 	t.distrust(t.kind, t.sub, r, names)
+	if isIndependent(t.kind) && !t.kind.SentWhole && t.rejected == nil {
+		iso := s.isolate(t)
+		iso.inherited = r
+		iso.suspect(t.kind, r.Resources)
+	}
+	if iso := s.isolationOf(t); iso != nil {
+		iso.against = nil
+	}
 }
 
 // Distrust processes a rejection on an earlier stream that became known after this stream began. It
@@ -155,23 +165,6 @@ func (s *Session) Distrust(r *fsmpb.Rejection) bool {
 	return true
 }
 
-// acceptsUnused reports whether the proxy is ACKing a secret or an extension that it NACKed on an
-// earlier stream. Envoy does that, but does not use it. A proxy that claims no versions has
-// restarted, and does use it.
-func (s *Session) acceptsUnused(t *typeState, f *content.Frame) bool {
-	r := t.earlierRejection
-	if r == nil || !hidesRejection(t.kind) || !s.resumed {
-		return false
-	}
-	if t.hasInvalidCertificates() {
-		return false // the proxy has rejected them again on this stream
-	}
-	if s.Protocol == content.StateOfTheWorld {
-		return f.Version == r.Version
-	}
-	return f.Has(r.Version)
-}
-
 // Retry unparks the rejected responses of a type, or of all types if url is empty, and returns
 // their number. The rejections stay on record until the proxy responds. Secrets and extensions stay
 // parked (hidesRejection). They are sent again when they, or the resources that depend on them,
@@ -180,9 +173,18 @@ func (s *Session) Retry(url string) int {
 	n := 0
 	for _, t := range s.types {
 		if t.isParked() && !hidesRejection(t.kind) && (url == "" || url == t.kind.URL) {
-			t.unpark()
+			s.retry(t, func(*fault) bool { return true })
 			n++
 		}
 	}
 	return n
+}
+
+// retry unparks a type's rejected response or, if its rejected resources are isolated, some of them.
+func (s *Session) retry(t *typeState, selects func(*fault) bool) {
+	if s.isolationOf(t) == nil {
+		t.unpark()
+		return
+	}
+	s.dropFaults(t, selects)
 }

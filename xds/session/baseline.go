@@ -10,9 +10,9 @@ import (
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
-// A secret that was deleted while in use, or replaced by a certificate that Envoy cannot load, must not
-// block changes to other sites. Envoy applies those changes: a running proxy keeps the previous secret,
-// and a starting one activates the listener without it.
+// A rejected resource, or a secret that was deleted while in use, counts only against a change that
+// touches it. Envoy applies other changes: a running proxy keeps the previous version, and a starting one
+// continues without it.
 
 // secretFetchTimeout is Envoy's default initial_fetch_timeout, which generated resources use for
 // secrets. The state-of-the-world protocol cannot say that a secret does not exist, so a starting
@@ -28,7 +28,8 @@ type Baseline struct {
 }
 
 // WithBaseline returns a Moment that judges only the change from a baseline revision: it ignores a
-// missing or invalid secret whose uses the baseline already had. With a nil baseline, it ignores none.
+// missing secret or a rejected resource that the change does not touch. With a nil baseline, it ignores
+// none.
 func (m Moment) WithBaseline(baseline *Baseline) Moment {
 	m.baseline = baseline
 	return m
@@ -39,6 +40,9 @@ func (m Moment) WithBaseline(baseline *Baseline) Moment {
 func (m Moment) triedStable() bool {
 	if m.view == nil {
 		return false
+	}
+	if t := m.rejecting(m.view.Revision); t != nil && !t.kind.IsSecret() {
+		return !m.isSearching(t) && m.Sync(0).State != fsmpb.ProxySync_PENDING
 	}
 	anySecret := &Baseline{Revision: m.view.Source, ChangeIndex: math.MaxUint64}
 	return m.WithBaseline(anySecret).Sync(0).State != fsmpb.ProxySync_PENDING
@@ -55,24 +59,62 @@ func (m Moment) ignoresSecret(name string) bool {
 	return use.Unchanged && finishesWarming
 }
 
-// maxIgnoredSecrets is the number of missing secrets, and of invalid certificates, that the rollouts of
-// other sites tolerate. With more, rollouts pause or fail until the secrets are replaced.
+// maxIgnoredSecrets is the number of missing secrets, and of rejected resources of each type, that the
+// rollouts of other sites tolerate. With more, rollouts pause or fail until those are replaced.
 const maxIgnoredSecrets = 100
 
 // ignoresRejection reports whether a type's rejection predates the change, or has no verdict yet.
 func (m Moment) ignoresRejection(t *typeState) bool {
-	if m.baseline == nil || m.view == nil || !t.hasInvalidCertificates() {
+	iso := m.isolationOf(t)
+	if iso == nil || m.baseline == nil || m.view == nil {
 		return false
 	}
-	if m.isBisecting(t) {
+	if areFaultsNamed := t.kind.SentWhole && !iso.bisected; iso.searching && !areFaultsNamed {
 		return true // the stream is pending meanwhile
 	}
-	// A certificate that was stored with the revision, or later, must fail a command that waits for it.
+	// A resource that was stored with the revision, or later, must fail a command that waits for it.
 	isPartOfChange := func(name string) bool {
-		isOlder := content.VersionIndex(t.parked.To.VersionOf(name)) < m.baseline.ChangeIndex
-		return !isOlder || !m.view.SecretUse(m.baseline.Revision, name).Unchanged
+		isOlder := t.parked.To.Find(name).Predates(m.baseline.ChangeIndex)
+		return !isOlder || m.view.Touches(m.baseline.Revision, t.kind, name)
 	}
-	return len(t.rejected.invalid) <= maxIgnoredSecrets && !slices.ContainsFunc(t.rejected.invalid, isPartOfChange)
+	names := iso.rejectedNames()
+	return len(names) <= maxIgnoredSecrets && !slices.ContainsFunc(names, isPartOfChange)
+}
+
+// BlamedRevision returns the revision against which a rejection is reported. The state fails that
+// revision's rollout, so it is the baseline unless the rejection counts against the change.
+func (m Moment) BlamedRevision(r Rejected) uint64 {
+	m.baseline = m.baselineOfRevision(r.Revision)
+	if t := m.find(r.TypeUrl); t != nil && m.ignoresRejection(t) {
+		return m.baseline.Revision.Info.GetRevision()
+	}
+	return r.Revision
+}
+
+// baselineHost is a Host that knows the rollouts. With any other, every rejection counts.
+type baselineHost interface {
+	// Baseline returns the baseline against which a revision is judged, or nil.
+	Baseline(revision uint64) *Baseline
+}
+
+func (s *Session) baselineOfRevision(revision uint64) *Baseline {
+	if host, ok := s.host.(baselineHost); ok {
+		return host.Baseline(revision)
+	}
+	return nil
+}
+
+func (s *Session) baselineOf(v *content.View) *Baseline {
+	if v == nil {
+		return nil
+	}
+	return s.baselineOfRevision(v.Revision)
+}
+
+// isProven reports whether a revision has passed its checks, which makes it its own baseline.
+func (s *Session) isProven(revision uint64) bool {
+	b := s.baselineOfRevision(revision)
+	return b != nil && b.Revision.Info.GetRevision() == revision
 }
 
 // secretsTimeOutAt returns when a starting proxy stops waiting for missing secrets. It returns the

@@ -12,8 +12,11 @@
 //	gates.go      the order of responses: make before break
 //	response.go   computing the next response of a type
 //	resend.go     sending rejected responses again
-//	secret.go     finding the secrets that a proxy rejects
-//	baseline.go   ignoring bad secrets that a change did not cause
+//	isolation.go  finding the rejected resources of a response, and delivering the others
+//	fault.go      the standing rejection of one resource
+//	whole.go      rejected clusters and listeners
+//	removal.go    removals beside a rejection
+//	baseline.go   ignoring rejections and missing secrets that a change did not cause
 //	burst.go      handling consecutive subscriptions together
 //	manager.go    serving connection managers that a later change has replaced
 //	stale.go      protecting a reconnecting proxy from a node that lags
@@ -21,10 +24,11 @@
 //	probe.go      keeping probes out of the proxy's status
 //	sync.go       the proxy's sync status, and why it is pending
 //
-// A response that the proxy NACKs is parked: its content is not sent again, the valid remainder of
-// the change is still sent, and removals are postponed (anyParked). The response is unparked when
-// its content changes, when the proxy subscribes to one of its names, when a resource that depends
-// on it changes (unparkNeeded), after a backoff (resend.go), or when Retry is called.
+// The resources that the proxy rejects are parked, or the whole response if they cannot be told
+// apart: they are not sent again, the valid remainder of the change is still sent, and its removals
+// are postponed. A resource is unparked when it changes, when the proxy subscribes to it, when a
+// resource that depends on it changes (unparkNeeded), after a backoff (resend.go), or when Retry is
+// called.
 //
 // # Invariants
 //

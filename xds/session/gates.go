@@ -28,7 +28,8 @@ type Due struct {
 //  7. removal of clusters, which extensions may have used
 //
 // No step waits longer than GateTimeout for an ACK. A NACK also opens the gate, so the valid
-// remainder of the change is sent. Only removals wait, indefinitely, until no response is parked.
+// remainder of the change is sent. Only removals wait, indefinitely, while the proxy rejects the change
+// or may use the resources (removal.go).
 func (s *Session) Next(view *content.View, now time.Time) Due {
 	g := gates{Moment: s.At(view, now)}
 	g.endBurstIfDue()
@@ -42,6 +43,9 @@ func (s *Session) Next(view *content.View, now time.Time) Due {
 	}
 	if f != nil {
 		return Due{Frame: f, Nonce: Nonce{s.Number, s.nonces}}
+	}
+	if s.isolations != nil {
+		g.recordDelivered()
 	}
 	if s.host.Starting() {
 		if g.triedStable() {
@@ -113,12 +117,15 @@ func (g *gates) nextResponse() *content.Frame {
 		routesPending = routesPending || g.awaitsAck(t) || g.gated(t)
 	}
 	extensionsHeld := listeners.subscribesToManagers()
-	if !g.Aggregated() || clustersPending || listenersPending || routesPending || extensionsHeld || g.anyParked() ||
+	if !g.Aggregated() || clustersPending || listenersPending || routesPending || extensionsHeld || g.rejectsChange() ||
 		g.reconnecting(clusters) || g.stale() > 0 {
 		return nil
 	}
 	if f := g.offer(listeners, false, true); f != nil {
 		return f
+	}
+	if g.isolations != nil && g.retainsOlder() {
+		return nil
 	}
 	if !g.reconnecting(extensions) {
 		if f := g.offer(extensions, false, true); f != nil {
@@ -217,17 +224,6 @@ func (g *gates) wakeBy(at time.Time) {
 	}
 }
 
-// anyParked reports whether the proxy has rejected clusters, listeners or routes. If so, it still
-// uses older resources, which may depend on the ones that would be removed.
-func (g *gates) anyParked() bool {
-	for _, t := range g.types {
-		if t.kind.Role != content.RoleFree && g.isRejected(t) {
-			return true
-		}
-	}
-	return false
-}
-
 // warming reports whether the proxy's clusters are still warming after its last stream broke, which
 // shows as a subscription to endpoints but not to clusters. The proxy then needs the endpoints
 // again, whatever versions it claims.
@@ -254,8 +250,10 @@ func (g *gates) offer(t *typeState, keepRemoved, gateOpen bool) *content.Frame {
 	if t == nil || t.awaitsAnswer() && (!gateOpen || !g.overtake(t)) {
 		return nil
 	}
-	f := g.nextFrame(t, g.view, keepRemoved)
-	for f == nil && g.continueBisection(t) {
+	var f *content.Frame
+	if iso := g.isolationOf(t); iso != nil {
+		f = g.nextIsolated(t, iso, keepRemoved)
+	} else {
 		f = g.nextFrame(t, g.view, keepRemoved)
 	}
 	if f == nil {

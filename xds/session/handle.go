@@ -170,7 +170,7 @@ func (s *Session) forceAsked(t *typeState, plus, minus []string) {
 			again = append(again, name)
 		}
 		if t.isParked() && t.parked.Mentions(name) {
-			t.unpark()
+			s.retry(t, func(x *fault) bool { return x.has(name) })
 		}
 	}
 	if t.sub.Wildcard {

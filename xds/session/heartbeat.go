@@ -26,6 +26,9 @@ func (g *gates) heartbeat() *content.Frame {
 		if c == nil || c.TTL == 0 || t.heartbeats.disabledFor == c {
 			continue
 		}
+		if g.isolationOf(t) != nil && t.resumed && g.sendsWhole(t) && t.last.ackedAt.IsZero() {
+			continue // it would remove the unknown versions that the proxy retains
+		}
 		every := c.HeartbeatEvery()
 		tick := g.now.UnixNano() / every
 		if next := (tick + 1) * every; g.heartbeatAt == 0 || next < g.heartbeatAt {

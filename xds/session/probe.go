@@ -19,7 +19,7 @@ func (m Moment) CanProbe() bool {
 	if m.view == nil || !takesAll || !m.TTL {
 		return false
 	}
-	rejects := slices.ContainsFunc(m.types, func(t *typeState) bool { return t.rejected != nil && !t.hasInvalidCertificates() })
+	rejects := slices.ContainsFunc(m.types, func(t *typeState) bool { return t.rejected != nil && !t.kind.Live })
 	upToDate := clusters.answeredOnce && m.stale() == 0 && !m.Lags()
 	return m.Started() && upToDate && !rejects
 }

@@ -47,8 +47,8 @@ type progress struct {
 	// inFlight.frame.To, unless distrust has intervened. After a NACK, the rejected names are
 	// marked as doubtful.
 	sent *content.Content
-	// acked is the last content that the proxy ACKed or was found to have already, or nil. A NACK
-	// or a heartbeat never changes it.
+	// acked is the last content that the proxy ACKed or was found to have already, or nil. A heartbeat
+	// never changes it, and a NACK only through acceptOthers.
 	acked *content.Content
 	// waiting is the next response, held at a closed gate. It is always nil in stateInFlight, but
 	// a heartbeat may be sent ahead of it.
@@ -109,10 +109,6 @@ type rejection struct {
 	// backoff is the time from at until the response is sent again. resent means that it has been.
 	backoff time.Duration
 	resent  bool
-	// bisected means that the NACK blames a certificate (secret.go). invalid has the sorted names of those
-	// that were found, and is nil until the search ends.
-	bisected bool
-	invalid  []string
 }
 
 // state derives the state from the fields, so that the two cannot disagree.
@@ -245,6 +241,21 @@ func (p *progress) reject(done flight, r *rejection) {
 	}
 }
 
+// rejectSome is like reject for a response whose rejected resources are isolated.
+func (p *progress) rejectSome(done flight, r *rejection) {
+	p.answeredOnce = true
+	if p.sent == done.frame.To {
+		p.sent = done.frame.AfterRejection(done.before)
+	}
+	p.park(done.frame, r)
+}
+
+// acceptOthers records that the proxy has applied all but some resources of a response that it NACKed.
+func (p *progress) acceptOthers(done flight, rejected []string) {
+	p.sent = done.frame.To.Withholding(done.before, rejected, false)
+	p.accept(p.sent)
+}
+
 // abandon leaves stateInFlight or stateHeartbeat without an ACK or NACK. The proxy may have applied
 // any part of the response, as after a NACK, but nothing is parked.
 func (p *progress) abandon() {
@@ -273,6 +284,12 @@ func (p *progress) unpark() { p.parked = nil }
 
 // resend is like unpark, but another NACK of the same content will not be reported.
 func (p *progress) resend() { p.parked, p.rejected.resent = nil, true }
+
+// backOff doubles the time until rejected resources are sent again, and restarts it.
+func (p *progress) backOff(now time.Time) {
+	p.rejected.backoff = min(2*p.rejected.backoff, maxResend)
+	p.rejected.at = now
+}
 
 // unparkAndTrust is like unpark, but also forgets a rejection on an earlier stream.
 func (p *progress) unparkAndTrust() { p.parked, p.earlierRejection = nil, nil }

@@ -29,10 +29,40 @@ func (g *gates) resendRejected() {
 		}
 		if due := t.rejected.at.Add(t.rejected.backoff); g.now.Before(due) {
 			g.wakeBy(due)
+		} else if iso := g.isolationOf(t); iso != nil {
+			g.resendFaults(t, iso)
 		} else {
 			t.resend()
 		}
 	}
+}
+
+// maxResentFaults is the number of a type's faults that are sent again after each backoff, if each needs
+// its own response.
+const maxResentFaults = 16
+
+// resendFaults makes rejected resources due again, unless the type is busy with them.
+func (g *gates) resendFaults(t *typeState, iso *isolation) {
+	if iso.searching || len(iso.groups) > 0 || t.awaitsAnswer() {
+		return
+	}
+	iso.resend(t.kind)
+	t.backOff(g.now)
+}
+
+// resend makes the next faults due.
+func (iso *isolation) resend(k *content.Kind) {
+	count := len(iso.faults)
+	if iso.bisected || !k.SentWhole {
+		count = min(count, maxResentFaults)
+	}
+	for range count {
+		x := iso.faults[iso.resends%len(iso.faults)]
+		x.due = true
+		iso.suspect(k, x.names)
+		iso.resends++
+	}
+	iso.against = nil
 }
 
 // resending reports whether the response in flight repeats a rejected one that is still current. The

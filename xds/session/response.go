@@ -65,9 +65,12 @@ func (s *Session) unparkNeeded(f *content.Frame) {
 		return
 	}
 	for url, names := range f.Needs() {
-		t := s.find(url)
-		mayBeCorrected := t != nil && t.isParked() && !t.hasInvalidCertificates()
-		if mayBeCorrected && slices.ContainsFunc(names, t.parked.Mentions) {
+		switch t := s.find(url); {
+		case t == nil || !t.isParked():
+		case hidesRejection(t.kind): // see dropFaultsOfReplacedUses
+		case s.isolationOf(t) != nil:
+			s.dropFaults(t, func(x *fault) bool { return slices.ContainsFunc(names, x.has) })
+		case slices.ContainsFunc(names, t.parked.Mentions):
 			t.unparkAndTrust()
 		}
 	}
@@ -85,11 +88,13 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 		return nil
 	}
 	s.checkClaim(t, v, to)
-	if t.isParked() && s.CompleteFirstACK && t.kind.SentWhole && t.last.ackedAt.IsZero() &&
-		to.Base.Digest() != t.parked.To.Base.Digest() {
-		t.unpark()
+	all, iso := to, s.isolationOf(t)
+	if iso != nil {
+		to = s.withoutFaults(t, iso, to)
+	} else if t.isParked() {
+		to = s.withoutParked(t, to)
 	}
-	if to = t.withoutRejected(t.kind, to); to == nil {
+	if to == nil {
 		t.release()
 		return nil
 	}
@@ -100,6 +105,9 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 	}
 	if keepRemoved {
 		to = to.KeepingRemoved(t.sent)
+	}
+	if iso != nil {
+		to = s.completeIsolated(t, iso, to, all, keepRemoved)
 	}
 	if t.kind.IsExtension() {
 		to = s.withReplacedManagers(t, to).ManagersFirst(t.sent, t.forced)
@@ -126,17 +134,28 @@ func (s *Session) nextFrame(t *typeState, v *content.View, keepRemoved bool) *co
 	return t.waiting
 }
 
+// withoutParked returns the part of a content that may be sent beside a response that is parked as a
+// whole, or nil.
+func (s *Session) withoutParked(t *typeState, to *content.Content) *content.Content {
+	if s.sendsWhole(t) && to.Base.Digest() != t.parked.To.Base.Digest() {
+		t.unpark()
+	}
+	return t.withoutRejected(t.kind, to)
+}
+
 // checkClaim compares the version that a state-of-the-world proxy claimed with the current one.
 func (s *Session) checkClaim(t *typeState, v *content.View, to *content.Content) {
 	if t.claimedVersion == "" {
 		return
 	}
+	// The proxy may have removed listeners since its last ACK, and they must not open again.
+	outdated := t.earlierRejection != nil && t.kind.Role == content.RoleListener
 	if t.claimedVersion == to.Digest() && t.earlierRejection == nil {
 		s.acceptUnsent(t, to)
 		if t.kind.IsEndpoints() {
 			t.force(s.forcedEndpoints)
 		}
-	} else if h := s.histories.Of(t.kind); h != nil && s.Aggregated() {
+	} else if h := s.histories.Of(t.kind); h != nil && s.Aggregated() && !outdated {
 		older := func() []*fsm.Revision { return s.host.RevisionsBelow(v.Revision) }
 		t.assume(h.Find(t.kind, t.claimedVersion, v, older))
 	}

@@ -81,8 +81,10 @@ type Session struct {
 	types []*typeState
 	// burst is nil unless requests may be delayed (burst.go).
 	burst *burst
-	// bisection is the search for invalid certificates, or nil. A canceled one may remain (secret.go).
-	bisection *bisection
+	// isolations has the types with rejected resources (isolation.go). delivered has the last contents
+	// that the proxy had apart from those resources (removal.go). Both are nil without a rejection.
+	isolations map[*typeState]*isolation
+	delivered  map[*typeState]*content.Content
 	// nameBytes is the size of all names that the stream subscribes to.
 	nameBytes int
 	// nonces counts the responses.
@@ -189,6 +191,7 @@ func (s *Session) ForgetRevisions() {
 	for _, t := range s.types {
 		t.forgetRevisions()
 	}
+	clear(s.delivered)
 }
 
 // Subscriptions yields the types that the stream subscribes to, in the order in which responses are chosen.

@@ -18,7 +18,7 @@ import (
 //   - it waits for nothing that those resources need. Envoy accepts a listener and then asks for its
 //     routes and secrets, so these must be asked for and exist. A service may be without endpoints.
 //
-// A missing secret or an invalid certificate does not count against a change that uses it as before
+// A missing secret or a rejected resource does not count against a change that does not touch it
 // (baseline.go).
 //
 // A proxy is as far as its worst stream. Contents know the newest revision that has them, so a revision
@@ -72,7 +72,7 @@ func (m Moment) Changes() (at time.Time) {
 	may(m.Since.Add(m.config.WarmingGrace))
 	may(m.secretsTimeOutAt())
 	for _, t := range m.types {
-		may(t.last.ackedAt.Add(m.config.WarmingGrace))
+		may(m.appliedAt(t).Add(m.config.WarmingGrace))
 		if t.awaitsAnswer() {
 			may(t.inFlight.since.Add(m.config.GateTimeout))
 		}
@@ -100,7 +100,7 @@ func (m Moment) Rejects() bool {
 func (m Moment) AcceptedAfter(came time.Time) time.Time {
 	last := came
 	for _, t := range m.types {
-		last = laterOf(t.last.ackedAt, last)
+		last = laterOf(m.appliedAt(t), last)
 	}
 	if last.Equal(came) {
 		return m.now
@@ -108,14 +108,22 @@ func (m Moment) AcceptedAfter(came time.Time) time.Time {
 	return last
 }
 
+// appliedAt returns when the proxy last applied a response of a type, or the valid part of one.
+func (s *Session) appliedAt(t *typeState) time.Time {
+	if iso := s.isolationOf(t); iso != nil {
+		return laterOf(t.last.ackedAt, iso.appliedAt)
+	}
+	return t.last.ackedAt
+}
+
 // SinceApplied returns how long ago the proxy last applied listeners or clusters. These take effect
 // only when their routes and endpoints have arrived, so ACKs of other types count for WarmingGrace.
 func (m Moment) SinceApplied() time.Duration {
 	var applied, latest time.Time
 	for _, t := range m.types {
-		latest = laterOf(latest, t.last.ackedAt)
+		latest = laterOf(latest, m.appliedAt(t))
 		if t.kind.Role == content.RoleCluster || t.kind.Role == content.RoleListener {
-			applied = laterOf(applied, t.last.ackedAt)
+			applied = laterOf(applied, m.appliedAt(t))
 		}
 	}
 	return max(m.now.Sub(latest), m.now.Sub(applied.Add(m.config.WarmingGrace)))
@@ -181,7 +189,13 @@ func (m Moment) Started() bool {
 func (m Moment) awaitsTurn() bool {
 	return (m.stale() == 0 || !m.catchUpDeadline().IsZero()) && slices.ContainsFunc(m.types, func(t *typeState) bool {
 		var looked *content.Content
-		switch {
+		switch iso := m.isolationOf(t); {
+		case iso != nil:
+			now := t.current(m.view)
+			if now != nil && slices.ContainsFunc(iso.faults, func(x *fault) bool { return x.differsFrom(now) }) {
+				return true
+			}
+			looked = iso.against
 		case t.isParked():
 			looked = t.parkedAgainst
 		case t.kind.Live:
@@ -242,7 +256,7 @@ func (m Moment) rejecting(revision uint64) *typeState {
 // live data, because endpoints are sent again with their cluster.
 func (m Moment) arrives(revision uint64) bool {
 	return slices.ContainsFunc(m.types, func(t *typeState) bool {
-		return !t.kind.Live && !m.isRejected(t) && t.revision() < revision &&
+		return !t.kind.Live && !m.isRejected(t) && m.deliveredRevision(t) < revision &&
 			(!t.awaitsAnswer() || m.now.Sub(t.inFlight.since) < m.config.GateTimeout)
 	})
 }
@@ -255,7 +269,11 @@ func (m Moment) Revision() uint64 {
 	}
 	accepted := m.view.Revision
 	for _, t := range m.types {
-		if !t.kind.Live {
+		switch {
+		case t.kind.Live:
+		case m.baseline != nil: // rejecting decides whether the faults count
+			accepted = min(accepted, m.deliveredRevision(t))
+		default:
 			accepted = min(accepted, t.revision())
 		}
 	}
@@ -276,7 +294,7 @@ func (m Moment) stillSubscribing() bool {
 func (m Moment) missing() string {
 	ignored := 0
 	for _, t := range m.types {
-		if m.isBisecting(t) {
+		if m.isSearching(t) {
 			return t.kind.Name() + ": the remainder of a rejected response"
 		}
 		if t.acked != nil && t.acked.Satisfies(t.sub) {
@@ -287,7 +305,7 @@ func (m Moment) missing() string {
 			if i.Satisfies(t.kind) || !m.view.Needs(t.kind.URL, name) {
 				continue
 			}
-			if t.hasInvalidCertificates() && t.parked.Mentions(name) {
+			if m.isolationOf(t) != nil && t.isParked() && t.parked.Mentions(name) {
 				continue // rejecting decides whether it counts
 			}
 			if t.kind.IsSecret() && !m.Secrets {
@@ -310,7 +328,7 @@ func (m Moment) missing() string {
 	}
 	for _, t := range m.types {
 		// What the proxy has not asked for by now, it gets from another source, or on another stream.
-		if t.acked == nil || m.now.Sub(laterOf(t.last.ackedAt, m.Since)) >= m.config.WarmingGrace {
+		if t.acked == nil || m.now.Sub(laterOf(m.appliedAt(t), m.Since)) >= m.config.WarmingGrace {
 			continue
 		}
 		if url := t.acked.NeedsMore(m.Subscription); url != "" {

@@ -22,9 +22,6 @@ func NameRejected(shortType string, names []string) string {
 	return fmt.Sprintf(" (%s %s)", noun, listNames(names))
 }
 
-// NameRejectedSecrets is [NameRejected] for secrets.
-func NameRejectedSecrets(names []string) string { return NameRejected("secret", names) }
-
 // NameCandidates is like [NameRejected] for resources of which only some may cause the error.
 func NameCandidates(names []string) string { return " (candidates: " + listNames(names) + ")" }
 
@@ -45,3 +42,12 @@ func NamesRejected(detail string) bool {
 
 // HasSecretNames is [NamesRejected] for secrets.
 func HasSecretNames(detail string) bool { return strings.Contains(detail, " (secret") }
+
+// WithoutNames returns the text of a stored rejection without the names that a node has appended.
+func WithoutNames(detail string) string {
+	start := strings.LastIndex(detail, " (")
+	if start >= 0 && (NamesRejected(detail[start:]) || strings.HasPrefix(detail[start:], " (candidates: ")) {
+		return detail[:start]
+	}
+	return detail
+}
