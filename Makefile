@@ -239,6 +239,7 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 	@$(MAKE) --no-print-directory test-rare
 	@$(MAKE) --no-print-directory compat
 	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain|DiscoveredManagers' -v ./internal/test/e2e
+	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run StandingRejection ./xds ./cmd/ecp-agent/internal/ads
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'Keycloak|Gitea' ./internal/test/e2e
 	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller
 	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'TestChart$$|QuickStart|SelfManagedProxies' ./internal/test/kubernetes

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -85,7 +86,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-due:
 			response = s.resend(typeURL)
 		}
-		for _, message := range append([][]byte{response}, s.releaseExtensions()...) {
+		for _, message := range slices.Concat([][]byte{response}, s.releaseExtensions(), s.releaseQueued()) {
 			if message != nil && (writeMessage(w, message) != nil || out.Flush() != nil) {
 				return
 			}

@@ -21,15 +21,27 @@ type sent struct {
 	delay time.Duration
 	// due is when to resend, or zero.
 	due time.Time
+	// rejected has the sorted names that Envoy has rejected alone. Only they are resent, unless resendsAll
+	// is set.
+	rejected   []string
+	resendsAll bool
+
+	// queued has the names of the next responses (isolate.go).
+	queued     [][]string
+	unanswered []unanswered
+}
+
+// sentOf returns the record of a type, and creates it if necessary.
+func (s *stream) sentOf(typeURL string) *sent {
+	if s.sent[typeURL] == nil {
+		s.sent[typeURL] = &sent{}
+	}
+	return s.sent[typeURL]
 }
 
 // remember records the names in a response.
 func (s *stream) remember(typeURL string, names []string) {
-	t := s.sent[typeURL]
-	if t == nil {
-		t = &sent{}
-		s.sent[typeURL] = t
-	}
+	t := s.sentOf(typeURL)
 	if s.delta {
 		names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.names, names))))
 	}
@@ -61,9 +73,15 @@ func (s *stream) nextResend() (typeURL string, due <-chan time.Time) {
 	return typeURL, time.After(time.Until(first))
 }
 
-// resend returns the encoded response for a type that is due.
+// resend returns the encoded response for a type that is due, or queues its responses and returns nil.
 func (s *stream) resend(typeURL string) []byte {
 	t := s.sent[typeURL]
 	t.due = time.Time{}
-	return s.encode(typeURL, t.names)
+	if t.resendsAll {
+		t.resendsAll = false
+		return s.encode(typeURL, t.names)
+	}
+	t.queueSingly(t.rejected)
+	t.rejected = nil
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 // fields of responses.
 const (
 	requestNames, deltaType, deltaInitial, deltaError                         = 3, 2, 5, 7
+	stateNonce, deltaNonce                                                    = 5, 6
 	stateType, stateError                                                     = 4, 6
 	responseVersion, responseResources, responseType, responseNonce           = 1, 2, 4, 5
 	deltaRemoved                                                              = 6
@@ -48,6 +49,7 @@ type request struct {
 	names     []string
 	initial   []string // the resources that Envoy received on an earlier delta stream
 	rejection string
+	nonce     string
 }
 
 func parseRequest(message []byte, delta bool) (*request, error) {
@@ -58,6 +60,8 @@ func parseRequest(message []byte, delta bool) (*request, error) {
 			r.names = append(r.names, string(value))
 		case delta && number == deltaType, !delta && number == stateType:
 			r.typeURL = string(value)
+		case delta && number == deltaNonce, !delta && number == stateNonce:
+			r.nonce = string(value)
 		case delta && number == deltaInitial:
 			r.initial = append(r.initial, stringField(value, mapKey))
 		case delta && number == deltaError, !delta && number == stateError:
@@ -109,9 +113,7 @@ type stream struct {
 
 // respond returns the encoded response to a request, or nil if it needs none or is about extensions.
 func (s *stream) respond(r *request) []byte {
-	if r.rejection != "" {
-		s.rejected(r.typeURL)
-	}
+	s.answered(r)
 	previous, subscribed := s.names[r.typeURL]
 	s.names[r.typeURL] = r.names
 	if r.typeURL == envoyfile.TypeListener {
@@ -131,11 +133,18 @@ func (s *stream) respond(r *request) []byte {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	s.remember(r.typeURL, names)
+	if s.delta && r.typeURL == envoyfile.TypeSecret && len(names) > 1 {
+		// A split would repeat a rejected secret, and Envoy's statistics would then show it as accepted.
+		s.sentOf(r.typeURL).queueSingly(names[1:])
+		names = names[:1]
+	}
 	return s.encode(r.typeURL, names)
 }
 
 func (s *stream) encode(typeURL string, names []string) []byte {
 	s.nonce++
+	t := s.sentOf(typeURL)
+	t.unanswered = append(t.unanswered, unanswered{strconv.Itoa(s.nonce), names})
 	s.loadingListeners = s.loadingListeners || typeURL == envoyfile.TypeListener
 	b := appendField(nil, responseVersion, "ecp-agent")
 	b = appendField(b, responseType, typeURL)

@@ -104,7 +104,9 @@ func (r *Rejections) observe(stats map[string]uint64, log Log, now time.Time) (c
 			last.at, last.reason = slices.MaxFunc([]time.Time{at, r.checked}, time.Time.Compare), cmp.Or(reason, last.reason)
 		}
 		last.count = u.rejected
-		corrected := u.accepted.After(last.at) || all[k.parent].accepted.After(last.at)
+		// The neighbours of a rejected route or extension arrive after it, and do not correct it.
+		isLacking := u.empty && k.parent == "listeners"
+		corrected := u.accepted.After(last.at) && !isLacking || all[k.parent].accepted.After(last.at)
 		// The nodes withdraw a rejected probe, and send the rest of its update again.
 		corrected = corrected || strings.Contains(last.reason, probename.Prefix)
 		// A rejected secret is not retried later, so another secret's update must not hide one that is unusable.
