@@ -223,7 +223,7 @@ func (g *gate) spread(f *fsmpb.Fleet) *fsm.Revision {
 	return rev
 }
 
-// proxies counts the connected proxies of a fleet, and those that have a revision.
+// proxies counts the connected proxies of a fleet, and those that run a revision's challenge route.
 func (g *gate) proxies(ctx context.Context, f *fsmpb.Fleet, revision uint64) headcount {
 	key := fleetRevision{f.GetName(), revision}
 	n, ok := g.counts[key]
@@ -235,12 +235,13 @@ func (g *gate) proxies(ctx context.Context, f *fsmpb.Fleet, revision uint64) hea
 	answers, _ := g.cluster.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Fleet{Fleet: &fsmpb.FleetQuery{
 		Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: revision, MinIndex: g.st.Index(),
 	}}})
+	rev, _ := g.st.Revision(f.GetTenant(), f.GetName(), revision)
+	path := challengePathOf(rev, g.thumbprint)
 	for _, a := range answers {
 		for _, p := range a.GetFleet().GetProxies() {
 			n.connected++
-			// Challenges need no certificate, so one that is rejected must not stop all orders and renewals.
-			rejectsOnlySecret := p.GetRejectedType() == fsm.TypeSecret && p.GetRevision() >= revision
-			if p.GetState() == fsmpb.ProxySync_SYNCED || rejectsOnlySecret {
+			row, _ := g.st.Proxy(f.GetTenant(), p.GetProxy())
+			if path.isServedBy(p, row.GetRejections(), revision) {
 				n.synced++
 			}
 		}
