@@ -251,12 +251,19 @@ func keyOf(st *fsm.State, tenant, name string) fleetKey {
 // revisionOf returns a proxy's assigned revision, or 0 if the proxy cannot be running it.
 func revisionOf(st *fsm.State, d fsm.Delivery, key fleetKey, proxy string) uint64 {
 	p, ok := st.Proxy(key.tenant, proxy)
-	// Secrets belong to no revision, and rollouts continue while one is rejected.
-	ofRevision := func(r *fsmpb.Rejection) bool { return r.TypeUrl != fsm.TypeSecret }
-	if !ok || p.Fleet != key.fleet || len(p.Streams) == 0 || slices.ContainsFunc(p.Rejections, ofRevision) {
+	if !ok || p.Fleet != key.fleet || len(p.Streams) == 0 {
 		return 0
 	}
-	return d.RevisionFor(proxy, fsm.Place(key.tenant, key.fleet, proxy), p)
+	assigned := d.RevisionFor(proxy, fsm.Place(key.tenant, key.fleet, proxy), p)
+	// Rollouts continue beside rejected secrets and endpoints, and beside an earlier revision's rejection.
+	ofRevision := func(r *fsmpb.Rejection) bool {
+		isLive := r.TypeUrl == fsm.TypeSecret || r.TypeUrl == fsm.TypeEndpoints
+		return !isLive && (r.Revision == 0 || r.Revision >= assigned)
+	}
+	if slices.ContainsFunc(p.Rejections, ofRevision) {
+		return 0
+	}
+	return assigned
 }
 
 // extend returns the period for some data, and makes it cover their time.

@@ -83,7 +83,7 @@ func TestIncompleteReportIsNoEvidence(t *testing.T) {
 
 func TestProxyThatRejectsASecretRunsItsRevision(t *testing.T) {
 	t.Parallel()
-	for url, want := range map[string]bool{fsm.TypeSecret: true, fsm.TypeListener: false} {
+	for url, want := range map[string]bool{fsm.TypeSecret: true, fsm.TypeEndpoints: true, fsm.TypeListener: false} {
 		st := newJournal("edge").state()
 		st, _, _ = st.Apply(st.Index()+1, &fsmpb.Entry{Commands: []*fsmpb.Command{
 			{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
