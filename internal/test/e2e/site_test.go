@@ -36,7 +36,7 @@ type site struct {
 
 const siteURL = "https://shop.example.com:10443"
 
-// TestSite pastes the commands of "A site with HTTPS" in docs/sites/https.md into a shell, unmodified,
+// TestSite pastes the commands of deploy/examples/https/README.md into a shell, unmodified,
 // and then checks what a production site needs.
 func TestSite(t *testing.T) {
 	t.Parallel()
@@ -85,13 +85,13 @@ func (s *site) must(text string) string {
 
 func (s *site) followGuide() {
 	s.t.Helper()
-	guide, err := os.ReadFile("../../../docs/sites/https.md")
+	guide, err := os.ReadFile("../../../deploy/examples/https/README.md")
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	block := regexp.MustCompile("(?s)\n## A site with HTTPS\n.*?```\n(.*?)```").FindSubmatch(guide)
+	block := regexp.MustCompile("(?s)^# A site with HTTPS\n.*?```\n(.*?)```").FindSubmatch(guide)
 	if block == nil {
-		s.t.Fatal("docs/sites/https.md has no commands for a site with HTTPS")
+		s.t.Fatal("deploy/examples/https/README.md has no commands for a site with HTTPS")
 	}
 	parts := strings.Split(string(block[1]), "\ncurl ")
 	if out := s.must(parts[0]); strings.Contains(out, "warning") || strings.Contains(out, "notice") || !strings.Contains(out, "all synced") {
