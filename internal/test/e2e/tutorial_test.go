@@ -24,7 +24,7 @@ const (
 	readme       = "../../../README.md"
 	tutorial     = "../../../docs/start/tutorial.md"
 	installGuide = "../../../docs/start/install.md"
-	restGuide    = "../../../docs/reference/rest-api.md"
+	restGuide    = "../../../docs/start/rest-api.md"
 )
 
 // curlWrite matches the curl commands that write, which must succeed at the first attempt.
