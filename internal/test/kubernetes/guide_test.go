@@ -62,7 +62,7 @@ func newGuide(t *testing.T) *guide {
 	if err := errors.Join(err, os.Symlink(filepath.Join(root, "deploy"), filepath.Join(g.dir, "deploy"))); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"quickstart.md", "operate.md", "self-managed-proxies.md"} {
+	for _, page := range []string{"quickstart.md", "controller.md", "managed-proxies.md"} {
 		text, err := os.ReadFile(filepath.Join(root, "docs", "kubernetes", page))
 		if err != nil {
 			t.Fatal(err)

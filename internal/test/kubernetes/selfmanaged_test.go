@@ -9,7 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// TestSelfManagedProxies follows docs/kubernetes/self-managed-proxies.md, and updates the proxies under load.
+// TestSelfManagedProxies follows docs/kubernetes/managed-proxies.md, and updates the proxies under load.
 func TestSelfManagedProxies(t *testing.T) {
 	soakOnly(t)
 	g := openGuide(t)
