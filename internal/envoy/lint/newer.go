@@ -26,7 +26,7 @@ const (
 // availability has the first Envoy release with a setting, and completes the sentence "An older proxy".
 type availability struct{ since, otherwise string }
 
-// newerSettings is repeated in docs/proxies/connect.md. Remove a row and its fallback once all supported
+// newerSettings is repeated in docs/proxies/import.md. Remove a row and its fallback once all supported
 // versions have the setting.
 func newerSettings() map[Newer]availability {
 	return map[Newer]availability{

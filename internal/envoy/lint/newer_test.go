@@ -10,7 +10,7 @@ import (
 )
 
 func TestNewerSettingsAreDocumented(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/proxies/connect.md")
+	guide, err := os.ReadFile("../../../docs/proxies/import.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestNewerSettingsAreDocumented(t *testing.T) {
 			t.Errorf("every supported Envoy has %s; remove its row and its fallback", name)
 		}
 		if row := fmt.Sprintf("| `%s` | %s | %s |", name, a.since, a.otherwise); !strings.Contains(string(guide), row) {
-			t.Errorf("docs/proxies/connect.md lacks the row %s", row)
+			t.Errorf("docs/proxies/import.md lacks the row %s", row)
 		}
 	}
 }
