@@ -145,7 +145,7 @@ func TestAgentColdStart(t *testing.T) {
 }
 
 // TestAgentFallsBack covers the ways in which the nodes can fail an Envoy, using the oldest version. It
-// logs the figures for docs/deploy/sizing.md.
+// logs the figures for docs/reference/benchmarks.md.
 func TestAgentFallsBack(t *testing.T) {
 	t.Parallel()
 	m := newShopMachine(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// layers are the directories of internal, as docs/reference/source-tree.md shows them. Each may import
+// layers are the directories of internal, as docs/reference/design.md shows them. Each may import
 // only those after it.
 var layers = []string{
 	"test", "kubernetes", "agent", "requestlog", "traffic", "probe", "restore", "revision", "site", "gateway", "envoy", "keys",
@@ -23,7 +23,7 @@ func TestLayers(t *testing.T) {
 	}
 	for _, entry := range entries {
 		if entry.IsDir() && !slices.Contains(layers, entry.Name()) {
-			t.Errorf("add internal/%s to layers and to docs/reference/source-tree.md", entry.Name())
+			t.Errorf("add internal/%s to layers and to docs/reference/design.md", entry.Name())
 		}
 	}
 	layer := func(path string) int {

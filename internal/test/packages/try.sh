@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the .deb packages under systemd, in a clean Debian container: a node without configuration,
-# an upgrade and a removal; the commands in docs/deploy/manual-certificates.md and in "Enable enrolment" of
+# an upgrade and a removal; the commands in deploy/systemd/README.md and in
 # docs/security/mtls.md; and the steps in the scripts beside it. The .rpm files are not tested.
 #
 #   try.sh [NODE.deb [AGENT.deb]]     default: build both from these sources
@@ -11,7 +11,7 @@ set -euo pipefail
 
 self="$(realpath "${BASH_SOURCE[0]}")"
 root="$(realpath "$(dirname "$self")/../../..")"
-guide="$root/docs/deploy/manual-certificates.md"
+guide="$root/docs/security/mtls.md"
 suite=bookworm
 data=/var/lib/private/envoy-control-plane
 backups=/var/lib/envoy-control-plane-backups
@@ -262,7 +262,6 @@ first_of_three() {
 
 enable_enrolment() {
   step "that node enables enrolment"
-  local guide="$root/docs/security/mtls.md"
   ! in_debian ecpctl "${login[@]}" join-tokens create edge --fleet edge || fail "a node without a CA key has created a join token"
   on_workstation "$(printed "Enable enrolment" 1)"
   cp -r "$work/admin/agents" "$work/debian/root/"
@@ -307,7 +306,7 @@ by_hand() {
   [[ "$(of_unit MainPID)" == "$before" ]] || fail "the package has stopped a node that is not its own"
 
   apt install ./envoy-control-plane_1_amd64.deb
-  follow "Change to the package" 1
+  guide="$root/deploy/systemd/README.md" follow "Change to the package" 1
   eventually has_fleet mesh
   [[ "$(in_debian readlink "/proc/$(of_unit MainPID)/exe")" == /usr/bin/envoy-control-plane ]] || fail "the node still runs another binary"
   in_debian systemctl is-enabled envoy-control-plane
