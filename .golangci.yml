@@ -51,7 +51,7 @@ linters:
     - wastedassign
 
   settings:
-    # Imports go one way, see docs/reference/source-tree.md.
+    # Imports go one way, see "Source tree" in docs/reference/design.md.
     depguard:
       rules:
         fsm:

@@ -1,6 +1,6 @@
 -- Applies the settings of postgresql-16gb.conf to an existing server; a test keeps the two files in
 -- sync. Settings that need a restart are printed at the end. This requires a superuser, so it does
--- not work on managed servers: see docs/deploy/postgres.md for those.
+-- not work on managed servers: see docs/operate/archive.md for those.
 --
 --   psql -d postgres -f tuning-16gb.sql
 

@@ -70,8 +70,8 @@ config: {}
 secretsKey:
   existingSecret: ""
 
-# Mutual TLS (mTLS) for nodes and proxies, with self-issued certificates (see docs/deploy/helm.md) or
-# those of cert-manager and its csi-driver (see docs/deploy/cert-manager.md).
+# Mutual TLS (mTLS) for nodes and proxies, with self-issued certificates or
+# those of cert-manager and its csi-driver (see docs/deploy/helm.md).
 identity:
   # If false, any client that the network policies admit can join the cluster, or impersonate a
   # proxy and read its private keys.
@@ -110,7 +110,7 @@ identity:
 
 # Lets machines outside Kubernetes enrol with "ecp-agent join". Requires identity.enabled, and an
 # identity.xdsTLS other than "off". Existing proxies and their certificates keep working. See
-# docs/deploy/cert-manager.md for setup.
+# docs/deploy/helm.md for setup.
 enrolment:
   enabled: false
   # Secret with the CA that signs the enrolled proxies' certificates (keys "proxies.crt" and
@@ -279,7 +279,7 @@ gatewayController:
   # a serviceType other than "none", and let the controller write Deployments and Secrets in all
   # namespaces. values-gateway.yaml sets "all" and everything that it requires.
   proxies: none
-  # The spec of an EnvoyProxy, for all Gateways that get proxies. See docs/kubernetes/envoyproxy.md.
+  # The spec of an EnvoyProxy, for all Gateways that get proxies. See docs/kubernetes/managed-proxies.md.
   proxyDefaults: {}
   # proxyDefaults:
   #   provider:

@@ -125,7 +125,7 @@ func TestRestoreOnANewAddress(t *testing.T) {
 	old.must(fmt.Sprintf("ecpctl backup monday.snapshot; cp monday.snapshot %s %s; kill -9 $(cat pid)", saved, restored.dir))
 	old.await("rm -rf config.yaml data; sudo envoy-control-plane init --advertise 127.0.0.1 --restore monday.snapshot 2>&1",
 		"no saved config.yaml")
-	_, section, _ := strings.Cut(readText(t, vmGuide), "**All nodes are lost.**")
+	_, section, _ := strings.Cut(readText(t, backupGuide), "\n## Restore into a new cluster\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var printed string
 	for _, m := range onHost.FindAllStringSubmatch(section, -1) {

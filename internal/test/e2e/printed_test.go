@@ -42,14 +42,17 @@ func TestPrintedCommands(t *testing.T) {
 	// TestQuickStart and TestRealNode in internal/test/kubernetes, and internal/test/compose.
 	walkthroughs := []string{
 		readme, tutorial, installGuide, exposeGuide, gatewayGuide, loginGuide, recipesGuide,
-		"../../../docs/kubernetes/quickstart.md", "../../../docs/kubernetes/operate.md",
-		"../../../docs/kubernetes/self-managed-proxies.md", "../../../docs/kubernetes/ingress.md", "../../../docs/deploy/compose.md",
+		"../../../docs/kubernetes/quickstart.md", "../../../docs/kubernetes/controller.md",
+		"../../../docs/kubernetes/managed-proxies.md", "../../../docs/kubernetes/ingress.md", "../../../docs/deploy/compose.md",
 	}
 	all = slices.DeleteFunc(all, func(p printed) bool { return slices.Contains(walkthroughs, p.where) && !p.sentence })
 	// TestPrintedCommandsOfRESTGuide runs the other commands of that guide.
 	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == restGuide && !readsEvents(p.text) })
-	// TestVMGuide runs the commands that need machines of their own.
-	all = slices.DeleteFunc(all, func(p printed) bool { return p.where == vmGuide && strings.Contains(p.text, "join-tokens") })
+	// TestVMGuide and TestRestoreOnANewAddress run the commands that need machines of their own.
+	all = slices.DeleteFunc(all, func(p printed) bool {
+		onMachines := p.where == vmGuide || p.where == backupGuide
+		return onMachines && strings.Contains(p.text, "join-tokens")
+	})
 	if len(all) == 0 {
 		t.Fatal("found no command in the documents")
 	}
@@ -175,6 +178,11 @@ var exceptions = []struct {
 	{
 		is:     regexp.MustCompile(`sites (get|probe|delete) app.localhost`),
 		before: "ecpctl expose app.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
+	},
+	{ // it changes an existing site
+		is:     regexp.MustCompile(`expose app.localhost --access-log stdout`),
+		before: "ecpctl expose app.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
+		after:  "ecpctl expose app.localhost --fleet edge --delete",
 	},
 	{ // TestPrintedCommandsOfRecipes checks the printed site files
 		is: regexp.MustCompile(`sites (export|diff|apply) `),

@@ -20,7 +20,10 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-const vmGuide = "../../../docs/deploy/virtual-machines.md"
+const (
+	vmGuide     = "../../../docs/deploy/virtual-machines.md"
+	backupGuide = "../../../docs/operate/backup.md"
+)
 
 // onHost matches a command of the guide, with the comment that says where to run it.
 var onHost = regexp.MustCompile(`(?m)^(\S.*?) +# on (\S+)$`)

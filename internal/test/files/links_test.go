@@ -130,15 +130,15 @@ func hasHeading(t *testing.T, file, anchor string) bool {
 	return false
 }
 
-// TestSecurityNamesTests: each test in docs/security/attacks.md, as `package.Test`, exists.
+// TestSecurityNamesTests: each test in internal/test/ATTACKS.md, as `package.Test`, exists.
 func TestSecurityNamesTests(t *testing.T) {
-	text, err := os.ReadFile("../docs/security/attacks.md")
+	text, err := os.ReadFile("../internal/test/ATTACKS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	named := regexp.MustCompile("`([a-z0-9/-]+)\\.(Test\\w+)`").FindAllStringSubmatch(string(text), -1)
 	if len(named) == 0 {
-		t.Fatal("docs/security/attacks.md names no test")
+		t.Fatal("internal/test/ATTACKS.md names no test")
 	}
 	for _, m := range named {
 		files, err := filepath.Glob(filepath.Join("..", m[1], "*_test.go"))
@@ -149,7 +149,7 @@ func TestSecurityNamesTests(t *testing.T) {
 			source, err := os.ReadFile(file)
 			return err == nil && strings.Contains(string(source), "\nfunc "+m[2]+"(t *testing.T)")
 		}) {
-			t.Errorf("docs/security/attacks.md names %s, but %s has no such test", m[2], m[1])
+			t.Errorf("internal/test/ATTACKS.md names %s, but %s has no such test", m[2], m[1])
 		}
 	}
 }

@@ -14,7 +14,7 @@ func generalDifferences() []difference {
 		general: "do not get X-Original-Forwarded-For",
 	}, {
 		envoy:  []string{"response X-Request-Id: *"},
-		manual: "operate/logs.md: Every response has its request ID",
+		manual: "operate/failed-requests.md: Every response has its request ID",
 	}, {
 		envoy: []string{
 			"response X-Envoy-Upstream-Service-Time: *", "backend X-Envoy-External-Address: *",

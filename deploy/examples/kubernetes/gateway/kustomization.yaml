@@ -1,5 +1,5 @@
 # A Gateway with its proxies, for a Helm release and namespace named envoy-control. See
-# docs/kubernetes/self-managed-proxies.md.
+# docs/kubernetes/managed-proxies.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: envoy-control

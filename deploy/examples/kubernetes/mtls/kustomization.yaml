@@ -1,4 +1,4 @@
-# The same Gateway for a release with identity.enabled. See docs/deploy/cert-manager.md.
+# The same Gateway for a release with identity.enabled. See docs/deploy/helm.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../gateway, policy.yaml]

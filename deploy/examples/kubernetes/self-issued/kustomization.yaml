@@ -1,4 +1,4 @@
-# The same Gateway for a release with identity.selfIssued. See docs/kubernetes/self-managed-proxies.md.
+# The same Gateway for a release with identity.selfIssued. See docs/kubernetes/managed-proxies.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../gateway]
