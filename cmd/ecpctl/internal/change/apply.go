@@ -60,7 +60,8 @@ lists its class in the annotation ecp.internal/ingress-classes. Other Ingresses 
 Likely errors, such as a reference to an unknown name or a resource that no proxy requests, produce
 warnings. With --strict, any warning makes the command exit with code 1 and write nothing. Other
 advice, such as a change to endpoints that another fleet uses, produces notices. With
---fail-on-notice, any notice also makes the command fail and write nothing.
+--fail-on-notice, a notice also makes the command fail and write nothing, unless it is about a probe,
+a redirect loop, a removed protection or rule, or a change that was reverted before.
 
 A proxy probes the change's new backends. If one fails although its predecessor works, the command
 asks before it writes anything. Without a terminal, it only prints a notice, which fails neither
