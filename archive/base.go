@@ -2,11 +2,12 @@ package archive
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
 	"fmt"
-	"strconv"
 
 	"github.com/jackc/pgx/v5"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -16,47 +17,32 @@ import (
 // successor with its changes. Its position is the last event of the state that it was copied from.
 // Later revisions build on the base, so they need no earlier event.
 //
-// Bases are rows of fleet_revision_resources, so that they need no change of the schema, which the
-// nodes' user may not be allowed to make. Their column epoch has a suffix, which hides them from
-// older releases and from joins with fleet_revisions. Each revision has two kinds of rows:
-//
-//	          epoch                           seq       other columns
-//	resource  EPOCH/base/TENANT/FLEET/COPYID  revision  as usual, but without JSON
-//	header    EPOCH/base/TENANT/FLEET         position  name: the revision; version: the copy ID;
-//	                                                    op: "added" if whole; body: fsmpb.Revision
-//
-// The header is stored last, so readers never see an incomplete copy. The resources' key does not
-// depend on the position. A new leader therefore resumes a copy, and another gap costs an unchanged
-// fleet only a header.
+// A revision's row in fleet_base_revisions is stored after its rows in fleet_base_resources, so readers
+// never see an incomplete copy.
+
+var baseResourceColumns = []string{"cluster", "epoch", "copy_id", "op", "type", "name", "version", "body", "aliases", "ttl_ms"}
 
 // fleetKey identifies a fleet.
 type fleetKey struct{ tenant, fleet string }
 
-// headerKey returns the column epoch of the fleet's headers.
-func (k fleetKey) headerKey(epoch string) string { return epoch + "/base/" + k.tenant + "/" + k.fleet }
-
-// resourceKey returns the column epoch of a copy's resources.
-func (k fleetKey) resourceKey(epoch, copyID string) string { return k.headerKey(epoch) + "/" + copyID }
-
 // revisionCopy is one revision of a base.
 type revisionCopy struct {
 	fleetKey
-	position uint64
+	// st is the state from which the base is copied.
+	st       *fsm.State
 	revision *fsm.Revision
 	// previous is nil for a whole copy.
 	previous *fsm.Revision
 }
 
-func (c revisionCopy) op() string {
-	if c.previous == nil {
-		return opName(fsmpb.Change_ADDED)
-	}
-	return opName(fsmpb.Change_UPDATED)
-}
+func (c revisionCopy) whole() bool { return c.previous == nil }
 
-// id distinguishes copies with the same revision number. It starts with the log index (selectLinks).
+// id identifies the copy's resources. It does not depend on the base's position, so a new leader
+// resumes a copy, and another gap costs an unchanged fleet only one row.
 func (c revisionCopy) id() string {
-	return fmt.Sprintf("%d-%d-%s", c.revision.Info.Index, c.revision.Info.At, c.op())
+	info := c.revision.Info
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %d %d %t", c.tenant, c.fleet, info.Revision, info.Index, info.At, c.whole()))
+	return hex.EncodeToString(sum[:16])
 }
 
 // storeCopy stores the next batch of a copy's resources, and reports whether the copy is complete.
@@ -74,24 +60,23 @@ func (s *session) storeCopy(ctx context.Context, c revisionCopy) (complete bool,
 		if err != nil || !complete {
 			return err
 		}
-		return s.storeCopyHeader(ctx, tx, c)
+		return s.storeCopyInfo(ctx, tx, c)
 	})
 	return complete, err
 }
 
 func (s *session) storeCopyResources(ctx context.Context, tx pgx.Tx, c revisionCopy) (complete bool, err error) {
-	key := c.resourceKey(s.epoch, c.id())
-	number := int64(c.revision.Info.Revision)
+	id := c.id()
 	// All nodes store the resources in the same order, so their count says where to resume.
 	var stored int
-	err = tx.QueryRow(ctx, `SELECT count(*) FROM fleet_revision_resources WHERE cluster = $1 AND epoch = $2 AND seq = $3`,
-		s.clusterID, key, number).Scan(&stored)
+	err = tx.QueryRow(ctx, `SELECT count(*) FROM fleet_base_resources WHERE cluster = $1 AND epoch = $2 AND copy_id = $3`,
+		s.clusterID, s.epoch, id).Scan(&stored)
 	if err != nil {
 		return false, err
 	}
 	changed := fsm.Diff(c.previous, c.revision)
 	remaining := changed[min(stored, len(changed)):]
-	var rows []row
+	var rows [][]any
 	size := 0
 	for _, change := range remaining {
 		if len(rows) >= s.cfg.BatchEvents || size >= s.cfg.BatchBytes {
@@ -99,37 +84,36 @@ func (s *session) storeCopyResources(ctx context.Context, tx pgx.Tx, c revisionC
 		}
 		res, _ := c.revision.Resource(change.TypeUrl, change.Name)
 		size += len(res.GetBody())
-		rows = append(rows, func() []any {
-			return []any{
-				s.clusterID, key, number, opName(change.Op), clean(change.TypeUrl), clean(change.Name), change.Version,
-				nil, res.GetBody(), aliases(res), res.GetTtlMs(),
-			}
+		rows = append(rows, []any{
+			s.clusterID, s.epoch, id, opName(change.Op), clean(change.TypeUrl), clean(change.Name), change.Version,
+			res.GetBody(), aliases(res), res.GetTtlMs(),
 		})
 	}
-	return len(rows) == len(remaining), copyRows(ctx, tx, &rowSet{resources: rows})
+	_, err = tx.CopyFrom(ctx, pgx.Identifier{"fleet_base_resources"}, baseResourceColumns, pgx.CopyFromRows(rows))
+	return len(rows) == len(remaining), err
 }
 
-func (s *session) storeCopyHeader(ctx context.Context, tx pgx.Tx, c revisionCopy) error {
+func (s *session) storeCopyInfo(ctx context.Context, tx pgx.Tx, c revisionCopy) error {
 	info := c.revision.Info
-	body, err := proto.Marshal(info)
+	changed, err := changesJSON(info.Changed)
 	if err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, `INSERT INTO fleet_revision_resources (cluster, epoch, seq, op, type, name, version, body)
-		VALUES ($1, $2, $3, $4, 'base', $5, $6, $7) ON CONFLICT DO NOTHING`,
-		s.clusterID, c.headerKey(s.epoch), int64(c.position), c.op(), strconv.FormatUint(info.Revision, 10), c.id(), body)
+	f, _ := c.st.Fleet(c.tenant, c.fleet)
+	_, err = tx.Exec(ctx, `INSERT INTO fleet_base_revisions (cluster, epoch, tenant, fleet, as_of_seq, revision,
+			fleet_created_index, copy_id, whole, log_index, at, by, message, rollback_of, revert_of, changed)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16) ON CONFLICT DO NOTHING`,
+		s.clusterID, s.epoch, c.tenant, c.fleet, int64(c.st.Seq()), int64(info.Revision),
+		int64(f.GetCreatedIndex()), c.id(), c.whole(), int64(info.Index), timeOf(info.At), clean(info.By), clean(info.Message),
+		int64(info.RollbackOf), int64(info.RevertOf), string(changed))
 	return err
 }
 
-// copiedInfo describes a revision of a base.
-func (p *past) copiedInfo(ctx context.Context, l link) (*fsmpb.Revision, error) {
-	var body []byte
-	err := p.tx.QueryRow(ctx, `SELECT body FROM fleet_revision_resources
-		WHERE cluster = $1 AND epoch = $2 AND seq = $3 AND type = 'base' AND name = $4`,
-		l.clusterID, p.headerKey(l.epoch), int64(l.seq), strconv.FormatUint(l.revision, 10)).Scan(&body)
-	if err != nil {
-		return nil, err
+// changesJSON returns the column changed of fleet_base_revisions.
+func changesJSON(changes []*fsmpb.Change) ([]byte, error) {
+	objects := make([]map[string]string, len(changes))
+	for i, c := range changes {
+		objects[i] = map[string]string{"op": opName(c.Op), "type": clean(c.TypeUrl), "name": clean(c.Name), "version": c.Version}
 	}
-	info := &fsmpb.Revision{}
-	return info, proto.Unmarshal(body, info)
+	return json.Marshal(objects)
 }

@@ -195,7 +195,7 @@ func (s *session) withoutQuarantined(ctx context.Context, tx pgx.Tx, tenant stri
 // rejects, because a later one may no longer have the offending resource.
 func (s *session) copyNext(ctx context.Context, t *baseTask) error {
 	next := t.missing[0]
-	c := revisionCopy{fleetKey: t.fleetKey, position: t.st.Seq(), revision: next}
+	c := revisionCopy{fleetKey: t.fleetKey, st: t.st, revision: next}
 	if t.last != nil && t.last.Info.Revision+1 == next.Info.Revision {
 		c.previous = t.last
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-const countBaseResources = `SELECT count(*) FROM fleet_revision_resources WHERE epoch LIKE '%/base/%' AND type <> 'base'`
+const countBaseResources = `SELECT count(*) FROM fleet_base_resources`
 
 // baseFixture has a fleet "edge" that keeps three revisions in memory.
 type baseFixture struct {
@@ -26,7 +26,8 @@ type baseFixture struct {
 
 func newBaseFixture(t *testing.T) *baseFixture {
 	f := &baseFixture{log: newLog(t, "c", "e"), made: map[uint64]*fsm.Revision{}}
-	f.url, f.db = prepared(t, `ALTER TABLE fleet_revision_resources ADD CHECK (name <> 'poison' OR op = 'removed')`)
+	f.url, f.db = prepared(t, `ALTER TABLE fleet_revision_resources ADD CHECK (name <> 'poison' OR op = 'removed');
+		ALTER TABLE fleet_base_resources ADD CHECK (name <> 'poison' OR op = 'removed')`)
 	f.createFleet()
 	return f
 }
@@ -35,6 +36,11 @@ func (f *baseFixture) createFleet() {
 	f.do(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{
 		Tenant: "default", Name: "edge", Settings: &fsmpb.FleetSettings{RevisionHistoryLimit: 3},
 	}}})
+}
+
+func (f *baseFixture) replaceFleet() {
+	f.do(&fsmpb.Command{Op: &fsmpb.Command_DeleteFleet{DeleteFleet: &fsmpb.DeleteFleet{Tenant: "default", Name: "edge"}}})
+	f.createFleet()
 }
 
 // revise creates revisions that each add, update and remove resources.
@@ -112,6 +118,7 @@ func TestBaseAfterGap(t *testing.T) {
 	f.wantRevisions(w, 1, 2)
 	f.wantRevisions(w, 6, 13)
 	f.wantLost(w, 5)
+	f.db.want("0", "SELECT count(*) FROM fleet_revision_resources LEFT JOIN fleet_revisions USING (cluster, epoch, seq) WHERE fleet IS NULL")
 	f.db.run("DELETE FROM fleet_events") // as retention does
 	f.wantRevisions(w, 6, 13)
 }
@@ -124,7 +131,7 @@ func TestBaseAfterDatabaseRestore(t *testing.T) {
 	f.dropEvents()
 	w := f.start(f.url, 1)
 	f.wantRevisions(w, 2, 4)
-	f.db.run(`UPDATE archive_cursor SET seq = 0; DELETE FROM fleet_revision_resources; DELETE FROM archive_gaps`)
+	f.db.run(`UPDATE archive_cursor SET seq = 0; DELETE FROM fleet_base_revisions; DELETE FROM fleet_base_resources; DELETE FROM archive_gaps`)
 	f.wantRevisions(w, 2, 4)
 }
 
@@ -142,7 +149,7 @@ func TestBaseOfUnchangedFleet(t *testing.T) {
 		f.dropEvents()
 		w = f.start(f.url, 1+gaps)
 		testkit.Until(t, "the base is stored", func() bool {
-			return f.db.text("SELECT count(*) FROM fleet_revision_resources WHERE type = 'base'") == fmt.Sprint(gaps)
+			return f.db.text("SELECT count(*) FROM fleet_base_revisions") == fmt.Sprint(gaps)
 		})
 		f.db.want("4", countBaseResources)
 	}
@@ -155,12 +162,53 @@ func TestBaseOfFleetReplacedDuringGap(t *testing.T) {
 	f := newBaseFixture(t)
 	f.revise(2)
 	f.archiveAll()
-	f.do(&fsmpb.Command{Op: &fsmpb.Command_DeleteFleet{DeleteFleet: &fsmpb.DeleteFleet{Tenant: "default", Name: "edge"}}})
-	f.createFleet()
+	f.replaceFleet()
 	f.revise(2)
 	f.dropEvents()
 	f.revise(1)
 	f.wantRevisions(f.start(f.url, 2), 1, 3)
+}
+
+// The revision of a deleted fleet must not stand in for a lost one with the same number.
+func TestLostRevisionOfReplacedFleet(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"events", "base"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			f := newBaseFixture(t)
+			f.revise(2)
+			if source == "base" {
+				f.dropEvents()
+			}
+			w := f.start(f.url, 1)
+			f.wantRevisions(w, 1, 2)
+			w.stop()
+
+			f.revise(4)
+			f.dropEvents()
+			w = f.start(f.url, 2)
+			f.wantRevisions(w, 4, 6)
+			f.wantRevisions(w, 1, 2) // a gap alone hides nothing
+			w.stop()
+
+			f.replaceFleet()
+			f.revise(6)
+			f.dropEvents()
+			w = f.start(f.url, 3)
+			f.wantRevisions(w, 4, 6)
+			f.wantLost(w, 2)
+		})
+	}
+}
+
+// An upgraded follower reads revisions before the leader or a read replica has the tables for bases.
+func TestRevisionsWithoutBaseTables(t *testing.T) {
+	t.Parallel()
+	f := newBaseFixture(t)
+	f.revise(2)
+	f.archiveAll()
+	f.db.run("DROP TABLE fleet_base_revisions, fleet_base_resources")
+	f.wantRevisions(f.start(f.url, 2), 1, 2)
 }
 
 // A new leader completes what its predecessor left. Older releases leave a gap without any base.
@@ -221,8 +269,7 @@ func TestBaseOfReplacedFleetAfterQuarantine(t *testing.T) {
 	t.Parallel()
 	f := newBaseFixture(t)
 	f.revise(1)
-	f.do(&fsmpb.Command{Op: &fsmpb.Command_DeleteFleet{DeleteFleet: &fsmpb.DeleteFleet{Tenant: "default", Name: "edge"}}})
-	f.createFleet()
+	f.replaceFleet()
 	f.change("edge", []*fsmpb.Resource{cluster("poison", "1"), cluster("web", "1")})
 	f.change("edge", nil, &fsmpb.ResourceKey{TypeUrl: fsm.TypeCluster, Name: "poison"})
 	f.revise(1)

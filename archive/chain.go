@@ -17,6 +17,8 @@ type link struct {
 	revision, index uint64
 	// copyID names the revision's resources in a base. It is empty for an event.
 	copyID string
+	// fleetCreated is the log index of the fleet's creation. Only a base has it.
+	fleetCreated uint64
 	// whole is true if the link has all resources, and false if it has only the changes to the
 	// previous revision.
 	whole bool
@@ -24,18 +26,38 @@ type link struct {
 	laterGaps int
 }
 
-// selectLinks selects a span's links, newest first. A base is newer than the event at its position.
-const selectLinks = `
-SELECT seq, revision, log_index, '' AS copy_id, revision = 1 FROM fleet_revisions
-WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND fleet = $4 AND revision <= $5 AND seq BETWEEN $6 AND $7
-UNION ALL
-SELECT seq, name::bigint, split_part(version, '-', 1)::bigint, version, op = 'added' FROM fleet_revision_resources
-WHERE cluster = $1 AND epoch = $8 AND seq BETWEEN $6 AND $7
-ORDER BY seq DESC, revision DESC, copy_id DESC`
+func (l link) inBase() bool { return l.copyID != "" }
+
+const (
+	eventLinks = `SELECT seq, revision, log_index, '' AS copy_id, 0::bigint, revision = 1 FROM fleet_revisions
+		WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND fleet = $4 AND revision <= $5 AND seq BETWEEN $6 AND $7`
+	baseLinks = `SELECT as_of_seq, revision, log_index, copy_id, fleet_created_index, whole FROM fleet_base_revisions
+		WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND fleet = $4 AND revision <= $5 AND as_of_seq BETWEEN $6 AND $7`
+	// A base is newer than the event at its position.
+	linkOrder = ` ORDER BY seq DESC, revision DESC, copy_id DESC`
+)
+
+// linksQuery returns the query for a span's links, newest first. Rollbacks must keep working during an
+// upgrade, when the leader or a read replica may lack the migration for bases, or the user a grant.
+func (p *past) linksQuery(ctx context.Context) (string, error) {
+	var readable bool
+	err := p.tx.QueryRow(ctx, `SELECT has_table_privilege(to_regclass('fleet_base_revisions'), 'SELECT') IS TRUE`).Scan(&readable)
+	if err != nil {
+		return "", err
+	}
+	if !readable {
+		return eventLinks + linkOrder, nil
+	}
+	return eventLinks + " UNION ALL " + baseLinks + linkOrder, nil
+}
 
 // links returns the links from which the revisions up to n can be built, newest first.
 func (p *past) links(ctx context.Context, n uint64) ([]link, error) {
 	spans, err := p.ancestry(ctx)
+	if err != nil {
+		return nil, err
+	}
+	query, err := p.linksQuery(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -46,13 +68,12 @@ func (p *past) links(ctx context.Context, n uint64) ([]link, error) {
 		if err != nil {
 			return nil, err
 		}
-		rows, err := p.tx.Query(ctx, selectLinks, sp.clusterID, sp.epoch, p.tenant, p.fleet,
-			int64(n), int64(sp.first), int64(sp.through), p.headerKey(sp.epoch))
+		rows, err := p.tx.Query(ctx, query, sp.clusterID, sp.epoch, p.tenant, p.fleet, int64(n), int64(sp.first), int64(sp.through))
 		if err != nil {
 			return nil, err
 		}
 		l := link{timeline: sp.timeline}
-		_, err = pgx.ForEachRow(rows, []any{&l.seq, &l.revision, &l.index, &l.copyID, &l.whole}, func() error {
+		_, err = pgx.ForEachRow(rows, []any{&l.seq, &l.revision, &l.index, &l.copyID, &l.fleetCreated, &l.whole}, func() error {
 			earlier, _ := slices.BinarySearch(gapEnds, l.seq+1)
 			l.laterGaps = laterGaps + len(gapEnds) - earlier
 			links = append(links, l)
@@ -90,9 +111,13 @@ func (p *past) chain(links []link, n uint64) ([]link, error) {
 		if l.laterGaps != chain[0].laterGaps {
 			break
 		}
-		if l.whole {
-			return chain, nil
+		if !l.whole {
+			continue
 		}
+		if p.replaced(l, n) {
+			break
+		}
+		return chain, nil
 	}
 	if len(chain) == 0 {
 		return nil, fsm.Refusal(fsm.CodeRevisionNotFound,
@@ -100,4 +125,18 @@ func (p *past) chain(links []link, n uint64) ([]link, error) {
 	}
 	return nil, fsm.Refusal(fsm.CodeRevisionNotFound,
 		"the archive is missing some of the changes that led to revision %d of fleet %q", n, p.fleet)
+}
+
+// replaced reports whether the chain that starts with a whole link belongs to a deleted fleet, while
+// the current fleet's revision n was lost in a gap. Later links prove nothing, because log indexes
+// start again when a backup is restored into a new cluster.
+func (p *past) replaced(first link, n uint64) bool {
+	f, _ := p.st.Fleet(p.tenant, p.fleet)
+	if first.laterGaps == 0 || n > f.GetRevision() {
+		return false
+	}
+	if first.inBase() {
+		return first.fleetCreated != f.GetCreatedIndex()
+	}
+	return first.index < f.GetCreatedIndex()
 }

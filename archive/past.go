@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -93,28 +94,36 @@ func (p *past) ancestry(ctx context.Context) ([]span, error) {
 	return out, nil
 }
 
-// info describes the revision that a change made.
-func (p *past) info(ctx context.Context, l link) (*fsmpb.Revision, error) {
-	if l.copyID != "" {
-		return p.copiedInfo(ctx, l)
-	}
-	info := &fsmpb.Revision{Tenant: p.tenant, Fleet: p.fleet}
-	var revision, index, rollbackOf, revertOf int64
-	var at time.Time
+const (
 	// Only the event says which revision was reverted, so that is lost when the event expires.
-	err := p.tx.QueryRow(ctx, `SELECT revision, log_index, at, by, message, rollback_of,
+	eventInfo = `SELECT at, by, message, rollback_of,
 		coalesce((SELECT (e.data->>'revert_of')::bigint FROM fleet_events e
 			WHERE e.cluster = $1 AND e.epoch = $2 AND e.seq = $3 AND e.at = r.at LIMIT 1), 0)
-		FROM fleet_revisions r
-		WHERE cluster = $1 AND epoch = $2 AND seq = $3`, l.clusterID, l.epoch, int64(l.seq)).
-		Scan(&revision, &index, &at, &info.By, &info.Message, &rollbackOf, &revertOf)
+		FROM fleet_revisions r WHERE cluster = $1 AND epoch = $2 AND seq = $3`
+	eventChanges = `SELECT op, type, name, version FROM fleet_revision_resources WHERE cluster = $1 AND epoch = $2 AND seq = $3`
+
+	baseInfo = `SELECT at, by, message, rollback_of, revert_of FROM fleet_base_revisions
+		WHERE cluster = $1 AND epoch = $2 AND as_of_seq = $3 AND tenant = $4 AND fleet = $5 AND revision = $6`
+	baseChanges = `SELECT c.* FROM fleet_base_revisions, jsonb_to_recordset(changed) AS c (op text, type text, name text, version text)
+		WHERE cluster = $1 AND epoch = $2 AND as_of_seq = $3 AND tenant = $4 AND fleet = $5 AND revision = $6`
+)
+
+// info describes a link's revision.
+func (p *past) info(ctx context.Context, l link) (*fsmpb.Revision, error) {
+	selectInfo, selectChanges := eventInfo, eventChanges
+	key := []any{l.clusterID, l.epoch, int64(l.seq)}
+	if l.inBase() {
+		selectInfo, selectChanges = baseInfo, baseChanges
+		key = append(key, p.tenant, p.fleet, int64(l.revision))
+	}
+	info := &fsmpb.Revision{Tenant: p.tenant, Fleet: p.fleet, Revision: l.revision, Index: l.index}
+	var at time.Time
+	err := p.tx.QueryRow(ctx, selectInfo, key...).Scan(&at, &info.By, &info.Message, &info.RollbackOf, &info.RevertOf)
 	if err != nil {
 		return nil, err
 	}
-	info.Revision, info.Index, info.RollbackOf, info.At = uint64(revision), uint64(index), uint64(rollbackOf), at.UnixNano()
-	info.RevertOf = uint64(revertOf)
-	rows, err := p.tx.Query(ctx, `SELECT op, type, name, version FROM fleet_revision_resources
-		WHERE cluster = $1 AND epoch = $2 AND seq = $3 ORDER BY type COLLATE "C", name COLLATE "C"`, l.clusterID, l.epoch, int64(l.seq))
+	info.At = at.UnixNano()
+	rows, err := p.tx.Query(ctx, selectChanges+` ORDER BY type COLLATE "C", name COLLATE "C"`, key...)
 	if err != nil {
 		return nil, err
 	}
@@ -137,17 +146,36 @@ newest AS (
 SELECT type, name, r.version, r.body, r.aliases, coalesce(r.ttl_ms, 0)
 FROM newest n JOIN fleet_revision_resources r USING (cluster, epoch, seq, type, name) WHERE n.op <> 'removed'`
 
+// pastResourcesWithBase is pastResources for a chain that starts with a base.
+const pastResourcesWithBase = `
+WITH chain AS (
+    SELECT * FROM unnest($1::text[], $2::text[], $3::bigint[], $4::text[]) WITH ORDINALITY AS c (cluster, epoch, seq, copy_id, place)),
+changes AS (
+    SELECT c.*, type, name, op FROM chain c JOIN fleet_revision_resources USING (cluster, epoch, seq) WHERE copy_id = ''
+    UNION ALL
+    SELECT c.*, type, name, op FROM chain c JOIN fleet_base_resources USING (cluster, epoch, copy_id)),
+newest AS (SELECT DISTINCT ON (type, name) * FROM changes ORDER BY type, name, place)
+SELECT type, name, version, body, aliases, coalesce(ttl_ms, 0)
+FROM newest n JOIN fleet_revision_resources USING (cluster, epoch, seq, type, name) WHERE n.op <> 'removed' AND copy_id = ''
+UNION ALL
+SELECT type, name, version, body, aliases, ttl_ms
+FROM newest n JOIN fleet_base_resources USING (cluster, epoch, copy_id, type, name) WHERE n.op <> 'removed'`
+
 // resources returns the resources after a chain of changes.
 func (p *past) resources(ctx context.Context, chain []link) ([]*fsmpb.Resource, error) {
-	clusters, epochs, seqs := make([]string, len(chain)), make([]string, len(chain)), make([]int64, len(chain))
-	for i, l := range chain {
-		clusters[i], epochs[i], seqs[i] = l.clusterID, l.epoch, int64(l.seq)
-		if l.copyID != "" {
-			epochs[i] = p.resourceKey(l.epoch, l.copyID)
-			seqs[i] = int64(l.revision)
-		}
+	var clusters, epochs, copyIDs []string
+	var seqs []int64
+	for _, l := range chain {
+		clusters = append(clusters, l.clusterID)
+		epochs = append(epochs, l.epoch)
+		seqs = append(seqs, int64(l.seq))
+		copyIDs = append(copyIDs, l.copyID)
 	}
-	rows, err := p.tx.Query(ctx, pastResources, clusters, epochs, seqs)
+	query, args := pastResources, []any{clusters, epochs, seqs}
+	if slices.ContainsFunc(chain, link.inBase) {
+		query, args = pastResourcesWithBase, append(args, copyIDs)
+	}
+	rows, err := p.tx.Query(ctx, query, args...)
 	if err != nil {
 		return nil, err
 	}
