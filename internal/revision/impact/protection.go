@@ -81,10 +81,15 @@ type lossFinder struct {
 	out      Losses
 }
 
-func (c *comparison) losses() Losses {
+func (c *comparison) newLossFinder() *lossFinder {
 	f := &lossFinder{comparison: c, patterns: map[string]*pattern{}, seen: map[Loss]bool{}}
 	f.old = newProtectionIndex(c.before)
 	f.now = newProtectionIndex(c.after)
+	return f
+}
+
+func (c *comparison) losses() Losses {
+	f := c.newLossFinder()
 	pair(c.before.hosts, c.after.hosts, func(old, now *host) {
 		if now == nil {
 			f.compareHosts(old.site, old, f.now.counterpart(old))

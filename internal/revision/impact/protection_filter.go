@@ -72,6 +72,10 @@ type guardedRoute struct {
 	conditions []condition
 	// serves means that a request can get content.
 	serves bool
+	// hides means that the route responds with 404 or 410 itself.
+	hides bool
+	// action is nil unless the route forwards requests.
+	action *routev3.RouteAction
 }
 
 func (p *protectionIndex) gate(ch *revision.Chain) *gate {
@@ -223,7 +227,7 @@ func (p *protectionIndex) guardedRoutes(h *host, ch *revision.Chain) (out []*gua
 			if !p.charge(itemCost * (1 + len(g.filters))) {
 				return nil
 			}
-			r := &guardedRoute{rule: name, match: route.GetMatch(), conditions: conditionsOf(route)}
+			r := &guardedRoute{rule: name, match: route.GetMatch(), conditions: conditionsOf(route), action: route.GetRoute()}
 			r.kinds = g.kinds
 			r.closed = g.closed
 			for _, f := range g.filters {
@@ -238,6 +242,7 @@ func (p *protectionIndex) guardedRoutes(h *host, ch *revision.Chain) (out []*gua
 			if status == http.StatusUnauthorized || status == http.StatusForbidden {
 				r.kinds |= Block
 			}
+			r.hides = status == http.StatusNotFound || status == http.StatusGone
 			r.serves = !r.closed && route.Kind != revision.Redirect && status < http.StatusMultipleChoices
 			out = append(out, r)
 		}

@@ -2,6 +2,7 @@ package impact
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -43,6 +44,34 @@ func mayRemove(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
 	}
 	losses := c.losses()
 	return losses.Items != nil || losses.Incomplete != ""
+}
+
+// RemovedSites returns the sorted names of the sites that only the first revision has. A site for TCP or
+// TLS connections is named by its server name, if it has one, and its port.
+func RemovedSites(before, after *fsm.Revision) (removed []string) {
+	c := newComparison(nil).index(before, after)
+	if c.Truncated {
+		return nil
+	}
+	kept := c.after.allSites()
+	for site, isSite := range c.before.allSites() {
+		if isSite && !kept[site] {
+			removed = append(removed, site)
+		}
+	}
+	return distinct(removed)
+}
+
+func (x *index) allSites() map[string]bool {
+	sites := maps.Clone(x.sites)
+	for _, l := range x.listeners.items {
+		for _, chain := range l.Chains {
+			if chain.Manager == nil && chain.Filter != nil {
+				sites[firstServerName(chain)+" on "+l.place] = true
+			}
+		}
+	}
+	return sites
 }
 
 // ends counts the items with which two versions of a list begin and end alike.
