@@ -12,40 +12,47 @@ import (
 
 // previewBundle responds with what a bundle would change. It works at every feature level, so that
 // a client can check a whole bundle before it falls back to writing the parts separately.
-func (s *Server) previewBundle(c *call, b *bundle, within []string) (*answer, error) {
+func (s *Server) previewBundle(c *call, b *bundle, in submission) (*answer, error) {
 	content, err := c.flag("content")
 	if err != nil {
 		return nil, err
 	}
-	batch := b.batch(within)
-	for _, command := range batch.GetBatch().GetCommands() {
+	for _, command := range partsOf(in.command) {
 		if err := s.needLevel(c, command); err != nil {
 			return nil, err
 		}
 	}
-	before, after, r, err := s.previewChange(c, b.change, raiseLevel(fsm.LevelPreconditions), batch)
+	in.dryRun = true
+	o, err := s.submit(c, in)
 	if err != nil {
 		return nil, err
 	}
-	out := c.appliedJSON(b, after, r, before.Index(), true)
+	out := c.appliedJSON(b, o.after, o, o.before.Index())
 	if b.change != nil {
-		if out.Change, err = s.wouldChange(c, before, after, b.fleet, b.change, changeResult(r), content); err != nil {
+		if out.Change, err = s.wouldChange(c, b.fleet, b.change, o, content); err != nil {
 			return nil, err
 		}
 	}
-	out.LiveChanges, err = s.liveChanges(c, b, before, out, content)
+	out.LiveChanges, err = s.liveChanges(c, b, o.before, out, content)
 	return &answer{body: out}, err
 }
 
-// changeResult returns the result of the change in a bundle's batch.
-func changeResult(batch *fsmpb.Result) *fsmpb.Result {
-	r := batch.GetParts()[len(batch.GetParts())-1]
-	return &fsmpb.Result{Index: batch.GetIndex(), Revision: r.GetRevision(), Changed: r.GetChanged(), Warnings: r.GetWarnings()}
+// changeResult returns the result of a change, which is the whole command or the last part of a batch.
+func changeResult(whole *fsmpb.Result) *fsmpb.Result {
+	if len(whole.GetParts()) == 0 {
+		return whole
+	}
+	r := whole.Parts[len(whole.Parts)-1]
+	return &fsmpb.Result{
+		Index: whole.GetIndex(), Revision: r.GetRevision(), Changed: r.GetChanged(), Warnings: r.GetWarnings(),
+		Created: r.GetCreated(), Unchanged: r.GetUnchanged(),
+	}
 }
 
-// appliedJSON returns the response to a bundle, without the part for its change. r is the result of
-// the batch, and after is the state with it.
-func (c *call) appliedJSON(b *bundle, after *fsm.State, r *fsmpb.Result, index uint64, dry bool) *wire.Applied {
+// appliedJSON returns the response to a bundle, without the part for its change. after is the state
+// with the bundle.
+func (c *call) appliedJSON(b *bundle, after *fsm.State, o *outcome, index uint64) *wire.Applied {
+	r, dry := o.result, o.dryRun
 	out := &wire.Applied{Index: index, DryRun: dry, FleetCreated: r.GetCreated(), SecretsSkipped: b.skipped}
 	write := func(i int) *liveWrite {
 		part := r.GetParts()[i]
@@ -75,6 +82,13 @@ func (c *call) appliedJSON(b *bundle, after *fsm.State, r *fsmpb.Result, index u
 	}
 	if b.fleet != "" {
 		c.noteSharing(after, b.fleet, out)
+	}
+	switch {
+	case b.change != nil: // the change has the findings
+	case len(out.Endpoints) > 0:
+		out.Endpoints[0].Notices = append(out.Endpoints[0].Notices, o.findings...)
+	case len(out.Secrets) > 0:
+		out.Secrets[0].Notices = append(out.Secrets[0].Notices, o.findings...)
 	}
 	return out
 }

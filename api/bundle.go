@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -45,6 +46,15 @@ func (b *bundle) batch(within []string) *fsmpb.Command {
 	return &fsmpb.Command{Op: &fsmpb.Command_Batch{Batch: batch}}
 }
 
+// submission returns the write of a bundle that a client has sent. within is as for batch.
+func (b *bundle) submission(within []string) submission {
+	in := submission{command: b.batch(within), change: b.change, kind: review.Edit}
+	for _, x := range b.secrets {
+		in.bundled = append(in.bundled, x.command.GetName())
+	}
+	return in
+}
+
 // applyBundle writes a bundle. The permission for its change is checked here. The permissions for
 // endpoints and secrets depend on the state, so Apply checks them.
 func (s *Server) applyBundle(c *call) (*answer, error) {
@@ -59,24 +69,26 @@ func (s *Server) applyBundle(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	in := b.submission(c.fleets())
 	if dry {
-		return s.previewBundle(c, b, c.fleets())
+		// ecpctl validates a bundle with such a dry run before it writes, and must not wait for other nodes.
+		in.quick = c.query.Get("content") != "true"
+		return s.previewBundle(c, b, in)
 	}
+	in.raw = raw
 	if len(b.secrets) > 0 { // see putSecret
-		if raw, err = s.keyedSum(raw); err != nil {
+		if in.raw, err = s.keyedSum(raw); err != nil {
 			return nil, err
 		}
 	}
-	r, err := s.proposeChange(c, raw, b.batch(c.fleets()), b.change)
+	o, err := s.submit(c, in)
 	if err != nil {
 		return nil, err
 	}
-	after := s.since(c, r)
-	out := c.appliedJSON(b, after, r, r.GetIndex(), false)
+	after := s.since(c, o.result)
+	out := c.appliedJSON(b, after, o, o.result.GetIndex())
 	if b.change != nil {
-		out.Change = s.changed(c, after, b.change, changeResult(r))
-	} else if len(out.Endpoints) > 0 {
-		out.Endpoints[0].Notices = append(out.Endpoints[0].Notices, c.probes.takeFindings()...)
+		out.Change = s.changed(c, after, b.change, o)
 	}
 	return &answer{body: out}, nil
 }
@@ -107,7 +119,7 @@ func (s *Server) diffBundle(c *call) (*answer, error) {
 			}}
 		}
 	}
-	return s.previewBundle(c, b, nil)
+	return s.previewBundle(c, b, b.submission(nil))
 }
 
 // asWriter returns a copy of the call whose permission checks ask for the operator role.

@@ -37,7 +37,6 @@ type call struct {
 	cancel    context.CancelFunc
 	payload   decode.Body
 	turn      turn.Request
-	probes    *writeProbes // nil unless the request's write may be probed
 }
 
 // handler answers one call.
@@ -105,6 +104,9 @@ func (c *call) flag(name string) (bool, error) {
 		return false, refuseParameter(name, "must be true or false, not %q", v)
 	}
 }
+
+// asksFor reads a boolean header.
+func (c *call) asksFor(header string) bool { return c.r.Header.Get(header) == "true" }
 
 // number reads a query parameter that is a number, 0 when it is absent.
 func (c *call) number(name string) (uint64, error) {

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -35,7 +36,8 @@ func (s *Server) changeFleet(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.change(c, raw, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: command}}, ch)
+	op := &fsmpb.Command_ChangeFleet{ChangeFleet: command}
+	return s.change(c, submission{command: &fsmpb.Command{Op: op}, change: ch, raw: raw, kind: review.Edit})
 }
 
 func (s *Server) rollbackFleet(c *call) (*answer, error) {
@@ -69,7 +71,7 @@ func (s *Server) rollbackFleet(c *call) (*answer, error) {
 		}
 		command.Op = &fsmpb.Command_ChangeFleet{ChangeFleet: again}
 	}
-	a, err := s.change(c, raw, command, nil)
+	a, err := s.change(c, submission{command: command, raw: raw, kind: review.Rollback})
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +79,25 @@ func (s *Server) rollbackFleet(c *call) (*answer, error) {
 		s.renewAfterRollback(c, source, body)
 	}
 	return a, nil
+}
+
+// checkUndo refuses an urgent undo of the site check's own revert. Nothing checks a rollback, so the
+// site would stay down. An older "ecpctl rollout undo" sends this request, because it takes the revert
+// for an ordinary change. Any other rollback to the same revision is an explicit statement.
+func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
+	isUndo := to.GetForce() && to.GetStrategy().GetPreset() == "now"
+	if !isUndo {
+		return nil
+	}
+	for r := range st.Rollouts(to.GetTenant(), to.GetFleet()) {
+		hasFaultyChange := r.GetTo() <= to.GetTo() && to.GetTo() < r.GetRevertedBy()
+		if hasFaultyChange && r.GetRevertedBy() == to.GetExpectRevision() {
+			return refuse(wire.CodeRevertedBefore, "revision %d broke a site, and revision %d has already reverted it, so nothing "+
+				`was changed; to restore it anyway, run "ecpctl rollback --to %d --fleet %s --tenant %s"`,
+				r.GetTo(), r.GetRevertedBy(), to.GetTo(), to.GetFleet(), to.GetTenant())
+		}
+	}
+	return nil
 }
 
 // decodeRollback reads the body of a rollback.
@@ -151,9 +172,8 @@ func (s *Server) withReferences(rev *fsm.Revision, res *fsmpb.Resource) (row *fs
 	return row, err
 }
 
-// change proposes a command that creates a revision, or does a dry run of it. ch is nil unless the
-// command is a change set.
-func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, ch *changeRequest) (*answer, error) {
+// change submits a single command that creates a revision.
+func (s *Server) change(c *call, in submission) (*answer, error) {
 	dry, err := c.flag("dry_run")
 	if err != nil {
 		return nil, err
@@ -167,74 +187,51 @@ func (s *Server) change(c *call, raw []byte, command *fsmpb.Command, ch *changeR
 		return nil, err
 	}
 	switch {
-	case dry:
-		return s.dryRun(c, command, content, create, ch)
-	case content:
+	case content && !dry:
 		return nil, refuseParameter("content", "requires dry_run=true")
-	case create:
+	case create && !dry:
 		return nil, refuseParameter("create", "requires dry_run=true")
+	case create:
+		in.change.create = true
 	}
-	r, err := s.proposeChange(c, raw, command, ch)
+	o, err := s.submit(c, in)
 	if err != nil {
 		return nil, err
 	}
-	r = withoutSessionKeys(r)
-	return &answer{status: statusOf(r), body: s.changed(c, s.deps.Cluster.State(), ch, r)}, nil
+	if !dry {
+		return &answer{status: statusOf(changeResult(o.result)), body: s.changed(c, s.deps.Cluster.State(), in.change, o)}, nil
+	}
+	if in.command.GetControlRollout() != nil {
+		describeAbort(o.after, c.param("tenant"), c.param("fleet"), o.result)
+	}
+	body, err := s.wouldChange(c, c.param("fleet"), in.change, o, content)
+	return &answer{body: body}, err
 }
 
-// changed returns the response to a command that creates a revision. after is the state with it.
-func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, r *fsmpb.Result) *wire.Changed {
+// changed returns the response to a command that creates a revision. after is the state with it, and ch
+// is nil unless the command has a change set.
+func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, o *outcome) *wire.Changed {
+	r := changeResult(o.result)
 	body := &wire.Changed{Revision: r.GetRevision(), Index: r.GetIndex()}
 	body.Restored, body.Reverted = r.GetRestored(), reverted(r.GetRestored(), r.GetRevertedThrough())
 	body.Changed, body.Documents = changesJSON(r.GetChanged())
 	body.Warnings, body.Notices = s.changeFindings(c.ctx, after, ch, r)
-	body.Notices = append(body.Notices, c.probes.takeFindings()...)
-	if c.probes != nil {
-		body.Probed = sortedSet(c.probes.passed)
-	}
+	body.Notices = append(c.markFindings(body.Notices, o.dryRun), o.findings...)
+	body.Probed = sortedSet(o.passed)
 	if ch == nil {
 		body.Warnings = append(body.Warnings, missingCredentials(after, c.param("tenant"), c.param("fleet"), r)...)
 		body.Warnings = append(body.Warnings, revertedAccessRules(after, c.param("tenant"), c.param("fleet"), r)...)
-	} else {
-		body.Notices = append(body.Notices, revertedBefore(after, ch.command.GetTenant(), ch.command.GetFleet(), r)...)
 	}
 	return body
 }
 
-// dryRun answers with what a change would do. With create, a missing fleet counts as an
-// empty one.
-func (s *Server) dryRun(c *call, command *fsmpb.Command, content, create bool, ch *changeRequest) (*answer, error) {
-	tenant, fleet := c.param("tenant"), c.param("fleet")
-	commands := []*fsmpb.Command{command}
-	if _, there := s.deps.Cluster.State().Fleet(tenant, fleet); create && !there {
-		put := &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: tenant, Name: fleet}}}
-		commands = []*fsmpb.Command{put, command}
-	}
-	if err := s.needLevel(c, command); err != nil {
-		return nil, err
-	}
-	if ch != nil {
-		ch.create = create
-	}
-	before, after, r, err := s.previewChange(c, ch, commands...)
-	if err != nil {
-		return nil, err
-	}
-	if command.GetControlRollout() != nil {
-		describeAbort(after, tenant, fleet, r)
-	}
-	body, err := s.wouldChange(c, before, after, fleet, ch, withoutSessionKeys(r), content)
-	return &answer{body: body}, err
-}
-
 // wouldChange returns the response to a dry run of a command that creates a revision.
-func (s *Server) wouldChange(
-	c *call, before, after *fsm.State, fleet string, ch *changeRequest, r *fsmpb.Result, content bool,
-) (*wire.Changed, error) {
+func (s *Server) wouldChange(c *call, fleet string, ch *changeRequest, o *outcome, content bool) (*wire.Changed, error) {
 	tenant := c.param("tenant")
-	body := s.changed(c, after, ch, r)
+	before, after := o.before, o.after
+	body := s.changed(c, after, ch, o)
 	body.Warnings, body.Notices = c.locate(body.Warnings), c.locate(body.Notices)
-	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, r)
+	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, changeResult(o.result))
 	row, _ := before.Fleet(tenant, fleet)
 	body.Revision = row.GetRevision()
 	body.TranslatorOnly = ch != nil && ch.plan != nil && ch.plan.Retranslates && len(body.Documents) == 0 &&
@@ -247,20 +244,14 @@ func (s *Server) wouldChange(
 	from, _ := before.Revision(tenant, fleet, 0)
 	to, _ := after.Revision(tenant, fleet, 0)
 	if content {
-		if len(body.Documents) > 0 && c.r.Header.Get(wire.HeaderOmitGenerated) == "true" {
+		if len(body.Documents) > 0 && c.asksFor(wire.HeaderOmitGenerated) {
 			omitGenerated(body.Changed)
 		}
 		if err := s.fill(c, from, to, body.Documents, body.Changed); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.addImpact(c, fleet, from, to, ch, body); err != nil {
-		return nil, err
-	}
-	if c.r.Header.Get(wire.HeaderFindings) != "true" {
-		body.Notices = slices.DeleteFunc(body.Notices, wire.FieldError.IsFinding)
-	}
-	return body, nil
+	return body, addImpact(c.ctx, o.review, body)
 }
 
 func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {

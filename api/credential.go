@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -57,12 +58,14 @@ func (s *Server) putCredential(c *call, raw []byte) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.writeLive(c, sum, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}})
+	op := &fsmpb.Command_PutSecret{PutSecret: command}
+	o, err := s.submit(c, submission{command: &fsmpb.Command{Op: op}, raw: sum, kind: review.Put})
 	if err != nil {
 		return nil, err
 	}
+	w := s.liveWriteOf(c, o)
 	written := c.secretWritten(w, command, nil)
-	written.Notices = expiryNotices(credential, time.Now())
+	written.Notices = append(expiryNotices(credential, time.Now()), o.findings...)
 	return &answer{status: statusOf(w.result), body: written}, nil
 }
 

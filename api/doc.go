@@ -21,6 +21,10 @@
 // internal/translation). Apply rejects the command if the fleet has changed in the meantime, and the
 // node then translates it again.
 //
+// Writes of revisions, endpoints and secrets share one pipeline (pipeline.go). A handler only builds
+// the command and states the caller's intent. The safety checks compare the states before and after
+// the command (internal/review), so they do not depend on the route.
+//
 // A handler announces expensive decoding or encoding with charge (cost.go), so that one tenant's
 // large requests cannot occupy every CPU (internal/turn).
 //

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/assignment"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -146,7 +147,7 @@ func (s *Server) putEndpoints(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.writeEndpoints(c, raw, command, warnings)
+	return s.writeEndpoints(c, review.Put, raw, command, warnings)
 }
 
 // place returns what is to happen to what sources have found.
@@ -164,13 +165,17 @@ func (c *call) place() (fsmpb.EndpointsPart_Place, error) {
 }
 
 // writeEndpoints stores endpoints, and warns of what they leave without any.
-func (s *Server) writeEndpoints(c *call, raw []byte, command *fsmpb.PutEndpoints, warnings []wire.FieldError) (*answer, error) {
-	w, err := s.writeLive(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutEndpoints{PutEndpoints: command}})
+func (s *Server) writeEndpoints(
+	c *call, kind review.Kind, raw []byte, command *fsmpb.PutEndpoints, warnings []wire.FieldError,
+) (*answer, error) {
+	op := &fsmpb.Command_PutEndpoints{PutEndpoints: command}
+	o, err := s.submit(c, submission{command: &fsmpb.Command{Op: op}, raw: raw, kind: kind})
 	if err != nil {
 		return nil, err
 	}
+	w := s.liveWriteOf(c, o)
 	body := c.endpointsWritten(w, command, warnings)
-	body.Notices = append(body.Notices, c.probes.takeFindings()...)
+	body.Notices = append(body.Notices, o.findings...)
 	return &answer{status: statusOf(w.result), body: body}, nil
 }
 

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -16,25 +16,14 @@ import (
 // maxImpact is the number of affected rules that a dry run lists, busiest first. The rest are only counted.
 const maxImpact = 100
 
-// addImpact adds the affected rules to a dry run, and the findings of [Server.mistakes]. Whoever may
-// preview a fleet's change may also read its traffic. ch may be nil.
-func (s *Server) addImpact(c *call, fleet string, from, to *fsm.Revision, ch *changeRequest, body *wire.Changed) error {
-	// ecpctl validates a bundle with such a dry run before it writes, and must not wait for other nodes.
-	content, _ := c.flag("content") // the handler has checked it
-	if len(body.Changed) == 0 || c.route.Operation == "applyResources" && !content {
+// addImpact adds the affected rules to a dry run. Whoever may preview a fleet's change may also read its traffic.
+func addImpact(ctx context.Context, r *review.Review, body *wire.Changed) error {
+	if len(body.Changed) == 0 {
 		return nil
 	}
-	// Even small revisions can be expensive to compare. As a large read, this keeps no write waiting.
-	c.endTurn()
-	if err := c.reserve(math.MaxInt32); err != nil {
+	diff, routes, err := r.Impact(ctx)
+	if err != nil {
 		return err
-	}
-	diff, losses := impact.CompareWithLosses(from, to)
-	c.endTurn()
-	routes := s.earlierTraffic(c.ctx, c.param("tenant"), fleet, diff.Changes)
-	if mayBeMistaken(c, ch) {
-		removed := removals{ch: ch, from: from, to: to, diff: diff, losses: losses}
-		body.Notices = append(body.Notices, removed.findings(routes)...)
 	}
 	for _, change := range diff.Changes {
 		row := wire.Impact{Site: change.Site, Rule: change.Rule, Effect: effectOf(change), Detail: change.Detail}

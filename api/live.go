@@ -19,28 +19,13 @@ type liveWrite struct {
 	state func() *fsm.State
 }
 
-// writeLive proposes a write of endpoints or of a secret. With dry_run it only tries the write out.
-func (s *Server) writeLive(c *call, raw []byte, command *fsmpb.Command) (*liveWrite, error) {
-	dry, err := c.flag("dry_run")
-	if err != nil {
-		return nil, err
+// liveWriteOf converts the outcome of a single write of endpoints or of a secret.
+func (s *Server) liveWriteOf(c *call, o *outcome) *liveWrite {
+	if !o.dryRun {
+		return &liveWrite{result: o.result, state: func() *fsm.State { return s.since(c, o.result) }}
 	}
-	if !dry {
-		if command.Idempotency, err = c.idempotency(raw); err != nil {
-			return nil, err
-		}
-		r, err := s.sendProbed(c, command, nil)
-		if err != nil {
-			return nil, err
-		}
-		return &liveWrite{result: r, state: func() *fsm.State { return s.since(c, r) }}, nil
-	}
-	before, after, r, err := s.tryOut(c, command)
-	if err != nil {
-		return nil, err
-	}
-	r = &fsmpb.Result{Index: before.Index(), Unchanged: r.GetUnchanged(), Warnings: r.GetWarnings()}
-	return &liveWrite{result: r, dry: true, state: func() *fsm.State { return after }}, nil
+	r := &fsmpb.Result{Index: o.before.Index(), Unchanged: o.result.GetUnchanged(), Warnings: o.result.GetWarnings()}
+	return &liveWrite{result: r, dry: true, state: func() *fsm.State { return o.after }}
 }
 
 // uses returns the resources in service that need each of the tenant's endpoints or secrets, if the request asks for

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -90,8 +91,7 @@ func sameEndpoints(st *fsm.State, tenant, service string) func(*fsmpb.Past) bool
 	return func(p *fsmpb.Past) bool { return bytes.Equal(p.GetEndpoints().GetHash(), now.GetHash()) }
 }
 
-// sameSecret tells which earlier contents are the present one. Hashes depend on the key that was current
-// when a version was stored, and resealing keeps them, so different hashes prove nothing.
+// sameSecret tells which earlier contents are the present one.
 func (s *Server) sameSecret(st *fsm.State, tenant, name string) func(*fsmpb.Past) bool {
 	now, _ := st.Secret(tenant, name)
 	return func(p *fsmpb.Past) bool {
@@ -99,15 +99,21 @@ func (s *Server) sameSecret(st *fsm.State, tenant, name string) func(*fsmpb.Past
 		if !slices.Equal(x.GetFleets(), now.GetFleets()) || x.GetInfo().GetFor() != now.GetInfo().GetFor() {
 			return false
 		}
-		if same := bytes.Equal(x.GetHash(), now.GetHash()); same || s.deps.Secrets == nil {
-			return same
-		}
-		earlier, err1 := s.deps.Secrets.Open(tenant, name, x.GetKeyId(), x.GetSealed())
-		present, err2 := s.deps.Secrets.Open(tenant, name, now.GetKeyId(), now.GetSealed())
-		defer clear(earlier)
-		defer clear(present)
-		return err1 == nil && err2 == nil && bytes.Equal(earlier, present)
+		return s.sameValue(x, now)
 	}
+}
+
+// sameValue compares two versions of a secret. Hashes depend on the key that was current when a version
+// was stored, and resealing keeps them, so different hashes prove nothing.
+func (s *Server) sameValue(a, b *fsmpb.Secret) bool {
+	if same := bytes.Equal(a.GetHash(), b.GetHash()); same || s.deps.Secrets == nil {
+		return same
+	}
+	first, err1 := s.deps.Secrets.Open(a.GetTenant(), a.GetName(), a.GetKeyId(), a.GetSealed())
+	second, err2 := s.deps.Secrets.Open(b.GetTenant(), b.GetName(), b.GetKeyId(), b.GetSealed())
+	defer clear(first)
+	defer clear(second)
+	return err1 == nil && err2 == nil && bytes.Equal(first, second)
 }
 
 // numbered returns the earlier content with a number, or for 0 the newest one that is not the present.
@@ -165,7 +171,7 @@ func (s *Server) rollbackEndpoints(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.writeEndpoints(c, raw, &fsmpb.PutEndpoints{
+	return s.writeEndpoints(c, review.Rollback, raw, &fsmpb.PutEndpoints{
 		Tenant: tenant, Service: service, Body: p.GetEndpoints().GetBody(), Hash: p.GetEndpoints().GetHash(), Place: place,
 		ExpectVersion: in.ExpectVersion,
 	}, nil)
@@ -195,7 +201,7 @@ func (s *Server) rollbackSecret(c *call) (*answer, error) {
 	command := s.sealed(x.GetTenant(), x.GetName(), plain)
 	command.Info, command.Fleets, command.Within = x.GetInfo(), x.GetFleets(), c.fleets()
 	command.ExpectVersion = in.ExpectVersion
-	return s.writeSecret(c, raw, command, nil, nil)
+	return s.writeSecret(c, review.Rollback, raw, command, nil, nil)
 }
 
 // mayGive reports whether the caller may write a secret for the fleets of this one.

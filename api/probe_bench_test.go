@@ -25,9 +25,11 @@ func BenchmarkWriteWithoutNewBackend(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+		allFindings := false
 		post := func(b *testing.B, path, body string) {
 			req := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "http://localhost"+path, strings.NewReader(body))
 			req.Header.Set("Content-Type", wire.MediaJSON)
+			req.Header.Set(wire.HeaderReview, fmt.Sprint(allFindings))
 			w := httptest.NewRecorder()
 			if server.Handler().ServeHTTP(w, req); w.Code > http.StatusCreated {
 				b.Fatal(w.Body)
@@ -45,8 +47,10 @@ func BenchmarkWriteWithoutNewBackend(b *testing.B) {
 		}}})
 
 		timeout := 0
-		for _, mode := range []string{wire.ProbeOff, wire.ProbeReport, wire.ProbeRefuse} {
-			b.Run(fmt.Sprintf("%d sites/%s", sites, mode), func(b *testing.B) {
+		for _, name := range []string{wire.ProbeOff, wire.ProbeReport, wire.ProbeRefuse, "report all"} {
+			var mode string
+			mode, allFindings = strings.CutSuffix(name, " all")
+			b.Run(fmt.Sprintf("%d sites/%s", sites, name), func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					timeout++

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -47,4 +48,11 @@ func (s *Server) probeSite(c *call) (*answer, error) {
 		return nil, refuse(wire.CodeNoProbe, "cannot probe site %s: %v", host, err)
 	}
 	return &answer{body: result}, nil
+}
+
+// logProbe is the only record of a probe whose write is refused.
+func (s *Server) logProbe(c *call, fleet string, plan *preflight.Plan) {
+	s.log.LogAttrs(c.ctx, slog.LevelInfo, "probing backends",
+		slog.String("tenant", c.param("tenant")), slog.String("fleet", fleet), slog.Any("targets", plan.Targets()),
+		slog.String("by", c.principal.Shown()), slog.String("address", c.address), slog.String("request_id", c.id))
 }

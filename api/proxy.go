@@ -325,3 +325,12 @@ func (s *syncing) fill(out *wire.Proxy, complete bool) {
 		out.Types[fsm.ShortType(url)] = status
 	}
 }
+
+func hasConnectedProxy(st *fsm.State, f *fsmpb.Fleet) bool {
+	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
+		if len(p.GetStreams()) > 0 {
+			return true
+		}
+	}
+	return false
+}

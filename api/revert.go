@@ -11,12 +11,12 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/revert"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
-	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 func (s *Server) revertRevision(c *call) (*answer, error) {
@@ -33,18 +33,25 @@ func (s *Server) revertRevision(c *call) (*answer, error) {
 		return nil, err
 	}
 	x := s.newRevert(c.id, to)
-	renewals, err := s.renewBeforeRevert(c, raw, x)
+	renewals, err := s.renewalsOfRevert(c, raw, x)
 	if err != nil {
 		return nil, x.problem(err)
 	}
-	a, err := s.change(c, raw, x.asCommand(), x.changeSet(c.ctx))
+	in := submission{command: x.asCommand(), change: x.changeSet(c.ctx), raw: raw, kind: review.Revert}
+	if c.query.Get("dry_run") != "true" && slices.ContainsFunc(renewals, renewal.isRestorable) {
+		// The renewals come first, because the translation adds their challenge routes.
+		in.prerequisite = func() error {
+			s.restoreRenewals(c, renewals)
+			return nil
+		}
+	}
+	a, err := s.change(c, in)
 	if err != nil {
 		return nil, x.problem(err)
 	}
 	if body, ok := a.body.(*wire.Changed); ok {
 		x.relocate(body.Warnings)
 		x.relocate(body.Notices)
-		body.Notices = append(body.Notices, x.removedProtections()...)
 		c.reportRenewals(s.deps.Cluster.State(), body, renewals)
 	}
 	return a, nil
@@ -112,8 +119,6 @@ type revertChange struct {
 	lint    lint.Change
 	plan    *revert.Plan
 	state   *fsm.State
-	// losses has the protections that the translated plan removes.
-	losses []impact.Loss
 }
 
 func (s *Server) newRevert(requestID string, command *fsmpb.ChangeFleet) *revertChange {
@@ -127,15 +132,14 @@ func (x *revertChange) asCommand() *fsmpb.Command {
 
 // changeSet returns the revert as a change set, for one preview or write.
 func (x *revertChange) changeSet(ctx context.Context) *changeRequest {
-	// Documents that are not nil ensure that prepare is called.
-	req := &translation.Request{Tenant: x.command.Tenant, Fleet: x.command.Fleet, Documents: []translation.Admitted{}}
+	req := &translation.Request{Tenant: x.command.Tenant, Fleet: x.command.Fleet}
 	prepare := func(st *fsm.State) error {
 		err := x.prepare(ctx, st)
 		*req = x.request
 		return err
 	}
-	review := func() error { return x.complete(ctx) }
-	return &changeRequest{command: x.command, request: req, lint: &x.lint, prepare: prepare, review: review}
+	verify := func() error { return x.complete(ctx) }
+	return &changeRequest{command: x.command, request: req, lint: &x.lint, prepare: prepare, verify: verify}
 }
 
 // prepare plans the revert for the fleet's latest revision in st.
@@ -229,7 +233,7 @@ func (x *revertChange) fillRequest(ctx context.Context, plan *revert.Plan) error
 }
 
 // complete finishes the translated command, and checks its result.
-func (x *revertChange) complete(ctx context.Context) (err error) {
+func (x *revertChange) complete(ctx context.Context) error {
 	to, st := x.command, x.state
 	to.TranslatedFrom = new(x.plan.Current.Info.GetIndex()) // also for raw resources, which may conflict by then
 	if x.plan.Verbatim {
@@ -246,17 +250,7 @@ func (x *revertChange) complete(ctx context.Context) (err error) {
 		return err
 	}
 	after, _ := next.Revision(to.Tenant, to.Fleet, 0)
-	x.losses, err = x.plan.CheckProtection(ctx, after)
-	return err
-}
-
-// removedProtections returns a notice for each protection that the revert removes.
-func (x *revertChange) removedProtections() []wire.FieldError {
-	var phrases []string
-	for _, loss := range x.losses {
-		phrases = append(phrases, loss.Phrase)
-	}
-	return listFindings(wire.CodeProtectionRemoved, phrases, "protections")
+	return x.plan.CheckProtection(ctx, after)
 }
 
 // problem returns the problem for a failed revert.

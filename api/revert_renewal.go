@@ -152,9 +152,8 @@ func (s *Server) renewAfterRollback(c *call, source *fsm.Revision, body *wire.Ch
 	c.reportRenewals(st, body, renewals)
 }
 
-// renewBeforeRevert restores the renewals that a revert needs, unless the revert is going to fail or
-// is a dry run. They come first, because the translation adds their challenge routes.
-func (s *Server) renewBeforeRevert(c *call, raw []byte, x *revertChange) ([]renewal, error) {
+// renewalsOfRevert returns the renewals that a revert needs. A repeated request needs none.
+func (s *Server) renewalsOfRevert(c *call, raw []byte, x *revertChange) ([]renewal, error) {
 	dry, err := c.flag("dry_run")
 	if err != nil {
 		return nil, err
@@ -180,18 +179,5 @@ func (s *Server) renewBeforeRevert(c *call, raw []byte, x *revertChange) ([]rene
 	for _, d := range ch.request.Documents {
 		documents = append(documents, d.ID())
 	}
-	renewals := c.findRenewals(st, x.plan.Before, documents)
-	if dry || !slices.ContainsFunc(renewals, renewal.isRestorable) {
-		return renewals, nil
-	}
-	before, after, _, err := s.previewChange(c, ch, x.asCommand())
-	if err != nil {
-		return nil, err
-	}
-	s.planProbesBetween(c, before, after, x.asCommand(), ch)
-	if err := s.probeBeforeWrite(c); err != nil {
-		return nil, err
-	}
-	s.restoreRenewals(c, renewals)
-	return renewals, nil
+	return c.findRenewals(st, x.plan.Before, documents), nil
 }

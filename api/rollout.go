@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -228,7 +229,9 @@ func control(action fsmpb.ControlRollout_Action) handler {
 				return nil, err
 			}
 		}
-		a, err := s.change(c, raw, &fsmpb.Command{Op: &fsmpb.Command_ControlRollout{ControlRollout: command}}, nil)
+		// An abort and a retry restore an earlier revision. The other actions create none.
+		op := &fsmpb.Command_ControlRollout{ControlRollout: command}
+		a, err := s.change(c, submission{command: &fsmpb.Command{Op: op}, raw: raw, kind: review.Rollback})
 		if err != nil {
 			return nil, err
 		}

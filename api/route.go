@@ -134,13 +134,13 @@ func tenantRoutes() []Route {
 		{put, fleetPath, "putFleet", operator, ScopeFleet, KindPlain, nil, (*Server).putFleet},
 		{patch, fleetPath, "patchFleet", operator, ScopeFleet, KindPlain, nil, (*Server).patchFleet},
 		{del, fleetPath, "deleteFleet", operator, ScopeFleet, KindPlain, []string{"force"}, (*Server).deleteFleet},
-		{post, fleetPath + "/changes", "changeFleet", operator, ScopeFleet, KindPlain, with(changing, "create", "probe"), probing((*Server).changeFleet)},
-		{post, tenantPath + "/apply", "applyResources", operator, ScopeWithin, KindPlain, with(changing, "fleet", "create", "probe"), probing((*Server).applyBundle)},
+		{post, fleetPath + "/changes", "changeFleet", operator, ScopeFleet, KindPlain, with(changing, "create", "probe"), (*Server).changeFleet},
+		{post, tenantPath + "/apply", "applyResources", operator, ScopeWithin, KindPlain, with(changing, "fleet", "create", "probe"), (*Server).applyBundle},
 		{post, tenantPath + "/diff", "diffResources", viewer, ScopeWithin, KindPlain, []string{"fleet", "create", "force", "content"}, (*Server).diffBundle},
 		{post, fleetPath + "/rollback", "rollbackFleet", operator, ScopeFleet, KindPlain, changing, (*Server).rollbackFleet},
 		{
 			post, fleetPath + "/revert", "revertRevision", operator, ScopeFleet, KindPlain,
-			with(changing, "probe"), probingOnRequest((*Server).revertRevision),
+			with(changing, "probe"), (*Server).revertRevision,
 		},
 		{
 			get, fleetPath + "/resources", "listResources", viewer, ScopeFleet, KindPlain,
@@ -202,7 +202,7 @@ func liveRoutes() []Route {
 	return []Route{
 		{get, servicesPath, "listEndpoints", viewer, ScopeWithin, KindPlain, with(listing, "deleted", "used_by"), read(listEndpoints)},
 		{get, servicePath, "getEndpoints", viewer, ScopeWithin, KindPlain, reading, read(getEndpoints)},
-		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part", "probe"}, probingOnRequest((*Server).putEndpoints)},
+		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part", "probe"}, (*Server).putEndpoints},
 		{del, servicePath, "deleteEndpoints", operator, ScopeWithin, KindPlain, []string{"force"}, (*Server).deleteEndpoints},
 
 		{get, secretsPath, "listSecrets", viewer, ScopeWithin, KindPlain, with(listing, "used_by"), sealing(read(listSecrets))},
@@ -330,13 +330,13 @@ func siteChangeRoutes() []Route {
 	const path = fleetPath + "/sites/{host}"
 	query := []string{"dry_run", "force", "content", "create", "keep_certificate"}
 	return []Route{
-		{http.MethodPatch, path, "patchSite", operator, ScopeFleet, KindPlain, with(query, "probe"), probing((*Server).patchSite)},
+		{http.MethodPatch, path, "patchSite", operator, ScopeFleet, KindPlain, with(query, "probe"), (*Server).patchSite},
 		{http.MethodPost, path + "/probe", "probeSite", operator, ScopeFleet, KindPlain, nil, (*Server).probeSite},
 		{http.MethodDelete, path, "deleteSite", operator, ScopeFleet, KindPlain, query, (*Server).deleteSite},
 		{http.MethodGet, fleetPath + "/sites", "exportSites", viewer, ScopeFleet, KindPlain, readingState(), read(exportSites)},
 		{
 			http.MethodPut, fleetPath + "/sites", "putSites", operator, ScopeFleet, KindPlain,
-			with(query, "probe", "prune"), probing((*Server).putSites),
+			with(query, "probe", "prune"), (*Server).putSites,
 		},
 		{
 			http.MethodPost, fleetPath + "/sites-diff", "diffSites", viewer, ScopeFleet, KindPlain,

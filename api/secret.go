@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -168,22 +169,21 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	trial := &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}}
-	trial.Idempotency, _ = c.idempotency(sum) // the write reports an invalid key
-	if err := s.guardCertificates(c, trial, nil); err != nil {
-		return nil, err
-	}
-	return s.writeSecret(c, sum, command, notes, notices)
+	return s.writeSecret(c, review.Put, sum, command, notes, notices)
 }
 
 // writeSecret stores a secret, and warns of fleets that need it and may not use it.
-func (s *Server) writeSecret(c *call, raw []byte, command *fsmpb.PutSecret, warnings, notices []wire.FieldError) (*answer, error) {
-	w, err := s.writeLive(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: command}})
+func (s *Server) writeSecret(
+	c *call, kind review.Kind, raw []byte, command *fsmpb.PutSecret, warnings, notices []wire.FieldError,
+) (*answer, error) {
+	op := &fsmpb.Command_PutSecret{PutSecret: command}
+	o, err := s.submit(c, submission{command: &fsmpb.Command{Op: op}, raw: raw, kind: kind})
 	if err != nil {
 		return nil, err
 	}
+	w := s.liveWriteOf(c, o)
 	written := c.secretWritten(w, command, warnings)
-	written.Notices = append(notices, c.awaitedBy(s.deps.Cluster.State(), command)...)
+	written.Notices = slices.Concat(notices, c.awaitedBy(s.deps.Cluster.State(), command), o.findings)
 	return &answer{status: statusOf(w.result), body: written}, nil
 }
 

@@ -53,15 +53,3 @@ func (s *Server) withSessionKeys(c *call, st *fsm.State, command *fsmpb.Command,
 	}
 	return &fsmpb.Command{Op: &fsmpb.Command_Batch{Batch: batch}, Idempotency: command.Idempotency}, nil
 }
-
-// withoutSessionKeys returns the result of a single command that withSessionKeys may have turned
-// into a batch.
-func withoutSessionKeys(r *fsmpb.Result) *fsmpb.Result {
-	if len(r.GetParts()) == 0 {
-		return r
-	}
-	out := changeResult(r)
-	last := r.Parts[len(r.Parts)-1]
-	out.Created, out.Unchanged = last.GetCreated(), last.GetUnchanged()
-	return out
-}

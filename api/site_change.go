@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -129,8 +130,8 @@ func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatc
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	ch.create, ch.prepare, ch.review, x.bundle.change = x.bundle.create, x.prepare, x.checkTakeover, ch
-	ch.patch = patch
+	ch.create, ch.prepare, ch.verify, x.bundle.change = x.bundle.create, x.prepare, x.checkTakeover, ch
+	ch.named.Patch = patch
 	if err := x.run(raw); err != nil {
 		return nil, x.problem(err)
 	}
@@ -146,17 +147,19 @@ func (x *siteChange) run(raw []byte) error {
 		return err
 	}
 	_, x.Managed = st.Certificate(x.Result.Tenant, x.Host)
-	r, err := x.replay(st, raw)
-	if err == nil && r == nil {
-		r, err = x.write(st, raw)
+	o, err := x.replay(st, raw)
+	if err == nil && o == nil {
+		o, err = x.write(st, raw)
 	}
 	if err != nil && !errors.Is(err, errNoSite) {
 		return err
 	}
 	replayed, before := c.replayed, st
-	if r != nil {
-		st = s.since(c, r)
-		x.Result.FleetCreated, x.Result.Change = r.GetCreated(), s.changed(c, st, x.bundle.change, changeResult(r))
+	if o != nil {
+		x.Result.FleetCreated = o.result.GetCreated()
+		if x.Result.Change, st, err = x.changed(o); err != nil {
+			return err
+		}
 	}
 	if replayed {
 		rev, _ := st.Revision(x.Result.Tenant, x.Fleet, x.Result.Change.Revision)
@@ -193,9 +196,9 @@ func (x *siteChange) describeUsers(st *fsm.State) {
 	}
 }
 
-// write orders the certificate and proposes the change. A dry run has no result.
-func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
-	s, c, ch := x.s, x.c, x.bundle.change
+// write orders the certificate and proposes the change.
+func (x *siteChange) write(st *fsm.State, raw []byte) (*outcome, error) {
+	c, ch := x.c, x.bundle.change
 	if err := cmp.Or(ch.checkFleet(c, st), x.prepare(st)); err != nil {
 		return nil, err
 	}
@@ -206,28 +209,16 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan, credentials := x.plan, ch.request.With.Secrets
-	ch.request.With.Secrets = slices.Concat(credentials, plan.OrderedSecrets())
-	if x.DryRun || plan.OrdersCertificate() {
-		if x.Result.FleetCreated, x.Result.Change, err = x.preview(); err != nil {
-			return nil, err
-		}
+	kind := review.Edit
+	if x.Patch == nil {
+		kind = review.Deletion
 	}
-	if plan.OrdersCertificate() {
-		if err := x.orderCertificate(st, plan); err != nil {
-			return nil, err
-		}
-	}
-	if x.DryRun {
-		recordCredentials()
-		return nil, nil
-	}
-	ch.request.With.Secrets = credentials
-	r, err := s.proposeChange(c, raw, x.bundle.batch(c.fleets()), ch)
+	plan := x.plan // a translation may replace it
+	o, err := x.submit(raw, kind, plan.OrderedSecrets(), func() error { return x.orderCertificate(st, plan) })
 	if err == nil && !c.replayed { // a concurrent attempt has stored other passwords
 		recordCredentials()
 	}
-	return r, err
+	return o, err
 }
 
 // prepare plans the change for the fleet's latest revision in st, and fills the change set.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -71,7 +72,7 @@ func (s *Server) changeSites(c *call, dry bool) (*answer, error) {
 		}
 	}
 	ch.create = x.bundle.create
-	ch.prepare, ch.review = x.prepare, x.checkTakeover
+	ch.prepare, ch.verify = x.prepare, x.checkTakeover
 	x.bundle.change = ch
 	x.result = wire.SitesChanged{Tenant: x.bundle.tenant, Fleet: x.bundle.fleet, Sites: []wire.SiteOutcome{}}
 	c.limitTime(s.cfg.RequestLimit + time.Duration(len(in.Sites))*wire.TimePerSite)
@@ -107,20 +108,18 @@ func (x *siteSet) run(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	r, err := x.replay(st, raw)
-	if err == nil && r == nil {
-		r, err = x.write(st, raw)
+	o, err := x.replay(st, raw)
+	if err == nil && o == nil {
+		o, err = x.write(st, raw)
 	}
 	if err != nil {
 		return err
 	}
-	replayed := c.replayed
-	if r != nil {
-		st = s.since(c, r)
-		x.result.FleetCreated = r.GetCreated()
-		x.result.Change = s.changed(c, st, x.bundle.change, changeResult(r))
+	x.result.FleetCreated = o.result.GetCreated()
+	if x.result.Change, _, err = x.changed(o); err != nil {
+		return err
 	}
-	if replayed {
+	if c.replayed {
 		x.result.Notices = []wire.FieldError{{Detail: "the request was repeated, and only its first response described the sites " +
 			"and had any new passwords; to generate another password, remove the user and add them again"}}
 		return nil
@@ -130,9 +129,9 @@ func (x *siteSet) run(raw []byte) error {
 	return nil
 }
 
-// write orders the certificates and proposes the change. A dry run has no result.
-func (x *siteSet) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
-	s, c, ch := x.s, x.c, x.bundle.change
+// write orders the certificates and proposes the change.
+func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
+	c, ch := x.c, x.bundle.change
 	if err := ch.checkFleet(c, st); err != nil {
 		return nil, err
 	}
@@ -154,27 +153,14 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
 		return nil, err
 	}
 	x.needs = neededSecrets(x.plan)
-	credentials := ch.request.With.Secrets
-	ch.request.With.Secrets = slices.Concat(credentials, ordered)
-	if x.dryRun || ordered != nil {
-		if x.result.FleetCreated, x.result.Change, err = x.preview(); err != nil {
-			return nil, err
-		}
-	}
-	if err := x.orderCertificates(st); err != nil {
+	o, err := x.submit(raw, review.Edit, ordered, func() error { return x.orderCertificates(st) })
+	if err != nil {
 		return nil, err
-	}
-	var r *fsmpb.Result
-	if !x.dryRun {
-		ch.request.With.Secrets = credentials
-		if r, err = s.proposeChange(c, raw, x.bundle.batch(c.fleets()), ch); err != nil {
-			return nil, err
-		}
 	}
 	for _, record := range records {
 		record()
 	}
-	return r, nil
+	return o, nil
 }
 
 // orderCertificates orders nothing unless a dry run of all orders succeeds.
@@ -237,14 +223,14 @@ func (x *siteSet) prepare(st *fsm.State) error {
 	}
 	x.plan, x.planned = plan, rev
 	ch := x.bundle.change
-	ch.sites = map[string]*wire.SitePatch{}
+	ch.named.Sites = map[string]*wire.SitePatch{}
 	for _, m := range plan.Members {
 		if x.changes[m.Host] == nil {
 			x.changes[m.Host] = &siteChange{Change: m.Change, siteWrite: x.siteWrite}
 		}
 		x.changes[m.Host].plan, x.changes[m.Host].planned = m.Plan, rev
 		for _, host := range m.Hostnames() {
-			ch.sites[host] = m.NamedRemovals()
+			ch.named.Sites[host] = m.NamedRemovals()
 		}
 	}
 	x.c.documents = len(plan.Documents)

@@ -3,12 +3,13 @@ package api
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -53,12 +54,16 @@ func (d decoder) issuerName(path, name string) {
 
 // replay returns the result of the request's first attempt, or nil if this is the first. A repeated
 // request must not be planned again, or order a certificate for a site that has changed since.
-func (w *siteWrite) replay(st *fsm.State, raw []byte) (*fsmpb.Result, error) {
+func (w *siteWrite) replay(st *fsm.State, raw []byte) (*outcome, error) {
 	key, err := w.c.idempotency(raw)
 	if err != nil || key == nil || w.dryRun {
 		return nil, err
 	}
-	return w.c.replayOr(st, key, nil)
+	r, err := w.c.replayOr(st, key, nil)
+	if r == nil {
+		return nil, err
+	}
+	return &outcome{result: r}, err
 }
 
 // storedDocuments returns the documents of a revision, which may be nil, by ID.
@@ -81,23 +86,31 @@ func (w *siteWrite) admit(objects []json.RawMessage, deleted []string) error {
 	return cmp.Or(w.c.ctx.Err(), d.Err())
 }
 
-// preview returns the error that the change would get. In a dry run, it also returns the outcome.
-func (w *siteWrite) preview() (createsFleet bool, outcome *wire.Changed, err error) {
-	s, c, ch := w.s, w.c, w.bundle.change
-	command := w.bundle.batch(c.fleets())
-	before, after, r, err := s.previewChange(c, ch, raiseLevel(fsm.LevelPreconditions), command)
-	switch {
-	case err != nil:
-		return false, nil, err
-	case w.dryRun:
-		outcome, err = s.wouldChange(c, before, after, w.bundle.fleet, ch, changeResult(r), c.query.Get("content") == "true")
-		return r.GetCreated(), outcome, err
-	case before.FeatureLevel() < fsm.LevelDocuments:
-		return false, nil, notFinalized(fsm.LevelDocuments, before)
+// submit submits the bundle. ordered names the secrets that order provides; it runs only if there are any.
+func (w *siteWrite) submit(raw []byte, kind review.Kind, ordered []string, order func() error) (*outcome, error) {
+	in := submission{command: w.bundle.batch(w.c.fleets()), change: w.bundle.change, raw: raw, kind: kind, dryRun: w.dryRun}
+	if len(ordered) > 0 {
+		with := in.change.request.With
+		credentials := with.Secrets
+		with.Secrets = slices.Concat(credentials, ordered)
+		in.prerequisite = func() error {
+			if !w.dryRun {
+				with.Secrets = credentials // the others exist from now on
+			}
+			return order()
+		}
 	}
-	// A refused change must not order a certificate.
-	s.planProbesBetween(c, before, after, command, ch)
-	return false, nil, s.probeBeforeWrite(c)
+	return w.s.submit(w.c, in)
+}
+
+// changed returns the response for the change, and the stored state after the request.
+func (w *siteWrite) changed(o *outcome) (*wire.Changed, *fsm.State, error) {
+	if o.dryRun {
+		body, err := w.s.wouldChange(w.c, w.bundle.fleet, w.bundle.change, o, w.c.query.Get("content") == "true")
+		return body, o.before, err
+	}
+	st := w.s.since(w.c, o.result)
+	return w.s.changed(w.c, st, w.bundle.change, o), st, nil
 }
 
 // siteProblem returns the problem for the refusal of a plan.

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -56,17 +57,22 @@ type changeRequest struct {
 	lint    *lint.Change
 	// create treats a missing fleet as empty.
 	create bool
-	// patch is the request if it creates or updates a site, and otherwise nil.
-	patch *wire.SitePatch
-	// sites is nil unless the request is a set of sites. For each hostname that may change, it has the
-	// removals that the request names, or nil if it deletes the site.
-	sites map[string]*wire.SitePatch
+	// named has the removals that a request for sites names.
+	named review.Named
 	// plan is the latest translation. It is nil if the change needs none.
 	plan *translation.Plan
-	// prepare and review are set if the change's documents depend on the state. Each translation
-	// first calls prepare, which rewrites request, and finally review, which may refuse plan.
+	// prepare and verify are set if the change's documents depend on the state. Each translation
+	// first calls prepare, which rewrites request, and finally verify, which may refuse plan.
 	prepare func(*fsm.State) error
-	review  func() error
+	verify  func() error
+}
+
+// mayTranslate reports whether a change, which may be nil, must pass through [Server.translate].
+func (ch *changeRequest) mayTranslate(st *fsm.State) bool {
+	if ch == nil {
+		return false
+	}
+	return ch.prepare != nil || ch.plan != nil || ch.request.MayTranslate(st)
 }
 
 // translate rewrites a change's command for the fleet's latest revision in st.
@@ -93,7 +99,7 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 	return ch.rewriteCommand(st)
 }
 
-// rewriteCommand fills a change's command from its plan, and reviews the result.
+// rewriteCommand fills a change's command from its plan, and verifies the result.
 func (ch *changeRequest) rewriteCommand(st *fsm.State) error {
 	req, to := ch.request, ch.command
 	to.Mode, to.Translated = fsmpb.ChangeFleet_MERGE, ch.plan != nil
@@ -102,7 +108,7 @@ func (ch *changeRequest) rewriteCommand(st *fsm.State) error {
 		if req.Replace {
 			to.Mode = fsmpb.ChangeFleet_REPLACE
 		}
-		return ch.runReview()
+		return ch.runVerify()
 	}
 	if err := checkDocumentLevel(st, ch.plan.Upsert); err != nil {
 		return err
@@ -112,14 +118,14 @@ func (ch *changeRequest) rewriteCommand(st *fsm.State) error {
 		return refuse(wire.CodeBodyTooLarge, "with its generated resources, the change has %d bytes, and the limit is %d; "+
 			"nothing was stored: apply fewer documents at a time, or split the fleet", size, maxTranslatedBytes)
 	}
-	return ch.runReview()
+	return ch.runVerify()
 }
 
-func (ch *changeRequest) runReview() error {
-	if ch.review == nil {
+func (ch *changeRequest) runVerify() error {
+	if ch.verify == nil {
 		return nil
 	}
-	return ch.review()
+	return ch.verify()
 }
 
 func isExtension(res *fsmpb.Resource) bool {
@@ -182,80 +188,6 @@ func (ch *changeRequest) checkFleet(c *call, st *fsm.State) error {
 	return nil
 }
 
-// proposeChange is like propose, for a command that is or contains the change set ch, which may be
-// nil. It translates the change if necessary, and again whenever another write gets in between.
-func (s *Server) proposeChange(c *call, raw []byte, command *fsmpb.Command, ch *changeRequest) (*fsmpb.Result, error) {
-	var err error
-	if command.Idempotency, err = c.idempotency(raw); err != nil {
-		return nil, err
-	}
-	if ch == nil || !ch.request.MayTranslate(s.deps.Cluster.State()) {
-		if err := s.guardCertificates(c, command, ch); err != nil {
-			return nil, err
-		}
-		r, err := s.sendProbed(c, command, ch)
-		return r, ch.relocateError(err)
-	}
-	r, err := s.proposeTranslated(c, command, ch)
-	if errors.Is(err, errProbeFirst) {
-		if err := s.probeBeforeWrite(c); err != nil {
-			return nil, err
-		}
-		r, err = s.proposeTranslated(c, command, ch)
-	}
-	if err == nil {
-		s.probeAfterWrite(c)
-	}
-	return r, err
-}
-
-// errProbeFirst interrupts a change for its probe, which must not keep the fleet's other changes waiting.
-var errProbeFirst = errors.New("the change must be probed first")
-
-// proposeTranslated translates and proposes a change while it has the fleet's turn.
-func (s *Server) proposeTranslated(c *call, command *fsmpb.Command, ch *changeRequest) (*fsmpb.Result, error) {
-	c.endTurn()
-	done, err := s.translations.Serialize(c.ctx, ch.request.Tenant, ch.request.Fleet)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	for c.ctx.Err() == nil {
-		// The secrets and certificates must be up to date, and Apply checks only the revision.
-		st, err := s.confirmed(c.ctx)
-		if err != nil {
-			return nil, err
-		}
-		if len(ch.request.Documents) > 0 && st.FeatureLevel() < fsm.LevelDocuments {
-			return nil, notFinalized(fsm.LevelDocuments, st)
-		}
-		if err := s.translate(c, st, ch); err != nil {
-			return c.replayOr(st, command.Idempotency, err)
-		}
-		complete, err := s.withSessionKeys(c, st, command, ch)
-		if err != nil {
-			return nil, err
-		}
-		if err := s.guardCertificates(c, complete, ch); err != nil {
-			return nil, err
-		}
-		if err := s.planProbes(c, st, complete, ch); err != nil {
-			return nil, err
-		}
-		if c.probes.isDue() {
-			return nil, errProbeFirst
-		}
-		r, err := s.send(c, complete)
-		if err == nil && !c.replayed {
-			c.probes.finishPlan()
-		}
-		if fsm.CodeOf(err) != fsm.CodeTranslationStale {
-			return r, ch.relocateError(err)
-		}
-	}
-	return nil, c.ctx.Err()
-}
-
 // explainTimeout adds advice to the error of a request whose documents used up its time. If the time
 // ends just before the proposal, the cluster reports that as no_leader, although it has a leader.
 func (c *call) explainTimeout(err error) error {
@@ -285,41 +217,6 @@ func (c *call) replayOr(st *fsm.State, key *fsmpb.IdempotencyKey, refusal error)
 		return nil, refusal
 	}
 	return r, fsm.ResultError(r)
-}
-
-// previewChange is like tryOut, for commands that include the change set ch, which may be nil.
-// It does not check the feature level: documents can be previewed before an upgrade is finalized.
-func (s *Server) previewChange(c *call, ch *changeRequest, commands ...*fsmpb.Command) (before, after *fsm.State, r *fsmpb.Result, err error) {
-	if before, err = s.confirmed(c.ctx); err != nil {
-		return nil, nil, nil, err
-	}
-	if ch != nil && ch.request.MayTranslate(before) {
-		// A fleet translates one change at a time, but a viewer can name any number of missing ones.
-		if _, exists := before.Fleet(ch.request.Tenant, ch.request.Fleet); !exists {
-			if err := c.reserve(maxTranslatedBytes); err != nil {
-				return nil, nil, nil, err
-			}
-		}
-		if err := s.translate(c, before, ch); err != nil {
-			return nil, nil, nil, err
-		}
-		last := len(commands) - 1
-		if commands[last], err = s.withSessionKeys(c, before, commands[last], ch); err != nil {
-			return nil, nil, nil, err
-		}
-		if ch.plan != nil && before.FeatureLevel() < fsm.LevelDocuments {
-			commands = slices.Insert(commands, 0, raiseLevel(fsm.LevelDocuments))
-			advice := problemOf(notFinalized(fsm.LevelDocuments, before)).Detail
-			ch.plan.Notices = append(ch.plan.Notices, wire.FieldError{
-				Code: wire.CodeNotFinalized, Detail: "documents cannot be stored yet; " + advice,
-			})
-		}
-	}
-	after, r, err = c.simulate(before, commands...)
-	if err == nil {
-		err = s.guardCertificates(c, commands[len(commands)-1], ch)
-	}
-	return before, after, r, ch.relocateError(err)
 }
 
 func raiseLevel(level uint32) *fsmpb.Command {

@@ -118,6 +118,7 @@ func (s *Server) tryOut(c *call, commands ...*fsmpb.Command) (before, after *fsm
 	if before, err = s.confirmed(c.ctx); err != nil {
 		return nil, nil, nil, err
 	}
+	c.reflect(before)
 	after, r, err = c.simulate(before, commands...)
 	return before, after, r, err
 }
@@ -127,7 +128,6 @@ func (c *call) simulate(before *fsm.State, commands ...*fsmpb.Command) (after *f
 	for _, command := range commands {
 		command.By = c.principal.Shown()
 	}
-	c.reflect(before)
 	entry := &fsmpb.Entry{Stamp: before.Stamp(), Commands: commands}
 	after, results, _ := before.WithoutReadOnly().Apply(before.Index()+1, entry)
 	for _, r = range results {

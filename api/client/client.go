@@ -65,6 +65,8 @@ type Options struct {
 	UserAgent string
 	// Findings makes dry runs include findings ([wire.FieldError.IsFinding]) in their notices.
 	Findings bool
+	// Review makes writes and dry runs return every finding; see [wire.HeaderReview].
+	Review bool
 	// Transport sends the requests. If it is nil, the client creates its own.
 	Transport http.RoundTripper
 }
@@ -92,6 +94,7 @@ type session struct {
 
 	waitForReady bool
 	findings     bool
+	review       bool
 
 	// current is the index in servers of the one to ask first.
 	current atomic.Int64
@@ -110,7 +113,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, strong: o.Strong, retryFor: o.RetryFor, attempt: attemptOneOfMany, userAgent: o.UserAgent,
 		http:      &http.Client{Transport: o.Transport, CheckRedirect: noRedirect},
 		tokenFunc: o.TokenFunc, tokenRejected: o.TokenRejected, beforeWrite: o.BeforeWrite, waitForReady: o.WaitForReady,
-		onStale: o.OnStale, findings: o.Findings,
+		onStale: o.OnStale, findings: o.Findings, review: o.Review,
 	}
 	for _, server := range o.Servers {
 		base, err := baseURL(server)

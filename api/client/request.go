@@ -162,6 +162,9 @@ func (s *session) build(ctx context.Context, server string, r *request) (*http.R
 	if s.findings {
 		req.Header.Set(wire.HeaderFindings, "true")
 	}
+	if s.review {
+		req.Header.Set(wire.HeaderReview, "true")
+	}
 	if r.omitGenerated {
 		req.Header.Set(wire.HeaderOmitGenerated, "true")
 	}

@@ -344,6 +344,15 @@ paths:
             In a dry run, add the findings to `notices`: `protection_removed`, `traffic_removed`, `redirect_loop` and
             `reverted_before`. They describe the effect on visitors, which may be intended, so they should not fail a pipeline.
           schema: {type: string, enum: ['true']}
+        - &review
+          name: Ecp-Review
+          in: header
+          description: |
+            Add every finding to `notices`, with `finding: true`. Later versions may add codes. The header never causes a
+            refusal. A write without `probe`, with `force` or with the strategy `now`, and any rollback, is written first and then
+            reviewed and probed, as with `probe=report`. With `probe=off`, a write gets no further findings. With any other
+            value, `would_empty`, `would_grow` and `would_shrink` list the findings in `errors`.
+          schema: {type: string, enum: ['true']}
         - &omitGenerated
           name: Ecp-Omit-Generated
           in: header
@@ -365,7 +374,7 @@ paths:
             and also fails if the probe has no result. A refusal has the findings in `errors`, and writes nothing.
 
             Without the parameter, only a fleet whose setting `probe` is `refuse` probes, and never for a PUT of endpoints. Dry
-            runs, `force` and the strategy `now` imply `off`.
+            runs, `force` and the strategy `now` imply `off`; but see `Ecp-Review`.
           schema: {type: string, enum: [report, refuse, wait, recheck, 'off']}
       requestBody:
         required: true
@@ -393,6 +402,7 @@ paths:
         Changed endpoints and secrets that fleets other than `fleet` use get a notice. Until an upgrade is finalized, only a dry
         run works, and a write returns 409 `not_finalized`.
       parameters:
+        - *review
         - *key
         - *dry_run
         - *force
@@ -423,6 +433,7 @@ paths:
         Like a dry run of `apply`, but requires only the viewer role. Secrets that the caller may not replace are skipped, because
         comparing one would confirm a guess of its content.
       parameters:
+        - *review
         - *force
         - *content
         - *bundleFleet
@@ -441,7 +452,7 @@ paths:
         Creates a new revision with the earlier content. A revision that is no longer in memory is loaded from the archive, if
         configured, as a change of at most 10 MiB. With `force`, the strategy `now` and `expect_revision`, it fails with 409
         `reverted_before` if the expected revision is the site check's revert of a change that the target still has.
-      parameters: [*key, *dry_run, *force, *content]
+      parameters: [*key, *dry_run, *force, *content, *review]
       requestBody:
         required: true
         content:
@@ -460,7 +471,7 @@ paths:
 
         Returns 409 `revert_conflict`, even with `force`, if a later revision changed one of them or depends on it, or if a path
         would lose a protection that the reverted revision did not add. Without `probe`, no probe is sent, whatever the fleet's setting.
-      parameters: [*key, *dry_run, *force, *content, *probe]
+      parameters: [*key, *dry_run, *force, *content, *probe, *review]
       requestBody:
         required: true
         content:
@@ -811,6 +822,7 @@ paths:
         role for the whole tenant. If a later step fails, the problem lists those writes under the path `actions`, and repeating
         the request completes the site.
       parameters:
+        - *review
         - *key
         - *dry_run
         - *content
@@ -837,7 +849,7 @@ paths:
       description: |
         Removes the site's documents, and a Gateway that was created for sites and has no others. It then stops renewing the
         site's certificate, unless a fleet uses it. If the site does not exist, the response has no `change`.
-      parameters: [*key, *dry_run, *content, *forceSite, *createForSite, *keepCertificate, *omitGenerated]
+      parameters: [*key, *dry_run, *content, *forceSite, *createForSite, *keepCertificate, *omitGenerated, *review]
       requestBody:
         content:
           application/json: {schema: {$ref: '#/components/schemas/SiteChangeOptions'}}
@@ -887,6 +899,7 @@ paths:
         that its `without` does not name. With `prune`, it fails with 409 `would_prune` if it lists no site, or both adds and
         prunes sites. `force` overrides neither. Each site adds 100 ms to the node's time limit for the request.
       parameters:
+        - *review
         - *key
         - *dry_run
         - *content
@@ -916,7 +929,7 @@ paths:
       description: |
         Like a dry run of `putSites`, but viewers may ask for it. Only operators get an htpasswd file or a client secret
         compared with the stored one.
-      parameters: [*content, *forceSite, *createForSite, *pruneSites, *findings]
+      parameters: [*content, *forceSite, *createForSite, *pruneSites, *findings, *review]
       requestBody: *siteSetBody
       responses:
         '200':
@@ -1018,7 +1031,7 @@ paths:
       description: |
         Creates a revision with the content of the rollout's `from` revision. Also works if all proxies have the change but it is not
         stable yet. If `from` has left the history, the stable revision is restored instead, with a warning.
-      parameters: [*key, *dry_run, *content, *expect_revision]
+      parameters: [*key, *dry_run, *content, *expect_revision, *review]
       responses: *changedAnswers
   /api/v1/tenants/{tenant}/fleets/{fleet}/rollout/retry:
     parameters: [*tenant, *fleet]
@@ -1026,7 +1039,7 @@ paths:
       operationId: retryRollout
       tags: [rollouts]
       summary: Retry a rejected change, or resume a paused rollout
-      parameters: [*key]
+      parameters: [*key, *review]
       responses: *changedAnswers
 
   /api/v1/tenants/{tenant}/endpoints:
@@ -1072,6 +1085,7 @@ paths:
         Endpoints are live data, not part of a revision: every fleet in the tenant that uses the service receives them
         immediately. Returns 409 `has_source` if a source manages the service, unless `part` is set.
       parameters:
+        - *review
         - *key
         - *dry_run
         - &part {name: part, in: query, description: '`add` supplements the discovered endpoints; `instead` overrides them until these endpoints are deleted', schema: {type: string, enum: [add, instead]}}
@@ -1138,7 +1152,7 @@ paths:
       tags: [endpoints]
       summary: Roll back a service's endpoints
       description: Returns 409 `has_source` if a source manages the service, unless `part` is set.
-      parameters: [*key, *dry_run, *part]
+      parameters: [*key, *dry_run, *part, *review]
       requestBody: &rollbackLive
         content:
           application/json: {schema: {$ref: '#/components/schemas/RollbackLive'}}
@@ -1197,6 +1211,7 @@ paths:
 
         An operator of individual fleets can write secrets only for those fleets.
       parameters:
+        - *review
         - {name: force, in: query, description: "Replace a site's valid certificate with an expired, not yet valid or misnamed one, which otherwise gets 409 `unusable_certificate`", schema: {type: boolean}}
         - name: fleets
           in: query
@@ -1263,7 +1278,7 @@ paths:
       description: |
         Also restores the list of fleets that may use the secret. Returns 409 `key_missing` if the node no longer has that
         version's encryption key, and `secret_taken` if that version was available to fleets that the caller does not operate.
-      parameters: [*key, *dry_run]
+      parameters: [*key, *dry_run, *review]
       requestBody: *rollbackLive
       responses:
         '200': *secretWritten
@@ -2857,6 +2872,16 @@ components:
         - traffic_removed
         - reverted_before
         - redirect_loop
+        - site_removed
+        - protection_bypassed
+        - unusable_secret
+        - secret_replaced
+        - credential_exposed
+        - unusable_endpoints
+        - pause_ended
+        - old_translation
+        - retranslated
+        - paths_changed
         - no_probe
         - revert_conflict
         - proxy_connected
@@ -2913,6 +2938,7 @@ components:
         detail: {type: string}
         line: {type: integer, minimum: 1, description: Line number in a YAML body}
         reason: {type: string, description: 'The reason of the Gateway API condition, if `keep_valid` has caused the error'}
+        finding: {type: boolean, description: 'Marks a finding, whatever its code, if the request has `Ecp-Review`'}
         code: {$ref: '#/components/schemas/Code'}
 
     Health:

@@ -106,6 +106,17 @@ const (
 	CodeBackendSuspect Code = "backend_suspect" // a new backend responds with 400, 404 or 5xx or not in time, unlike the previous one
 	CodeBackendFailing Code = "backend_failing" // a new backend fails, but nothing that worked is lost, or only some of its addresses fail
 	CodeRedirectLoop   Code = "redirect_loop"   // a rule of an HTTPRoute redirects requests to their own URL
+
+	CodeSiteRemoved        Code = "site_removed"        // a rollback removes a site
+	CodeProtectionBypassed Code = "protection_bypassed" // a rule opens a second way to a protected path of the site's backend
+	CodeUnusableSecret     Code = "unusable_secret"     // a secret is not of the kind that its users need
+	CodeSecretReplaced     Code = "secret_replaced"     // a bundle replaces the value of a secret that was stored separately
+	CodeCredentialExposed  Code = "credential_exposed"  // a header value that viewers can read seems to be a credential
+	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints
+	CodePauseEnded         Code = "pause_ended"         // a new revision also rolls out the change of a paused rollout
+	CodeOldTranslation     Code = "old_translation"     // a rollback restores resources that another version has generated
+	CodeRetranslated       Code = "retranslated"        // a change also updates resources that another version has generated
+	CodePathsChanged       Code = "paths_changed"       // converted Ingresses match other requests than before
 )
 
 // The cluster cannot handle the request at the moment.
@@ -154,6 +165,8 @@ func (c Code) Status() int {
 		CodeWouldEmpty, CodeWouldGrow, CodeWouldShrink, CodeRejectedBefore, CodeInUse, CodeNoRollout, CodeUnusableCertificate,
 		CodeBackendUnreachable, CodeProtectionRemoved, CodeTrafficRemoved, CodeNoProbe, CodeRevertConflict,
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
+		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
+		CodeUnusableEndpoints, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

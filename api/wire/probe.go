@@ -25,7 +25,7 @@ func (e FieldError) IsFinding() bool {
 		CodeRedirectLoop:
 		return true
 	}
-	return false
+	return e.Finding
 }
 
 // SiteProbe is the result of probing a site's present backends.

@@ -32,6 +32,8 @@ type FieldError struct {
 	Code Code `json:"code,omitempty"`
 	// Reason is that of the Gateway API condition, if [ChangeSet.KeepValid] has caused the error.
 	Reason string `json:"reason,omitempty"`
+	// Finding marks a finding, whatever its code, if the request has [HeaderReview]. Use [FieldError.IsFinding].
+	Finding bool `json:"finding,omitempty"`
 }
 
 // Error makes a Problem usable as an error.

@@ -21,6 +21,9 @@ const (
 	// Clients that cannot tell those from other notices would fail a pipeline because of them. It is
 	// a header, because older nodes reject unknown query parameters.
 	HeaderFindings = "Ecp-Findings"
+	// HeaderReview is "true" if a write or a dry run may return every finding, including those with codes
+	// that the client does not know. The client must recognize them by [FieldError.Finding].
+	HeaderReview = "Ecp-Review"
 	// HeaderOmitGenerated is "true" if a dry run that changes documents need not include the content of
 	// the resources that they generate. Older nodes ignore it, and include the content.
 	HeaderOmitGenerated = "Ecp-Omit-Generated"

@@ -86,7 +86,7 @@ var limitSections = []struct {
 		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxTime", "internal/probe.maxRequests",
 		"internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses", "internal/probe/preflight.maxReadBytes",
 		"internal/probe/preflight.maxSiteAddresses", "internal/probe/preflight.maxBackends",
-		"api.maxProbedFleets", "api.maxProbeFindings", "api.maxMistakes",
+		"api/internal/review.maxProbedFleets", "api/internal/review.maxProbeFindings", "api/internal/review.maxFindings",
 	}},
 	{"Agent connections", []string{
 		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",
@@ -105,7 +105,7 @@ var limitSections = []struct {
 		"internal/revision/explain.maxURLBytes", "internal/revision/explain.maxHeaders", "internal/revision/explain.maxHeaderBytes",
 		"internal/revision/explain.maxBackends", "internal/revision/explain.maxEndpoints", "internal/revision/explain.maxSkipped",
 		"internal/revision/explain.maxMappedRoutes", "internal/revision/explain.maxDecodedBytes", "api.maxMapTerms",
-		"api.maxImpact", "api.maxMistakes", "internal/revision/impact.maxComparedBytes",
+		"api.maxImpact", "api/internal/review.maxFindings", "internal/revision/impact.maxComparedBytes",
 	}},
 	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
 	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries", "cmd/envoy-control-plane/internal/metrics.maxRenewedSeries"}},

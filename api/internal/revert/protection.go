@@ -14,15 +14,14 @@ import (
 const maxSearchedRevisions = 100
 
 // CheckProtection returns a [Conflict] if after, the result of the plan, protects a path less than it
-// should. A path and its policies are separate documents, so the merge cannot notice that. Otherwise,
-// it returns the protections that the undone revision added, and that the plan therefore removes.
-func (p *Plan) CheckProtection(ctx context.Context, after *fsm.Revision) ([]impact.Loss, error) {
+// should. A path and its policies are separate documents, so the merge cannot notice that.
+func (p *Plan) CheckProtection(ctx context.Context, after *fsm.Revision) error {
 	if p.isLatest() || p.Verbatim {
-		return impact.LostProtections(p.Current, after).Items, nil
+		return nil
 	}
 	diff, losses := impact.CompareWithLosses(p.Current, after)
 	if err := p.checkServedPaths(after, losses); err != nil {
-		return nil, err
+		return err
 	}
 	revived := map[rule]bool{}
 	for _, c := range diff.Changes {
@@ -30,7 +29,7 @@ func (p *Plan) CheckProtection(ctx context.Context, after *fsm.Revision) ([]impa
 			revived[rule{c.Site, c.Rule}] = true
 		}
 	}
-	return losses.Items, p.checkRevivedPaths(ctx, after, revived)
+	return p.checkRevivedPaths(ctx, after, revived)
 }
 
 // rule identifies a rule across revisions.

@@ -209,11 +209,19 @@ func (c *Cache) NeedsRetranslation(ctx context.Context, st *fsm.State, tenant, n
 	if v, ok := c.verdicts.Get(key); ok && v.revision == id {
 		return v.outdated
 	}
-	s, err := c.snapshot(ctx, st, rev)
+	outdated := c.IsOutdated(ctx, st, rev)
 	if ctx.Err() != nil {
 		return false
 	}
-	outdated := err == nil && len(s.drift(rev)) > 0
 	c.verdicts.Add(key, verdict{id, outdated})
 	return outdated
+}
+
+// IsOutdated is like NeedsRetranslation for any revision, which may be nil and need not be in st.
+func (c *Cache) IsOutdated(ctx context.Context, st *fsm.State, rev *fsm.Revision) bool {
+	if !rev.HasDocuments() {
+		return false
+	}
+	s, err := c.snapshot(ctx, st, rev)
+	return err == nil && len(s.drift(rev)) > 0
 }

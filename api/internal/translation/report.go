@@ -243,7 +243,7 @@ func (p *planner) driftNotice(drift []*fsmpb.ResourceKey) []wire.FieldError {
 	for i, k := range drift {
 		names[i] = fmt.Sprintf("%s %q", fsm.ShortType(k.GetTypeUrl()), k.GetName())
 	}
-	return []wire.FieldError{{Detail: fmt.Sprintf(
+	return []wire.FieldError{{Code: wire.CodeRetranslated, Detail: fmt.Sprintf(
 		"this version of the control plane translates the stored documents differently, so the change also updates %s; "+
 			"to roll out such differences separately, run `ecpctl retranslate` after an upgrade", list(names))}}
 }

@@ -1,0 +1,73 @@
+package review
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/internal/certguard"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/revision/explain"
+)
+
+// lostCertificates finds, in each fleet, the first site that gets an unusable certificate in place of a
+// valid one. No rollout would notice, because clients fail before they send a request.
+//
+// Apply cannot check this, since it decodes no listeners. So two concurrent writes can still do it.
+func (r *Review) lostCertificates(ctx context.Context) ([]wire.FieldError, error) {
+	fleets := r.users(fsmpb.Reference_SECRET, r.change.Certificates...)
+	changesListeners := r.change.WritesTLS || r.intent.Kind == Rollback && r.from != r.to
+	if i, listed := slices.BinarySearch(fleets, r.change.Fleet); changesListeners && !listed {
+		fleets = slices.Insert(fleets, i, r.change.Fleet)
+	}
+	change := certguard.Change{
+		Before: r.change.Before, After: r.after, Tenant: r.change.Tenant, Secrets: r.change.Certificates, Now: time.Now(),
+	}
+	var details []string
+	// Only the caller's fleets can have a loss: Apply refuses a secret that others may use.
+	for _, change.Fleet = range fleets {
+		if change.IsHarmless() {
+			continue
+		}
+		loss, err := r.firstLoss(ctx, change)
+		if err != nil {
+			return nil, err
+		}
+		if loss != nil {
+			details = append(details, fmt.Sprintf("this replaces the valid certificate of site %s in fleet %s (secret %s): %s",
+				loss.Site.Host, change.Fleet, strings.Join(loss.Site.Secrets, ", "), loss.Problem))
+		}
+	}
+	return list(wire.CodeUnusableCertificate, details, "further fleets lose a valid certificate"), nil
+}
+
+func (r *Review) firstLoss(ctx context.Context, change certguard.Change) (*certguard.Loss, error) {
+	from, _ := change.Before.Revision(change.Tenant, change.Fleet, 0)
+	to, _ := change.After.Revision(change.Tenant, change.Fleet, 0)
+	sites, err := explain.Sites(ctx, r.deps.Explained(change.After, change.Fleet, to))
+	if err != nil {
+		return nil, err
+	}
+	oldSites := sync.OnceValues(func() (*explain.SiteList, error) { // most writes do not need them
+		cached, err := r.deps.Sites.Get(ctx, change.Tenant, change.Fleet, r.deps.Explained(change.Before, change.Fleet, from))
+		if err != nil {
+			return nil, err
+		}
+		return cached.SiteList, nil
+	})
+	return change.FirstLoss(sites, oldSites, r.isAwaited)
+}
+
+// isAwaited reports whether another request, or ACME, is about to replace a secret.
+func (r *Review) isAwaited(secret, host string) bool {
+	if r.change.Fleet == "" || slices.Contains(r.change.Certificates, secret) {
+		return false
+	}
+	ordered, _ := r.after.Certificate(r.change.Tenant, secret)
+	return slices.Contains(r.change.Awaited, secret) || names.CertificateCovers(ordered.GetSpec().GetNames(), host)
+}

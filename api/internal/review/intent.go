@@ -1,0 +1,65 @@
+package review
+
+import (
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// Kind is the purpose of a write.
+type Kind int
+
+// The kinds of writes.
+const (
+	// Edit states new configuration, and may remove more than it names.
+	Edit Kind = iota
+	// Put stores only endpoints or a secret. A fleet's probe setting does not apply unless the caller asks
+	// for a probe, because the Kubernetes controller must be able to write endpoints in any state.
+	Put
+	// Deletion removes a site.
+	Deletion
+	// Revert undoes one revision, and keeps the later ones.
+	Revert
+	// Rollback restores an earlier revision or version. It may be urgent, so no check precedes it.
+	Rollback
+)
+
+// Intent is what the caller asks for.
+type Intent struct {
+	Kind Kind
+	// Probe is a mode such as [wire.ProbeReport], or "".
+	Probe string
+	// Force overrides every refusal, and Urgent those that depend on the probe mode.
+	Force, Urgent bool
+	DryRun        bool
+	// Quick marks a dry run that only validates a write, and so compares no rules.
+	Quick bool
+	// KnownFindings means that the caller sent [wire.HeaderFindings], and AllFindings [wire.HeaderReview].
+	KnownFindings, AllFindings bool
+	// HasFleet reports whether a fleet is one of the caller's.
+	HasFleet func(name string) bool
+}
+
+// Scope is what a write touches.
+type Scope struct {
+	Tenant string
+	// Fleet may get a new revision. It is "" if the write has only endpoints and secrets.
+	Fleet string
+	// Services and Secrets are the written ones. Certificates are the secrets that contain one.
+	Services, Secrets, Certificates []string
+	// Bundled has the secrets that come with a set of files, whose author may not mean to change them.
+	Bundled []string
+	// Awaited has the secrets that the caller is about to store.
+	Awaited []string
+	// WritesTLS means that the write has a listener with secrets.
+	WritesTLS bool
+	Named     Named
+}
+
+// Change is one attempt at a write.
+type Change struct {
+	Scope
+
+	Before *fsm.State
+	// Simulate returns the state after the write, or nil if the write is rejected or repeated. It is called
+	// only if a check runs, so a write that asks for nothing costs nothing.
+	Simulate func() *fsm.State
+}
