@@ -73,7 +73,7 @@ const passing = ["", "unreachable", "no_leader", "not_leader", "unavailable", "t
 
 /** Sends a write. It is repeated under one Idempotency-Key until its outcome is known, so it applies once. */
 export async function send<T>(method: string, url: string, body?: unknown): Promise<T> {
-  const headers: Record<string, string> = { "Idempotency-Key": randomKey(), "Ecp-Findings": "true" };
+  const headers: Record<string, string> = { "Idempotency-Key": randomKey(), "Ecp-Findings": "true", "Ecp-Review": "true" };
   if (body !== undefined) headers["Content-Type"] = typeof body === "string" ? "application/yaml" : "application/json";
   const init = { method, headers, body: typeof body === "string" ? body : JSON.stringify(body) };
   for (let attempt = 1; ; attempt++) {

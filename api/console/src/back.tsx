@@ -2,6 +2,8 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { get, query, send } from "./api";
+import { Remarks } from "./diff";
+import { showFindings } from "./findings";
 import { Button, few, Trouble } from "./parts";
 import { setParameter } from "./route";
 import type { EndpointsWritten, PastEndpoints, SecretWritten } from "./wire";
@@ -34,7 +36,7 @@ export function GoBack({ base, to, sources = [], done, children }: {
   }, [base, to, followed, part]);
   const close = () => setParameter("back", "");
   const back = async () => {
-    await write(false);
+    showFindings(await write(false));
     done();
     close();
   };
@@ -52,6 +54,7 @@ export function GoBack({ base, to, sources = [], done, children }: {
       )}
       <Trouble error={trial.error} />
       {trial.written?.warnings?.map((w) => <p class="trouble" key={w.detail}>{w.detail}</p>)}
+      <Remarks notices={trial.written?.notices} />
       {children}
       <div class="actions">
         <Button kind="main" work={back} disabled={!trial.written}>Roll back to version {to}</Button>

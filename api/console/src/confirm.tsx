@@ -2,7 +2,8 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { get, query, send } from "./api";
-import { Changes, Draining } from "./diff";
+import { Changes, Draining, Remarks } from "./diff";
+import { showFindings } from "./findings";
 import { Impact } from "./impact";
 import { useData } from "./live";
 import { Button, count, Panel, Trouble } from "./parts";
@@ -36,8 +37,8 @@ function outdated(action: Action, shown: Rollout, now: Rollout): string {
 async function control(base: string, action: Action, shown: Rollout) {
   const why = outdated(action, shown, await get<Rollout>(base + "/rollout?consistency=strong"));
   if (why) throw new Error(`Nothing was changed. ${why}`);
-  if (action === "abort") await send("POST", query(base + "/rollout/abort", { expect_revision: shown.to }));
-  else await send("POST", query(base + "/rollout/promote", { expect_revision: shown.to, expect_step: shown.step }), { full: action === "promote all" });
+  if (action === "abort") return send<Changed>("POST", query(base + "/rollout/abort", { expect_revision: shown.to }));
+  return send<Changed>("POST", query(base + "/rollout/promote", { expect_revision: shown.to, expect_step: shown.step }), { full: action === "promote all" });
 }
 
 function undo(base: string, r: Rollout, dry_run = false) {
@@ -66,7 +67,7 @@ export function Confirmation({ base, action, now, close, done }: {
   const why = sending ? "" : outdated(action, shown, now);
   const work = async () => {
     setSending(true);
-    try { await (action === "undo" ? undo(base, shown) : control(base, action, shown)); } finally { setSending(false); }
+    try { showFindings(await (action === "undo" ? undo(base, shown) : control(base, action, shown))); } finally { setSending(false); }
     done();
   };
   const [title, text] = {
@@ -112,6 +113,7 @@ function Rollback({ base, action, r, reached, confirm }: { base: string; action:
         </>}
       </div>
       {effect?.warnings?.map((w) => <p class="trouble">{w.path && <code>{w.path}</code>} {w.detail}</p>)}
+      <Remarks notices={effect?.notices} />
       {confirm(!!effect)}
       {effect && <Impact of={effect} />}
       {effect && <Changes changed={effect.changed} documents={effect.documents} />}

@@ -9,11 +9,16 @@ import type { FieldError } from "./wire";
 /** The codes of the refusals that probe=off overrides. */
 const refusals = ["backend_unreachable", "protection_removed", "traffic_removed"];
 
-/** The codes for which IsFinding in api/wire is true. */
+/** The codes of the findings of older nodes, which do not mark them. */
 const findingCodes = [...refusals, "backend_suspect", "backend_failing", "no_probe", "redirect_loop", "reverted_before"];
 
 /** The findings of the last write. They outlive its form, because the console then opens another page. */
 const written = signal<FieldError[]>([]);
+
+/** Shows the findings in the response to a write. */
+export function showFindings({ notices = [] }: { notices?: FieldError[] }) {
+  written.value = notices.filter((n) => n.finding || findingCodes.includes(n.code ?? ""));
+}
 
 export function isProbeRefusal(e: unknown): boolean {
   return e instanceof Problem && refusals.includes(e.code);
@@ -36,10 +41,7 @@ function withoutProbeForOlderNodes(write: Write, probe: string) {
  */
 export function useProbedWrite(change: string, ready: boolean, write: Write) {
   const [refused, setRefused] = useState<{ change: string; findings: FieldError[] }>();
-  const attempt = async (probe: string) => {
-    const notices = await withoutProbeForOlderNodes(write, probe);
-    written.value = notices?.filter((n) => findingCodes.includes(n.code ?? "")) ?? [];
-  };
+  const attempt = async (probe: string) => showFindings({ notices: await withoutProbeForOlderNodes(write, probe) });
   const apply = async () => {
     setRefused(undefined);
     try {

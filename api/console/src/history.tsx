@@ -1,10 +1,11 @@
 // The revisions of a fleet: what each changed, what two differ in, and the way back.
 import { mayChange, path, query, send } from "./api";
 import { allChanges, Changes, summary } from "./diff";
+import { showFindings } from "./findings";
 import { useData } from "./live";
 import { Ago, Button, Command, count, Pager, Trouble, usePages, word } from "./parts";
 import { go, link, parameters, setParameter } from "./route";
-import type { Diff, Fleet, RevisionList } from "./wire";
+import type { Changed, Diff, Fleet, RevisionList } from "./wire";
 
 export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const base = path("tenants", tenant, "fleets", fleet.name);
@@ -43,7 +44,7 @@ function Comparison({ tenant, fleet, from, to }: { tenant: string; fleet: Fleet;
   const base = path("tenants", tenant, "fleets", fleet.name);
   const { data, error } = useData<Diff>(query(`${base}/revisions/${to}/diff`, { content: true }) + `&from=${from}`, { once: true });
   const back = async () => {
-    await send("POST", base + "/rollback", { to, expect_revision: fleet.revision, message: `roll back to revision ${to}` });
+    showFindings(await send<Changed>("POST", base + "/rollback", { to, expect_revision: fleet.revision, message: `roll back to revision ${to}` }));
     go(link(tenant, "fleets", fleet.name));
   };
   const number = (name: string, value: number) => (

@@ -89,11 +89,11 @@ async function planVersion(base: string, change: SiteHistoryEntry, version: stri
     effect: (
       <>
         <p>This restores <b>version {to}</b> of {change.kind} <b>{change.name}</b>, immediately and in every fleet that uses it.</p>
-        <Remarks warnings={preview.warnings} />
+        <Remarks warnings={preview.warnings} notices={preview.notices} />
         {difference}
       </>
     ),
-    write: () => write(false).then(() => ({ outcome: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
+    write: () => write(false).then(({ notices }) => ({ notices, outcome: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
   };
 }
 

@@ -2,10 +2,11 @@
 import { useRef, useState } from "preact/hooks";
 import { mayChange, path, send } from "./api";
 import { type Action, Approval, awaitsApproval, Confirmation, revisions } from "./confirm";
+import { showFindings } from "./findings";
 import { useData } from "./live";
 import { link } from "./route";
 import { Ago, Badge, Button, Command, count, Trouble, word } from "./parts";
-import type { Fleet, Gate, Rollout, RolloutStep } from "./wire";
+import type { Changed, Fleet, Gate, Rollout, RolloutStep } from "./wire";
 
 const open = (r: Rollout) => !r.ended && !r.superseded_by;
 
@@ -25,7 +26,7 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
   const heading = useRef<HTMLHeadingElement>(null);
   if (error?.code === "no_rollout") return null;
   if (!r) return <Trouble error={error} />;
-  const act = (what: string) => async () => { await send("POST", `${base}/rollout/${what}`); reload(); };
+  const act = (what: string) => async () => { showFindings(await send<Changed>("POST", `${base}/rollout/${what}`)); reload(); };
   const ask = (action: Action, text: string, kind = "") => (
     <button type="button" class={kind} aria-haspopup="dialog" onClick={() => setAsked(action)}>{text}</button>
   );
