@@ -106,7 +106,8 @@ func TestScriptsOnlyGetFindings(t *testing.T) {
 	n.run("apply -f - --fleet edge --dry-run --strict --fail-on-notice").exits(cli.ExitDone).findsOnce()
 	n.run(moveShop + " --force").exits(cli.ExitDone)
 	n.run(moveShop + " --strategy now").exits(cli.ExitDone)
-	n.saw(wire.ProbeOff, wire.ProbeOff)
+	n.run(moveShop + " --force --no-probe").exits(cli.ExitDone)
+	n.saw("", wire.ProbeOff, wire.ProbeOff)
 }
 
 func TestFleetThatRefusesScripts(t *testing.T) {

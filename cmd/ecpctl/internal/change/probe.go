@@ -44,6 +44,7 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe strin
 		}
 		refusal := probeRefusal(err)
 		if refusal == nil {
+			adviseOnRefusal(env, err)
 			return err
 		}
 		env.SayFindings(refusal.Errors)
@@ -66,13 +67,33 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe strin
 	}
 }
 
+// adviseOnRefusal prints the findings that accompany a refusal for another reason, such as the size of
+// the change, and removes them from its errors.
+func adviseOnRefusal(env *cli.Env, err error) {
+	refusal, ok := errors.AsType[*client.Error](err)
+	if !ok {
+		return
+	}
+	var causes []wire.FieldError
+	for _, item := range refusal.Errors {
+		if item.Finding {
+			env.Advise([]wire.FieldError{item})
+		} else {
+			causes = append(causes, item)
+		}
+	}
+	refusal.Errors = causes
+}
+
 // probeMode returns the parameter for the first attempt at a write.
 func (f *Flags) probeMode(env *cli.Env) string {
 	switch {
 	case f.DryRun:
 		return ""
-	case f.noProbe, f.Force, f.Strategy == "now":
+	case f.noProbe, f.Strategy == "now":
 		return wire.ProbeOff
+	case f.Force: // the node writes first, and then reports
+		return ""
 	case f.inParts: // a refusal would leave the plan incomplete
 		return wire.ProbeReport
 	case env.IsInteractive():

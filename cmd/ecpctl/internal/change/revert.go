@@ -212,9 +212,15 @@ func revert(ctx context.Context, env *cli.Env, c *client.Client, l *Leftover) {
 	in := wire.RollbackLive{To: l.RollbackTo, ExpectVersion: l.version}
 	var err error
 	if l.Type == kindEndpoints {
-		_, err = c.RollbackEndpoints(ctx, l.Name, in)
+		var written *wire.EndpointsWritten
+		if written, err = c.RollbackEndpoints(ctx, l.Name, in); err == nil {
+			env.Advise(written.Notices)
+		}
 	} else {
-		_, err = c.RollbackSecret(ctx, l.Name, in)
+		var written *wire.SecretWritten
+		if written, err = c.RollbackSecret(ctx, l.Name, in); err == nil {
+			env.Advise(written.Notices)
+		}
 	}
 	switch {
 	case err == nil:

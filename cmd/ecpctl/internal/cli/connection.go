@@ -253,7 +253,7 @@ func (env *Env) clientOptions() (client.Options, error) {
 	return client.Options{
 		Servers: strings.Split(env.Server, ","), Tenant: env.Tenant, Authorities: authorities,
 		Strong: env.strong, RetryFor: env.timeout, WaitForReady: env.waitForReady,
-		UserAgent: "ecpctl", BeforeWrite: env.AnnounceContext, OnStale: env.warnStale, Findings: true,
+		UserAgent: "ecpctl", BeforeWrite: env.AnnounceContext, OnStale: env.warnStale, Findings: true, Review: true,
 	}, nil
 }
 

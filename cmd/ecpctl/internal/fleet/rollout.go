@@ -159,6 +159,9 @@ func rolloutControl(
 			return err
 		}
 		changed, err := do(c, cmd.Context(), fleet)
+		if err == nil {
+			env.Advise(changed.Notices)
+		}
 		return env.ShowResult(changed, err, func(t *cli.Table) {
 			t.Line("fleet %s: the rollout %s; the newest revision is %d", fleet, done, changed.Revision)
 		})

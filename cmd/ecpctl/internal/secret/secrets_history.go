@@ -65,6 +65,7 @@ allowed fleets. The change reaches the proxies immediately.`,
 		}
 		err = env.Show(written, func(t *cli.Table) { t.Line("secret %s: back to %d", cli.Clean(args[0]), past.N) })
 		env.Warn(written.Warnings)
+		env.Advise(written.Notices)
 		change.NoteRollback(env, "secrets", args[0], written.RollbackTo)
 		return err
 	})

@@ -98,6 +98,7 @@ If a service discovery source manages the service, use --add or --instead, as wi
 			t.Line("endpoints %s: back to %d, with %s", cli.Clean(args[0]), past.N, cli.Plural(past.Endpoints, "endpoint"))
 		})
 		env.Warn(written.Warnings)
+		env.Advise(written.Notices)
 		change.NoteRollback(env, "endpoints", args[0], written.RollbackTo)
 		return err
 	})

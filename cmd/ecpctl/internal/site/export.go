@@ -2,6 +2,8 @@ package site
 
 import (
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
+	"github.com/org/envoy-control-plane/internal/site"
 )
 
 func sitesExport(env *cli.Env) *cobra.Command {
@@ -37,6 +40,7 @@ setting that the file cannot express, because the site's documents have been edi
 		for _, w := range export.Warnings {
 			env.Warn([]wire.FieldError{{Detail: w.Detail}}) // it names the site and the key
 		}
+		noteCredentials(env, export.Set.Sites)
 		if env.Output == "json" {
 			return env.Show(sitefile.Object(&export.Set), nil)
 		}
@@ -44,4 +48,16 @@ setting that the file cannot express, because the site's documents have been edi
 		return err
 	})
 	return cmd
+}
+
+// noteCredentials names the headers that make an export unfit for version control.
+func noteCredentials(env *cli.Env, sites []wire.SiteEntry) {
+	for _, entry := range sites {
+		for _, header := range slices.Concat(entry.RequestHeader, entry.Header) {
+			if name, value, _ := strings.Cut(header, ":"); site.IsCredentialHeader(name, value) {
+				env.Note("notice: the header %s of %s seems to contain a credential; the export has it unencrypted, "+
+					"and viewers and the archive can see it too", cli.Clean(name), cli.Clean(entry.Host))
+			}
+		}
+	}
 }
