@@ -120,7 +120,7 @@ func (t *transition) judgeRestart(p *fsmpb.Proxy, since int64) {
 		return
 	}
 	revision := t.delivery(f).RevisionFor(p.Id, Place(p.Tenant, p.Fleet, p.Id), p)
-	if revision == f.Proof.Stable {
+	if revision == f.Proof.Stable || t.pausedByRestore(f) {
 		return
 	}
 	again := t.restartedWith(p, f, revision)

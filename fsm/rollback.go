@@ -43,6 +43,9 @@ func (t *transition) rejectedEarlier(r *fsmpb.Rollout, id string) bool {
 
 // degrade ends a rollout because the fleet is about to roll back to a revision. r must be a copy.
 func (t *transition) degrade(f *fsmpb.Fleet, r *fsmpb.Rollout, cause fsmpb.Rollout_Cause, why string, to uint64) {
+	if onlyConfirms(r) {
+		r.From = to // clients take From for the revision that the fleet returns to
+	}
 	r.State, r.Reason, r.EndedAt = fsmpb.Rollout_DEGRADED, t.withRemovedPolicies(why, f, to), t.stamp
 	if t.level >= LevelCanaries {
 		r.Cause, r.Restored, r.RevertedThrough = cause, to, f.Revision

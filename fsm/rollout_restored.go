@@ -55,6 +55,17 @@ func (t *transition) restoredRollout(f *fsmpb.Fleet, served uint64) *fsmpb.Rollo
 	return r
 }
 
+// pausedByRestore reports whether a fleet's rollout has not been resumed since a restore. Unlike a bake
+// time, that pause has no end, so routine restarts must not add up to a rollback of the access rules.
+func (t *transition) pausedByRestore(f *fsmpb.Fleet) bool {
+	r, open := t.openRollout(f)
+	if t.level < LevelRestores || !open {
+		return false
+	}
+	reachesNobody := !r.Waits && proto.Size(stepOf(r).Reach) == 0
+	return r.State == fsmpb.Rollout_PAUSED && reachesNobody && f.Proof.Baking == 0
+}
+
 // onlyConfirms reports whether a restore has given a rollout's revision to all proxies already. Resuming
 // such a rollout only confirms that they accept the revision, and starts its bake time.
 func onlyConfirms(r *fsmpb.Rollout) bool { return r.From == r.To }

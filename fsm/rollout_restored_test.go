@@ -52,6 +52,21 @@ func TestRestoreServesTheCompleteRevision(t *testing.T) {
 				m.t.Errorf("the fleet has the listener of revision %s, want 1", got)
 			}
 		},
+		"restarts": func(m *rolling) {
+			for stream := uint64(2); stream < 8; stream++ {
+				m.restart("p00", stream)
+			}
+			m.staysPaused()
+			m.delivers(2, 1, 5)
+
+			m.ok(control("edge", fsmpb.ControlRollout_RESUME))
+			for stream := uint64(8); stream < 14; stream++ {
+				m.restart("p00", stream)
+			}
+			if r := m.rollout(); r.State != fsmpb.Rollout_DEGRADED || r.From != 1 {
+				m.t.Errorf("want a rollback to revision 1 after the rollout was resumed, got %v", r)
+			}
+		},
 		"another restore": func(m *rolling) {
 			m.restoreComplete("e3")
 			m.delivers(2, 1, 5)
