@@ -32,6 +32,7 @@ func (s *session) repeatRights(ctx context.Context, tx pgx.Tx, st *fsm.State) er
 	for agent := range st.Access().AllAgents() {
 		enrolments = append(enrolments, agent.Enrolment)
 	}
+	fresh := grantsSinceRestore(st)
 	backup := eventID{timeline{id.ParentClusterId, id.ParentEpoch}, id.ParentSeq}
 	for _, tail := range epochs.tailsAfter(backup) {
 		events, err := tail.accessEvents(ctx, tx, enrolments)
@@ -45,7 +46,12 @@ func (s *session) repeatRights(ctx context.Context, tx pgx.Tx, st *fsm.State) er
 				continue // the original event decides
 			}
 			authoritative := sameCluster && !epochs.hasLaterRival(eventID{tail.timeline, e.Seq}, e.At)
-			r := accessReplay{cluster: s.cluster, log: log.With("seq", e.Seq, "kind", e.Kind), authoritative: authoritative}
+			r := accessReplay{
+				cluster: s.cluster, log: log.With("seq", e.Seq, "kind", e.Kind), authoritative: authoritative, fresh: fresh,
+			}
+			if tail.abandoned && e.endsGrants() {
+				continue // the backup may have a newer token, or a fleet whose deletion was undone
+			}
 			if tail.abandoned && e.Kind == "binding_put" {
 				// The backup may have a newer version of the binding, so this is no demotion either.
 				r.log.Warn("archive: skipped a role binding from an epoch that the backup's cluster had left", "data", string(e.Data))
@@ -68,15 +74,19 @@ type accessReplay struct {
 	log     *slog.Logger
 	// authoritative is false if the event may be from a copy. It can then only take access away.
 	authoritative bool
+	fresh         freshGrants
 }
 
 func (r accessReplay) replay(ctx context.Context, e accessEvent) error {
 	if !r.authoritative && e.isExpiry() {
 		return nil // no proxy connects to a copy, so all ephemeral agents expire there
 	}
+	if e.endsGrants() {
+		return r.endGrants(ctx, e)
+	}
 	c, err := e.command()
 	if err != nil {
-		r.log.Error("archive: cannot read a permission change made after the backup; repeat it manually", "at", e.At, "error", err)
+		r.logUnreadable(e, err)
 		return nil
 	}
 	if c.GetPutBinding() != nil {
@@ -84,6 +94,10 @@ func (r accessReplay) replay(ctx context.Context, e accessEvent) error {
 	}
 	_, err = r.propose(ctx, c)
 	return err
+}
+
+func (r accessReplay) logUnreadable(e accessEvent, err error) {
+	r.log.Error("archive: cannot read a permission change made after the backup; repeat it manually", "at", e.At, "error", err)
 }
 
 // putBinding replays a binding. If that is not allowed or not possible, the access that the binding

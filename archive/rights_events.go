@@ -15,34 +15,48 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// permissionKinds are the kinds of the cluster's own events that a restored cluster replays. It also
-// replays agentRemoved, which belongs to a tenant.
-var permissionKinds = []string{"binding_put", "binding_deleted", "token_revoked", "certificate_revoked"}
+// permissionKinds are the kinds of events whose effect on permissions a restored cluster replays. It
+// also replays agentRemoved, but only for the agents that it has.
+var permissionKinds = []string{
+	"binding_put", "binding_deleted", "token_revoked", "certificate_revoked", tokenPut, fleetDeleted, tenantDeleted,
+}
 
-const agentRemoved = "agent_removed"
+const (
+	agentRemoved  = "agent_removed"
+	tokenPut      = "token_put"
+	fleetDeleted  = "fleet_deleted"
+	tenantDeleted = "tenant_deleted"
+)
+
+// replayAuthor is the author of replayed changes.
+const replayAuthor = "archive"
 
 // selectAccessEvents selects the events after $3 that have the kinds $4, or may have removed an agent
 // with one of the enrolment IDs $5. A quarantined event is in either table, or in both. The times of
 // the events do not order them, because the log time can be rewound.
 const selectAccessEvents = `
 WITH stored AS NOT MATERIALIZED (
-    SELECT seq, at, tenant, kind, by = 'archive' AND coalesce(request_id, '') = '' AS replayed, data, NULL::bytea AS content
+    SELECT seq, at, tenant, fleet, kind, by = 'archive' AND coalesce(request_id, '') = '' AS replayed,
+        data, NULL::bytea AS content
     FROM fleet_events WHERE cluster = $1 AND epoch = $2 AND seq > $3)
 SELECT DISTINCT ON (seq) * FROM (
-    SELECT * FROM stored WHERE tenant = '' AND kind = ANY($4::text[])
+    SELECT * FROM stored WHERE kind = ANY($4::text[])
   UNION ALL
     SELECT * FROM stored WHERE cardinality($5::text[]) > 0 AND kind = 'agent_removed'
     AND (data->>'enrolment' IN (SELECT unnest($5::text[]))) IS NOT FALSE
   UNION ALL
-    SELECT seq, at, tenant, kind, false, NULL, content FROM archive_quarantine
+    SELECT seq, at, tenant, '', kind, false, NULL, content FROM archive_quarantine
     WHERE cluster = $1 AND epoch = $2 AND seq > $3 AND (kind = ANY($4::text[]) OR kind = 'agent_removed')
 ) events ORDER BY seq, content IS NULL`
 
 // accessEvent is a stored permission change or agent removal.
 type accessEvent struct {
-	Seq          uint64
-	At           time.Time
-	Tenant, Kind string
+	Seq    uint64
+	At     time.Time
+	Tenant string
+	// Fleet is empty if Content is set.
+	Fleet string
+	Kind  string
 	// Replayed is true if the event resulted from the replay of another one.
 	Replayed bool
 	// Either Data is from fleet_events, or Content is from the quarantine.
@@ -108,7 +122,7 @@ func (e accessEvent) command() (*fsmpb.Command, error) {
 	if err := json.Unmarshal(original, &data); err != nil {
 		return nil, err
 	}
-	c := &fsmpb.Command{By: "archive"}
+	c := &fsmpb.Command{By: replayAuthor}
 	switch {
 	case e.Kind == "binding_put":
 		role := fsmpb.Grant_Role(fsmpb.Grant_Role_value[strings.ToUpper(data.Grant.Role)])
