@@ -39,6 +39,9 @@ func (r *Review) unusableSecrets(context.Context) ([]wire.FieldError, error) {
 	for _, name := range r.change.Secrets {
 		old, _ := r.change.Before.Secret(r.change.Tenant, name)
 		now, _ := r.after.Secret(r.change.Tenant, name)
+		if old == nil && r.from != r.to {
+			continue // nothing that worked is lost, and the rollout tests the secret
+		}
 		// A new certificate is not worth decoding a listener with thousands of sites.
 		if now.GetInfo().GetKind() != cmp.Or(old.GetInfo().GetKind(), kindCertificate) {
 			changed[name] = now
