@@ -158,6 +158,19 @@ func TestWhatCannotBeRemoved(t *testing.T) {
 	})
 }
 
+func TestAlreadyRemovedBackupIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := &faulty{directory: directory{t.TempDir()}, remove: func(string) error { return os.ErrNotExist }}
+		k := newKeeper(t, to, newLeading(t, "c1", 1), func(cfg *Config) { cfg.Keep = 1 })
+		stop := runs(t, k)
+		defer stop()
+		time.Sleep(90 * time.Minute)
+		if r := k.Report(); r.State != fsmpb.BackupReport_OK || r.Reason != "" {
+			t.Errorf("%v", r)
+		}
+	})
+}
+
 // An upload that makes no progress is aborted and tried again.
 func TestStalledTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -23,7 +23,8 @@ func (t *term) tidy(ctx context.Context, found []Backup, good Backup) error {
 	errs := []error{err}
 	kept := len(found) + 1 // good
 	for _, b := range t.old(own, good) {
-		if err := t.cfg.Target.Remove(ctx, b.Name); err != nil {
+		// A clone may have removed a backup from the shared past already.
+		if err := t.cfg.Target.Remove(ctx, b.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 			continue
 		}
