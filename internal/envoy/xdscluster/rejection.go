@@ -40,9 +40,6 @@ func NamesRejected(detail string) bool {
 	})
 }
 
-// HasSecretNames is [NamesRejected] for secrets.
-func HasSecretNames(detail string) bool { return strings.Contains(detail, " (secret") }
-
 // WithoutNames returns the text of a stored rejection without the names that a node has appended.
 func WithoutNames(detail string) string {
 	start := strings.LastIndex(detail, " (")
