@@ -8,12 +8,14 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/internal/envoy/sdshash"
 	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Envoy remembers the hash of a secret before it validates the secret, and ACKs the same hash without
 // validating it again. A response that must be validated again therefore has a random comment after each
-// certificate chain. The versions of the secrets do not change.
+// certificate chain. The versions of the secrets do not change. Other inline secrets get a new hash too,
+// so that a NACK names the invalid one, but their ACK is not trusted.
 
 // encodeForRevalidation encodes a response with secrets.
 func (e *Encoder) encodeForRevalidation(f *Frame) []byte {
@@ -26,6 +28,8 @@ func (e *Encoder) encodeForRevalidation(f *Frame) []byte {
 		open.body = withComment(i.body, comment)
 		if len(open.body) != len(i.body) {
 			f.revalidated = append(f.revalidated, i.Name)
+		} else {
+			open.body = sdshash.Vary(i.body)
 		}
 		commented.diff.changed = append(commented.diff.changed, &open)
 	}

@@ -86,7 +86,7 @@ var templates = map[string]template{
 	},
 	fsm.TypeSecret: {
 		text:  `"name": "$name", $certificate`,
-		valid: "$certificate", invalid: `"generic_secret": {"secret": {"inline_string": "user:password"}}`,
+		valid: "$certificate", invalid: `"generic_secret": {"secrets": {".htpasswd": {"inline_string": "user:password"}}}`,
 	},
 }
 

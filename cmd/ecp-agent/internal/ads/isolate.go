@@ -38,6 +38,7 @@ func (s *stream) answered(r *request) {
 		}
 		s.rejected(r.typeURL)
 	default:
+		t.hasSplit = true
 		t.queued = append(t.queued, names[:len(names)/2], names[len(names)/2:])
 	}
 }

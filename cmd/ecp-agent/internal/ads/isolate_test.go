@@ -1,4 +1,4 @@
-//go:build full
+//go:build full && linux
 
 package ads
 
@@ -6,8 +6,14 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
@@ -18,10 +24,10 @@ import (
 
 // These are the cold starts for the test of the same name in package xds.
 func TestStandingRejection(t *testing.T) {
-	for i, url := range neighbours.Types {
+	for i, broken := range neighbours.Types {
 		for j, protocol := range []string{"delta", "sotw"} {
 			if testkit.Scale(t) > 1 || i%2 == j {
-				t.Run(fsm.ShortType(url)+"/"+protocol, func(t *testing.T) { testColdStart(t, url, protocol == "sotw") })
+				t.Run(fsm.ShortType(broken)+"/"+protocol, func(t *testing.T) { testColdStart(t, broken, protocol == "sotw") })
 			}
 		}
 	}
@@ -32,8 +38,8 @@ func testColdStart(t *testing.T, broken string, sotw bool) {
 	sites[4].Broken = broken
 	var cached []agentapi.Resource
 	for _, site := range sites {
-		for _, url := range neighbours.Types {
-			cached = append(cached, agentapi.Resource{TypeURL: url, Name: site.Name, Version: "1", Body: site.Resource(url).Body})
+		for _, typ := range neighbours.Types {
+			cached = append(cached, agentapi.Resource{TypeURL: typ, Name: site.Name, Version: "1", Body: site.Resource(typ).Body})
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -47,13 +53,33 @@ func testColdStart(t *testing.T, broken string, sotw bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
+	dir := t.TempDir()
+	proxy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = envoy.Stop(t.Context()) }()
+	defer func() { _ = proxy.Stop(t.Context()) }()
 	neighbours.WantServed(sites)
 	if sites[4].Get() == nil {
 		t.Error("the broken site serves")
 	}
+	admin := adminSocket(t, proxy.Admin)
+	var rejections envoy.Rejections
+	testkit.Until(t, "the agent reports the rejection", func() bool {
+		return len(rejections.Current(t.Context(), admin, envoy.Log{Path: filepath.Join(dir, "envoy.log")}, "")) > 0
+	})
+}
+
+// adminSocket forwards a Unix socket to an admin interface.
+func adminSocket(t *testing.T, address string) envoy.Admin {
+	path := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
+	server := &http.Server{Handler: forward, ReadHeaderTimeout: time.Minute}
+	go func() { _ = server.Serve(l) }()
+	t.Cleanup(func() { _ = server.Close() })
+	return envoy.Admin(path)
 }

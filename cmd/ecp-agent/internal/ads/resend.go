@@ -29,6 +29,8 @@ type sent struct {
 	// queued has the names of the next responses (isolate.go).
 	queued     [][]string
 	unanswered []unanswered
+	// hasSplit means that responses may repeat a resource that Envoy has rejected.
+	hasSplit bool
 }
 
 // sentOf returns the record of a type, and creates it if necessary.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/sdshash"
 )
 
 // Field numbers of the discovery messages. Both protocols use the same ones for names, and for the
@@ -150,7 +151,11 @@ func (s *stream) encode(typeURL string, names []string) []byte {
 	b = appendField(b, responseType, typeURL)
 	b = appendField(b, responseNonce, strconv.Itoa(s.nonce))
 	for _, name := range names {
-		switch resource, ok := s.resources[typeURL][name]; {
+		resource, ok := s.resources[typeURL][name]
+		if typeURL == envoyfile.TypeSecret && t.hasSplit {
+			resource.Body = sdshash.Vary(resource.Body)
+		}
+		switch {
 		case !ok && s.delta && name != "*":
 			// As with a node, Envoy then does not wait for a service without endpoints.
 			b = appendField(b, deltaRemoved, name)

@@ -72,7 +72,7 @@ func (r *Rejections) Current(ctx context.Context, admin Admin, log Log, xdsClust
 	defer r.mu.Unlock()
 	now := time.Now()
 	// A listener fails without a NACK if its port is taken between bind and listen.
-	stats, err := admin.usedStats(ctx, `\.(update_rejected|update_time|listener_create_failure)$`)
+	stats, err := admin.usedStats(ctx, `\.(update_rejected|update_time|listener_create_failure)$|^extension_config_discovery\..*\.config_reload$`)
 	if err != nil {
 		return r.current
 	}
@@ -119,16 +119,28 @@ func (r *Rejections) observe(stats map[string]uint64, log Log, now time.Time) (c
 	return current
 }
 
+// splitTime is how long after a rejection the parts of the rejected response may arrive. Envoy counts a
+// repeated extension as accepted without using it, so until then only a second version is a correction.
+const splitTime = 30 * time.Second
+
 func summarize(stats map[string]uint64) map[string]updates {
 	all := map[string]updates{}
 	for name, value := range stats {
 		k := kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.stats.MatchString(name) })]
 		u := all[k.name]
-		if !strings.HasSuffix(name, ".update_time") {
+		switch subscription, isTime := strings.CutSuffix(name, ".update_time"); {
+		case value == 0, strings.HasSuffix(name, ".config_reload"):
+		case isTime:
+			at := time.UnixMilli(int64(value))
+			if stats[subscription+".config_reload"] == 1 { // the first version of an extension
+				at = at.Add(-splitTime)
+			}
+			if at.After(u.accepted) {
+				u.accepted = at
+			}
+		default:
 			u.rejected += value
-			u.empty = u.empty || value > 0 && stats[strings.TrimSuffix(name, "rejected")+"time"] == 0
-		} else if at := time.UnixMilli(int64(value)); value > 0 && at.After(u.accepted) {
-			u.accepted = at
+			u.empty = u.empty || stats[strings.TrimSuffix(name, "rejected")+"time"] == 0
 		}
 		all[k.name] = u
 	}

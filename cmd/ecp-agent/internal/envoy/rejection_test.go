@@ -21,6 +21,7 @@ func TestRejections(t *testing.T) {
 	const base = 1_800_000_000_000
 	at := func(ms int64) time.Time { return time.UnixMilli(base + ms) }
 	const cds = "cluster_manager.cds.update_"
+	const ecds = "extension_config_discovery.http_filter.a."
 	type check struct {
 		stats     stats
 		log, want string
@@ -54,6 +55,13 @@ func TestRejections(t *testing.T) {
 		"removed with its cluster": {
 			{stats{"cluster.a.update_rejected": 1}, rejectionLine(at(5), "ClusterLoadAssignment", "bad"), "endpoints: bad"},
 			{stats{"cluster.a.update_rejected": 1, cds + "time": base + 1500}, "", ""},
+		},
+		"an extension is repeated, then corrected": {
+			{
+				stats{ecds + "update_rejected": 1, ecds + "update_time": base + 9, ecds + "config_reload": 1},
+				rejectionLine(at(5), "TypedExtensionConfig", "bad"), "configuration: bad",
+			},
+			{stats{ecds + "update_rejected": 1, ecds + "update_time": base + 1500, ecds + "config_reload": 2}, "", ""},
 		},
 		"another secret is accepted": {
 			{stats{"sds.a.update_rejected": 1, "sds.b.update_time": base + 9}, rejectionLine(at(5), "Secret", "bad"), "secrets: bad"},
