@@ -100,6 +100,7 @@ type Server struct {
 	steps    *coalescer[target, wire.RolloutStep]
 	unused   *coalescer[unusedQuery, []wire.UnusedResource]
 	lacking  *coalescer[target, []wire.MissingSecret]
+	rejected *coalescer[target, *wire.Dependents]
 
 	// profiles holds one element for each profile that is being recorded.
 	profiles chan struct{}
@@ -138,6 +139,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		statuses: newCoalescer[target, wire.FleetStatus](), progress: newCoalescer[target, bool](),
 		steps: newCoalescer[target, wire.RolloutStep](), unused: newCoalescer[unusedQuery, []wire.UnusedResource](),
 		lacking:  newCoalescer[target, []wire.MissingSecret](),
+		rejected: newCoalescer[target, *wire.Dependents](),
 		profiles: make(chan struct{}, maxProfiles), turns: newTurns(cfg), bundles: bundles, sites: sitelist.NewCache(),
 	}
 	s.failingSites = newFailingSites()

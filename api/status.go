@@ -78,6 +78,9 @@ func (w *watch) run(ctx context.Context) (any, error) {
 			if status.MissingSecrets, err = w.s.lacking.do(ctx, w.target, w.findMissingSecrets); err != nil {
 				return nil, err
 			}
+			if status.NeedsRejected, err = w.s.rejected.do(ctx, w.target, w.findNeedsRejected); err != nil {
+				return nil, err
+			}
 			status.Unused, err = w.s.unusedIn(ctx, unusedQuery{w.target, true})
 			return status, err
 		}

@@ -142,6 +142,7 @@ func shapes() map[string]any {
 		"AgentFacts": wire.AgentFacts{}, "EnvoyFacts": wire.EnvoyFacts{}, "ClusterHealth": wire.ClusterHealth{}, "UnhealthyHost": wire.UnhealthyHost{},
 
 		"LiveNames": wire.LiveNames{}, "OIDCProvider": wire.OIDCProvider{}, "UnusedResource": wire.UnusedResource{}, "MissingSecret": wire.MissingSecret{},
+		"Dependents": wire.Dependents{},
 	}
 }
 

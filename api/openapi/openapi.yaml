@@ -5291,6 +5291,14 @@ components:
         missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}}
         unused: {type: array, maxItems: 100, description: Resources in the revision that no proxy requests. They do not prevent proxies from being synced, items: {$ref: '#/components/schemas/UnusedResource'}}
         missing_secrets: {type: array, maxItems: 100, description: Secrets that the newest revision needs and the proxies cannot get. A revision converges without a secret unless it adds a use of it, items: {$ref: '#/components/schemas/MissingSecret'}}
+        needs_rejected: {$ref: '#/components/schemas/Dependents'}
+    Dependents:
+      type: object
+      additionalProperties: false
+      description: The parts of the newest revision that contain or need a resource which a proxy rejects. A revision that does not touch the resource converges
+      properties:
+        sites: {type: array, items: {type: string}, description: The hosts of sites}
+        objects: {type: array, items: {type: string}, description: 'The IDs of documents, and Envoy resources, endpoints and secrets as TYPE_URL/NAME'}
     MissingSecret:
       type: object
       additionalProperties: false

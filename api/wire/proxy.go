@@ -115,6 +115,16 @@ type FleetStatus struct {
 	// MissingSecrets names the first 100 secrets that the newest revision needs and the proxies cannot
 	// get. A revision converges without a secret unless it adds a use of it.
 	MissingSecrets []MissingSecret `json:"missing_secrets,omitempty"`
+	// NeedsRejected is set if proxies reject resources. A revision that does not touch them converges.
+	NeedsRejected *Dependents `json:"needs_rejected,omitempty"`
+}
+
+// Dependents are the parts of a fleet's newest revision that contain or need some resources.
+type Dependents struct {
+	// Sites are hosts.
+	Sites []string `json:"sites,omitempty"`
+	// Objects are the IDs of documents, and Envoy resources, endpoints and secrets as TYPE_URL/NAME.
+	Objects []string `json:"objects,omitempty"`
 }
 
 // MissingSecret is a secret that a fleet needs, but that does not exist or is restricted to other fleets.

@@ -70,6 +70,29 @@ func TestWaitFailsOnlyForItsOwnMissingSecret(t *testing.T) {
 	p.run(raw, apply+wait).exits(cli.ExitDone).omits("which is missing")
 }
 
+func TestWaitFailsOnlyForItsOwnRejection(t *testing.T) {
+	t.Parallel()
+	const wait = " --fleet edge --wait=10ms"
+	for url, name := range map[string]string{fsm.TypeEndpoints: "web", fsm.TypeSecret: "shop-cert"} {
+		p := shopWithProxy(t)
+		rejected := &fsmpb.ProxyReport_Rejected{TypeUrl: url, Detail: "bad", Resources: []string{name}}
+		p.node.apply(t, &fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+			Node: "cp-0", NodeStart: 1, Batch: 2,
+			Reports: []*fsmpb.ProxyReport{{Tenant: "default", Id: "p1", Stream: 1, Report: &fsmpb.ProxyReport_Rejected_{Rejected: rejected}}},
+		}}})
+		p.node.rejects.Store(true)
+		for host, code := range map[string]int{"shop.test": cli.ExitRejected, "other.test": cli.ExitDone} {
+			route := p.run("", "get documents HTTPRoute/default/"+host+" --fleet edge -o json").exits(cli.ExitDone).out
+			p.run(route, "apply -f -"+wait).exits(code).complains("still rejects")
+			p.run("", "expose "+host+" --compress"+wait).exits(code)
+		}
+		sites := p.run("", "sites export").exits(cli.ExitDone).out
+		p.run(sites, "sites apply -f -"+wait).exits(cli.ExitRejected).omits("all synced")
+		p.node.rejects.Store(false) // the state has yet to learn of the recovery
+		p.run(sites, "sites apply -f -"+wait).exits(cli.ExitDone).omits("still rejects")
+	}
+}
+
 func TestDeletedEndpointsStillGetTraffic(t *testing.T) {
 	t.Parallel()
 	const explain, kept = "explain https://shop.test/", "keep sending traffic"

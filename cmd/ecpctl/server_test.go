@@ -41,6 +41,8 @@ type singleNode struct {
 	demoted, keepsVote atomic.Bool
 	// lacksSecret means that proxies are pending unless a query is about a revision.
 	lacksSecret atomic.Bool
+	// rejects means that proxy p1 is rejected unless a query is about a revision.
+	rejects atomic.Bool
 
 	mu      sync.Mutex
 	proxies []*fsmpb.ProxySync
@@ -63,6 +65,9 @@ func (l *singleNode) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer,
 		return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: &fsmpb.RolloutAnswer{Proxies: uint32(len(l.proxies))}}}}, nil
 	case q.GetFleet() == nil, l.lacksSecret.Load() && q.GetFleet().GetRevision() == 0:
 		return nil, nil
+	case l.rejects.Load() && q.GetFleet().GetRevision() == 0:
+		rejected := []*fsmpb.ProxySync{{Proxy: "p1", State: fsmpb.ProxySync_REJECTED}}
+		return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Fleet{Fleet: &fsmpb.FleetAnswer{Proxies: rejected}}}}, nil
 	}
 	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Fleet{Fleet: &fsmpb.FleetAnswer{Proxies: l.proxies}}}}, nil
 }

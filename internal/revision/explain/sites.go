@@ -45,6 +45,8 @@ type Site struct {
 	// RouteSources are the documents and raw resources with the site's routes, named as in
 	// [wire.MissingSecret].
 	RouteSources []string
+	// Listeners and RouteConfigs are the resources that serve URLs.
+	Listeners, RouteConfigs []string
 	// Rules are the routes that forward. They have no Traffic.
 	Rules []*wire.SiteRule
 	// Statistics has the distinct [names.RouteStat] of each rule that has one. Uncounted is the number
@@ -63,7 +65,7 @@ type Site struct {
 	Maintenance bool
 
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
-	otherURLs []string
+	otherURLs, otherListeners, otherRouteConfigs []string
 }
 
 // Find returns the one site with a host, or none.
@@ -164,7 +166,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
 		site.RouteSources = slices.AppendSeq(site.RouteSources, maps.Keys(sources))
 		if g := in.gateOf(names.Site(domain)); g != nil {
-			site.addGate(in, g, protection[g], forwards)
+			site.addGate(in, config.GetName(), g, protection[g], forwards)
 			m.findRedirectLoop(site, in, outlines)
 		}
 	}
@@ -184,11 +186,16 @@ func routeSource(config routeConfig, host revision.Host, route *routev3.Route) s
 	return ""
 }
 
-func (s *Site) addGate(in *entrance, g *gate, protection []string, forwards bool) {
+func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection []string, forwards bool) {
 	s.Protection, s.Secrets = append(s.Protection, protection...), append(s.Secrets, g.secrets...)
 	urls := &s.otherURLs
 	if forwards {
 		urls, s.Logged = &s.URLs, s.Logged && g.logged
+		s.Listeners = append(s.Listeners, in.listener.GetName())
+		s.RouteConfigs = append(s.RouteConfigs, routeConfig)
+	} else {
+		s.otherListeners = append(s.otherListeners, in.listener.GetName())
+		s.otherRouteConfigs = append(s.otherRouteConfigs, routeConfig)
 	}
 	for _, socket := range socketsOf(in.listener) {
 		port := fmt.Sprint(":", socket.address.GetPortValue())
@@ -256,6 +263,8 @@ func (s *Site) finish() {
 	}
 	if s.URLs == nil {
 		s.URLs = s.otherURLs
+		s.Listeners = s.otherListeners
+		s.RouteConfigs = s.otherRouteConfigs
 	}
 	for _, list := range []*[]string{&s.URLs, &s.Protection, &s.Policies, &s.Credentials, &s.Clusters, &s.Secrets, &s.Statistics} {
 		slices.Sort(*list)

@@ -51,6 +51,7 @@ func TestABusyPortBlocksNoOtherSite(t *testing.T) {
 	if !isRejected() {
 		t.Error("the changes hide the rejection")
 	}
+	c.ecpctl(4, "", "expose", busy, upstream, "--fleet", "edge", "--bind", "127.0.0.1", "--wait")
 	c.ecpctl(0, "", "expose", busy, "--delete", "--fleet", "edge", "--wait")
 	testkit.Until(t, "the recovery", func() bool { return !isRejected() })
 }

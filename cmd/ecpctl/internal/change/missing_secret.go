@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
@@ -29,13 +30,13 @@ func (s Scope) AddSite(host string, spec *wire.SiteSpec) {
 	if spec == nil {
 		return
 	}
-	s[host] = true
+	s[strings.ToLower(host)] = true
 	for _, alias := range spec.Alias {
-		s[alias] = true
+		s[strings.ToLower(alias)] = true
 	}
 }
 
-// scope returns the plan's documents and resources.
+// scope returns the plan's documents, resources, endpoints and secrets.
 func (p *Plan) scope() Scope {
 	s := Scope{}
 	for _, d := range p.Documents {
@@ -43,6 +44,12 @@ func (p *Plan) scope() Scope {
 	}
 	for _, d := range p.Staged {
 		s[scopedResource(d.Raw)] = true
+	}
+	for _, e := range p.Endpoints {
+		s[envoyfile.TypeEndpoints+"/"+e.Name] = true
+	}
+	for _, secret := range p.Secrets {
+		s[envoyfile.TypeSecret+"/"+secret.Name] = true
 	}
 	return s
 }

@@ -70,6 +70,9 @@ func await(
 	if err != nil {
 		return nil, err
 	}
+	if status.Converged && own.needsRejected(status) {
+		return failForRejection(ctx, env, c, fleet)
+	}
 	if names := own.missingSecrets(status); status.Converged && names != nil {
 		return failForSecrets(ctx, env, c, fleet, names)
 	}
@@ -201,10 +204,11 @@ func rolloutLine(r *wire.Rollout) string {
 }
 
 // converge waits until a fleet's connected proxies have a revision and the secrets that own needs, one
-// rejects the revision, or the time is up.
+// rejects the revision or a resource that own needs, or the time is up.
 func converge(
 	ctx context.Context, c *client.Client, fleet string, revision uint64, own Scope, until time.Time,
 ) (*wire.FleetStatus, error) {
+	var rejectedSince time.Time
 	for {
 		hold := min(max(time.Until(until), 0), MaxLongPoll)
 		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision, Wait: hold.Round(time.Millisecond)})
@@ -212,6 +216,10 @@ func converge(
 			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
 		}
 		complete := status.Converged && own.missingSecrets(status) == nil
+		if status.Converged && own.needsRejected(status) {
+			rejectedSince = cmp.Or(rejectedSince, time.Now())
+			complete = time.Since(rejectedSince) >= repairGrace
+		}
 		if status.Proxies.Rejected > 0 || complete || time.Until(until) <= 0 {
 			return status, nil
 		}
@@ -246,6 +254,7 @@ func sayStatus(env *cli.Env, s *wire.FleetStatus, wait time.Duration) error {
 	if s.Converged {
 		warnOfMissingNodes(env, s)
 		warnOfMissingSecrets(env, s)
+		warnOfRejections(env, s)
 	} else {
 		sayUnsynced(env, s)
 	}

@@ -155,8 +155,8 @@ func (r *setRun) write(ctx context.Context) error {
 		return nil
 	}
 	own := change.Scope{}
-	for _, s := range done.Sites {
-		own.AddSite(s.Host, s.Spec)
+	for _, s := range r.file.Set.Sites { // the response omits unchanged sites
+		own.AddSite(s.Host, &s.SiteSpec)
 	}
 	if r.result.Status, err = change.AwaitChange(ctx, r.Env, r.c, &r.f.Flags, done.Change, own, r.repeat); err != nil {
 		r.noteLeftovers(ctx, err)
