@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +45,17 @@ func TestRollbackPrecedesItsProbe(t *testing.T) {
 	header := append([]string{wire.HeaderIdempotencyKey, "back"}, withReview...)
 	r.post(fleetPath+"/rollback", `{"to":1}`, header...).is(201).finds(wire.CodeBackendUnreachable)
 	r.post(fleetPath+"/rollback", `{"to":1}`, header...).findsNothing()
+}
+
+func TestUrgentChangeIsReviewedWithoutProbe(t *testing.T) {
+	t.Parallel()
+	r, backends := newProbingRig(t, targets("10.0.0.5:200"))
+	r.send(http.MethodPatch, fleetPath, `{"settings":{"probe":"refuse"}}`).is(200)
+	urgent := `{"strategy":"now","request_header":["X-Token: s3cr3t"],` + targets("10.0.0.5:1") + "}"
+	r.patchSite("", urgent, withReview...).is(200).finds(wire.CodeCredentialExposed)
+	if requests := backends.take(); requests != nil {
+		t.Errorf("the proxy has sent %q", requests)
+	}
 }
 
 func TestUnfinishedProbeIsReported(t *testing.T) {

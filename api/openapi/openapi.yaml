@@ -349,8 +349,9 @@ paths:
           in: header
           description: |
             Add every finding to `notices`, with `finding: true`. Later versions may add codes. The header never causes a
-            refusal. A write without `probe`, with `force` or with the strategy `now`, and any rollback, is written first and then
-            reviewed and probed, as with `probe=report`. With `probe=off`, a write gets no further findings. With any other
+            refusal. A write without `probe` or with `force`, and any rollback, is written first and then reviewed and probed, as
+            with `probe=report`. Other changes with the strategy `now` are only reviewed.
+            With `probe=off`, a write gets no further findings. With any other
             value, `would_empty`, `would_grow` and `would_shrink` list the findings in `errors`.
           schema: {type: string, enum: ['true']}
         - &omitGenerated

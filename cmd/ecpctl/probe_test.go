@@ -107,7 +107,8 @@ func TestScriptsOnlyGetFindings(t *testing.T) {
 	n.run(moveShop + " --force").exits(cli.ExitDone)
 	n.run(moveShop + " --strategy now").exits(cli.ExitDone)
 	n.run(moveShop + " --force --no-probe").exits(cli.ExitDone)
-	n.saw("", wire.ProbeOff, wire.ProbeOff)
+	ecpctl(t, n.url, emptyWeb, "apply", "-f", "-", "--fleet", "edge", "--strategy", "now").exits(cli.ExitDone)
+	n.saw("", "", wire.ProbeOff, wire.ProbeOff)
 }
 
 func TestFleetThatRefusesScripts(t *testing.T) {

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
@@ -42,4 +44,17 @@ func TestFindingsArePrintedAndFailNothing(t *testing.T) {
 	}
 	run(oneSite, "sites apply -f - --fleet edge", cli.ExitFailed, "would_shrink", exposed)
 	run(oneSite, "sites apply -f - --fleet edge --force --fail-on-notice", cli.ExitDone, exposed)
+	run("", "expose a.test --fleet edge --request-header X-Token:s3cr3t3 --strategy now", cli.ExitDone, exposed)
+}
+
+func TestRefusalSeparatesNoticesFromReasons(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.onFunc("PUT /tenants/default/endpoints/web", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+		problem(w, wire.CodeBackendUnreachable,
+			wire.FieldError{Code: "from_a_later_version", Detail: "a side effect", Finding: true},
+			wire.FieldError{Code: wire.CodeBackendUnreachable, Detail: refusedConnection, Finding: true})
+	})
+	ecpctl(t, s.url, "", "endpoints", "put", "web", "10.0.0.5:8088", "--add").exits(cli.ExitFailed).
+		complains("notice: a side effect\n" + refusedConnection)
 }

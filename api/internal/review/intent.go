@@ -27,7 +27,8 @@ type Intent struct {
 	Kind Kind
 	// Probe is a mode such as [wire.ProbeReport], or "".
 	Probe string
-	// Force overrides every refusal, and Urgent those that depend on the probe mode.
+	// Force overrides every refusal, and Urgent those that depend on the probe mode. An urgent write
+	// is not probed.
 	Force, Urgent bool
 	DryRun        bool
 	// Quick marks a dry run that only validates a write, and so compares no rules.

@@ -87,7 +87,7 @@ func unlessNamed(r *Review) action {
 func byProbeMode(r *Review) action {
 	in := r.intent
 	switch {
-	case in.DryRun, r.change.Fleet == "" && len(r.change.Services) == 0:
+	case in.DryRun, in.Urgent, r.change.Fleet == "" && len(r.change.Services) == 0:
 		return skip
 	case r.probeMayRefuse():
 		return enforce

@@ -175,6 +175,9 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 func writeBundle(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, done *Result) error {
 	var w *wire.Applied
 	err := f.Probed(ctx, env, func(probe string) (err error) {
+		if f.Strategy == "now" && !f.HasChangeSet(p) { // only a change set tells the node that it must not refuse
+			probe = wire.ProbeOff
+		}
 		o := client.ChangeOptions{Force: f.Force, Create: true, Probe: probe}
 		w, err = p.send(ctx, c.Apply, f.Fleet, f.changeSetIfAny(p), o)
 		return err

@@ -90,9 +90,9 @@ func (f *Flags) probeMode(env *cli.Env) string {
 	switch {
 	case f.DryRun:
 		return ""
-	case f.noProbe, f.Strategy == "now":
+	case f.noProbe:
 		return wire.ProbeOff
-	case f.Force: // the node writes first, and then reports
+	case f.Force, f.Strategy == "now": // the node writes first, and then reports
 		return ""
 	case f.inParts: // a refusal would leave the plan incomplete
 		return wire.ProbeReport

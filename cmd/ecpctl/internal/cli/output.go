@@ -93,11 +93,15 @@ func (env *Env) Advise(notices []wire.FieldError) {
 	}
 }
 
-// SayFindings prints the findings among the items of a refusal on standard error.
+// SayFindings prints the findings among the items of a refusal on standard error. Those that only
+// their mark identifies never refuse a write, so they remain notices.
 func (env *Env) SayFindings(items []wire.FieldError) {
 	for _, item := range items {
-		if item.IsFinding() {
+		switch mayBeReason := (wire.FieldError{Code: item.Code}).IsFinding(); {
+		case mayBeReason:
 			env.sayFinding("", item)
+		case item.Finding:
+			env.sayFinding("notice: ", item)
 		}
 	}
 }
