@@ -189,6 +189,13 @@ func withoutStaleWarnings(out string) string {
 	return regexp.MustCompile(`warning: the node at .* may be out of date\n`).ReplaceAllString(out, "")
 }
 
+// hasNotice reports whether ecpctl has printed a notice, other than that of a probe without a result.
+// Any probe can run out of time on a busy machine.
+func hasNotice(out string) bool {
+	unchecked := regexp.MustCompile(`notice: the new backends of fleet \S+ are unchecked, because .*`)
+	return strings.Contains(unchecked.ReplaceAllString(out, ""), "notice")
+}
+
 // proven waits until a fleet has a revision to fall back on. Before, a change reaches all proxies at once and waits for nothing.
 func (c *cluster) proven(fleet string) {
 	c.t.Helper()

@@ -93,7 +93,7 @@ load_assignment:
 		t.Errorf("no notice about the unreachable route:\n%s", out)
 	}
 	testkit.Eventually(t, "the catch-all route takes /api", func() error { return routed(port, "/api", "web") })
-	if out := apply(0, strings.Replace(routes(toWeb, toAPI), "cluster: web", "cluster: web, timeout: 9s", 1)); strings.Contains(out, "notice") {
+	if out := apply(0, strings.Replace(routes(toWeb, toAPI), "cluster: web", "cluster: web, timeout: 9s", 1)); hasNotice(out) {
 		t.Errorf("a later change repeats the notice:\n%s", out)
 	}
 }

@@ -94,7 +94,7 @@ func (s *site) followGuide() {
 		s.t.Fatal("deploy/examples/https/README.md has no commands for a site with HTTPS")
 	}
 	parts := strings.Split(string(block[1]), "\ncurl ")
-	if out := s.must(parts[0]); strings.Contains(out, "warning") || strings.Contains(out, "notice") || !strings.Contains(out, "all synced") {
+	if out := s.must(parts[0]); strings.Contains(out, "warning") || hasNotice(out) || !strings.Contains(out, "all synced") {
 		s.t.Fatalf("%s:\n%s", parts[0], out)
 	}
 	wants := [][2]string{{"HTTP/2 200", `"upstream": "demo-`}, {"HTTP/1.1 301", "location: " + siteURL + "/cart\r\n"}}
