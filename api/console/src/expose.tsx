@@ -4,7 +4,7 @@ import { mayChange, path, Problem } from "./api";
 import { siteControls } from "./controls";
 import { allChanges, Changes } from "./diff";
 import { draftOf, hasBackend, isPortOnly, patchOf, type Draft } from "./draft";
-import { useProbedWrite } from "./findings";
+import { showFindings, useProbedWrite } from "./findings";
 import { Field, useDraft, useSubmit } from "./form";
 import { needsTerms } from "./issuers";
 import { useData } from "./live";
@@ -144,13 +144,18 @@ function Passwords({ passwords, close }: { passwords: Record<string, string>; cl
 
 function Deletion({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
   const { result, error, override, apply } = useSiteWrite("DELETE", sitePath(tenant, fleet, host), {});
+  const remove = async () => {
+    const done = await apply();
+    showFindings(done.change ?? {});
+    go(link(tenant, "sites"));
+  };
   return (
     <>
       <p>The proxies of fleet {fleet} stop serving this site.</p>
       <Trouble error={error} />
       {override}
       {result && <Effect of={result} />}
-      <div class="actions"><Button kind="danger" disabled={!result} work={() => apply().then(() => go(link(tenant, "sites")))}>Delete</Button></div>
+      <div class="actions"><Button kind="danger" disabled={!result} work={remove}>Delete</Button></div>
       {result?.change && <Changes changed={result.change.changed} documents={result.change.documents} />}
       <Command text={`ecpctl expose ${word(host)} --delete --fleet ${word(fleet)}`} />
     </>
