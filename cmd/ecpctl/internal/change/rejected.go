@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -12,16 +13,25 @@ import (
 )
 
 // A rollout succeeds beside a rejected resource that it does not touch. A command whose own input
-// contains or needs that resource must still fail, even if it has changed nothing.
+// contains or needs that resource still fails if it changes nothing, or changes an affected site. It
+// succeeds if it changes only other sites, because pipelines apply all of their files for each change.
 
 // repairGrace is how long the status may still name a resource that was repaired beside another rejection.
 const repairGrace = 3 * time.Second
 
-// needsRejected reports whether the scope contains or needs a resource that a proxy rejects.
-func (s Scope) needsRejected(status *wire.FleetStatus) bool {
+// needsRejected reports whether a command with this scope must fail for a standing rejection.
+func (s Scope) needsRejected(status *wire.FleetStatus, changed *wire.Changed) bool {
 	has := func(name string) bool { return s[name] }
 	d := status.NeedsRejected
-	return d != nil && slices.ContainsFunc(slices.Concat(d.Sites, d.Objects), has)
+	if d == nil || !slices.ContainsFunc(slices.Concat(d.Sites, d.Objects), has) {
+		return false
+	}
+	isAffected := func(document wire.Change) bool {
+		isShared := strings.HasPrefix(document.Name, "Gateway/")
+		return !isShared && slices.Contains(d.Objects, document.Name)
+	}
+	unchanged := len(changed.Changed)+len(changed.Documents) == 0
+	return unchanged || slices.ContainsFunc(changed.Documents, isAffected)
 }
 
 // failForRejection prints and returns the status without a revision, which has all rejections.

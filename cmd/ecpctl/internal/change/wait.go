@@ -62,15 +62,15 @@ func await(
 	if unlimited {
 		until, w.Limit = time.Now().Add(lastWait), lastWait
 	}
-	status, err := converge(ctx, c, fleet, r.To, own, until)
+	status, err := converge(ctx, c, fleet, r.To, own, changed, until)
 	if err == nil && unlimited && !status.Converged && len(status.Missing) > 0 && status.Proxies.Rejected == 0 {
 		until, w.Limit = until.Add(lostNodeWait-lastWait), lostNodeWait
-		status, err = converge(ctx, c, fleet, r.To, own, until)
+		status, err = converge(ctx, c, fleet, r.To, own, changed, until)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if status.Converged && own.needsRejected(status) {
+	if status.Converged && own.needsRejected(status, changed) {
 		return failForRejection(ctx, env, c, fleet)
 	}
 	if names := own.missingSecrets(status); status.Converged && names != nil {
@@ -206,7 +206,7 @@ func rolloutLine(r *wire.Rollout) string {
 // converge waits until a fleet's connected proxies have a revision and the secrets that own needs, one
 // rejects the revision or a resource that own needs, or the time is up.
 func converge(
-	ctx context.Context, c *client.Client, fleet string, revision uint64, own Scope, until time.Time,
+	ctx context.Context, c *client.Client, fleet string, revision uint64, own Scope, changed *wire.Changed, until time.Time,
 ) (*wire.FleetStatus, error) {
 	var rejectedSince time.Time
 	for {
@@ -216,7 +216,7 @@ func converge(
 			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
 		}
 		complete := status.Converged && own.missingSecrets(status) == nil
-		if status.Converged && own.needsRejected(status) {
+		if status.Converged && own.needsRejected(status, changed) {
 			rejectedSince = cmp.Or(rejectedSince, time.Now())
 			complete = time.Since(rejectedSince) >= repairGrace
 		}
