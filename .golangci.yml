@@ -153,6 +153,7 @@ linters:
             - github.com/org/envoy-control-plane/internal/atomicfile
             - github.com/org/envoy-control-plane/cmd/build
             - github.com/org/envoy-control-plane/cmd/ecpctl
+            - github.com/org/envoy-control-plane/cmd/internal/advice
             - github.com/org/envoy-control-plane/cmd/internal/localnode
             - github.com/org/envoy-control-plane/cmd/internal/loopback
             - github.com/org/envoy-control-plane/cmd/internal/manifest
@@ -279,6 +280,10 @@ linters:
         text: no clock here
       - path: _test\.go$
         linters: [containedctx, forbidigo, forcetypeassert, funlen, gochecknoglobals, gosec, noctx, unparam]
+      # The name of an error code is no credential.
+      - path: api/wire/code\.go
+        text: G101
+        linters: [gosec]
       # Tables that never change, compiled patterns and embedded files.
       - linters: [gochecknoglobals]
         source: (= (map\[|\[\.\.\.\]|\[\])|regexp\.MustCompile|embed\.FS)

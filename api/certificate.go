@@ -160,7 +160,7 @@ func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertifi
 	if exists && (st.FeatureLevel() >= fsm.LevelPreconditions || slices.Equal(x.Fleets, command.Spec.Fleets)) {
 		return nil
 	}
-	if _, _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
+	if _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
 		return err
 	}
 	secret := &fsmpb.PutSecret{Tenant: tenant, Name: name, Sealed: x.GetSealed(), KeyId: x.GetKeyId(), Hash: x.GetHash(), Info: x.GetInfo()}

@@ -55,7 +55,7 @@ func (s *Server) rotateAccount(c *call) (*answer, error) {
 		return nil, err
 	}
 	// Registering uses up a single-use binding, so skip it for a replay or a write that would fail.
-	_, _, tried, err := s.tryOut(c, command)
+	_, tried, err := s.tryOut(c, command)
 	if err != nil {
 		return nil, err
 	}

@@ -159,7 +159,7 @@ func checkSource(st *fsm.State, c *fsmpb.PutSource) error {
 
 // trySource has the leader ask a source, and says what would change.
 func (s *Server) trySource(c *call, command *fsmpb.PutSource) (*answer, error) {
-	before, _, r, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutSource{PutSource: command}})
+	before, r, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutSource{PutSource: command}})
 	if err != nil {
 		return nil, err
 	}

@@ -109,18 +109,18 @@ func statusOf(r *fsmpb.Result) int {
 // tryOut applies commands to a state with every acknowledged write, and throws the new
 // state away. So a dry run cannot differ from the write. r is the result of the last command, or of
 // the first that is refused. It also works while the cluster is read-only.
-func (s *Server) tryOut(c *call, commands ...*fsmpb.Command) (before, after *fsm.State, r *fsmpb.Result, err error) {
+func (s *Server) tryOut(c *call, commands ...*fsmpb.Command) (before *fsm.State, r *fsmpb.Result, err error) {
 	for _, command := range commands {
 		if err := s.needLevel(c, command); err != nil {
-			return nil, nil, nil, err
+			return nil, nil, err
 		}
 	}
 	if before, err = s.confirmed(c.ctx); err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
 	c.reflect(before)
-	after, r, err = c.simulate(before, commands...)
-	return before, after, r, err
+	_, r, err = c.simulate(before, commands...)
+	return before, r, err
 }
 
 // simulate is like tryOut, but uses the given state and does not check its feature level.

@@ -45,7 +45,7 @@ func (r *Review) exposedCredentials(ctx context.Context) ([]wire.FieldError, err
 		}
 	}
 	slices.Sort(details)
-	return list(wire.CodeCredentialExposed, slices.Compact(details), "further headers seem to contain a credential"), nil
+	return list(wire.CodeCredentialExposed, slices.Compact(details), "further headers seem to contain a credential"), ctx.Err()
 }
 
 // credentialsIn returns the headers with credentials in one version of a document or a raw resource.

@@ -23,7 +23,7 @@ const (
 )
 
 // neededKinds has the kind of secret that each of Envoy's fields needs.
-var neededKinds = map[protoreflect.Name]string{ //nolint:gosec // names, not credentials
+var neededKinds = map[protoreflect.Name]string{
 	"tls_certificate_sds_secret_configs":    kindCertificate,
 	"validation_context_sds_secret_config":  "validation_context",
 	"session_ticket_keys_sds_secret_config": "session_ticket_keys",
