@@ -7,7 +7,7 @@ import (
 // diff is what must be sent to change one content into another.
 type diff struct {
 	changed []*Item
-	// removed also has names that were asked for and do not exist.
+	// removed is sorted. It also has names that were asked for and do not exist.
 	removed []string
 	// missed are names of a type on demand that match nothing.
 	missed []*Item

@@ -121,9 +121,12 @@ func (f *Frame) DiffersFrom(c *Content) bool {
 
 // Mentions reports whether the frame has or removes a name, or answers for it.
 func (f *Frame) Mentions(name string) bool {
-	return find(f.diff.changed, name) != nil || slices.Contains(f.diff.removed, name) ||
-		slices.ContainsFunc(f.diff.changed, func(i *Item) bool { return slices.Contains(i.asked, name) }) ||
-		find(f.diff.missed, name) != nil
+	_, isRemoved := slices.BinarySearch(f.diff.removed, name)
+	if isRemoved || find(f.diff.changed, name) != nil || find(f.diff.missed, name) != nil {
+		return true
+	}
+	answers := func(i *Item) bool { return slices.Contains(i.asked, name) }
+	return f.To.Kind.OnDemand && slices.ContainsFunc(f.diff.changed, answers)
 }
 
 // AfterRejection returns what a proxy may have after it rejected the frame. from is what it had

@@ -3,6 +3,7 @@ package content
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -89,25 +90,55 @@ func (c change) modifies(id resourceID, seen map[resourceID]bool) bool {
 // differsOnlyInChallenges reports whether two route configurations, which may be nil, serve the same
 // sites. Every plain HTTP port has virtual hosts for the ACME challenges of all other sites.
 func differsOnlyInChallenges(a, b *fsmpb.Resource) bool {
-	return bytes.Equal(withoutChallengeHosts(a.GetBody(), b.GetBody()), withoutChallengeHosts(b.GetBody(), a.GetBody()))
+	return bytes.Equal(withoutChallengeHosts(a.GetBody()), withoutChallengeHosts(b.GetBody()))
 }
 
-// withoutChallengeHosts omits the virtual hosts with a challenge route that another route configuration
-// lacks, and the domains of those that it has.
-func withoutChallengeHosts(routes, other []byte) []byte {
-	shared := map[string]bool{}
-	for _, name := range encoded.All(other, encoded.TableHosts, encoded.HostName) {
-		shared[string(name)] = true
+// withoutChallengeHosts omits the virtual hosts that exist only for the sites of other ports.
+func withoutChallengeHosts(routes []byte) []byte {
+	hosts := encoded.All(routes, encoded.TableHosts)
+	wildcards := map[string][]string{}
+	for _, host := range hosts {
+		if suffix, ok := strings.CutPrefix(encoded.Text(host, encoded.HostDomains), "*"); ok {
+			for _, name := range encoded.All(host, encoded.HostRoutes, encoded.RouteName) {
+				wildcards[string(name)] = append(wildcards[string(name)], suffix)
+			}
+		}
 	}
 	rest := slices.Clone(encoded.Without(routes, encoded.TableHosts))
-	for _, host := range encoded.All(routes, encoded.TableHosts) {
-		if !bytes.Contains(host, []byte(generated.ChallengeRoute)) {
+	for _, host := range hosts {
+		if !isChallengeHost(host, wildcards) {
 			rest = append(rest, host...)
-		} else if shared[string(encoded.Last(host, encoded.HostName))] {
-			rest = append(rest, encoded.Without(host, encoded.HostDomains)...)
 		}
 	}
 	return rest
+}
+
+// isChallengeHost reports whether a virtual host has the challenge route and no route of its own. It may
+// repeat the routes of wildcard hosts that cover it. wildcards has their domain suffixes by route name.
+func isChallengeHost(host []byte, wildcards map[string][]string) bool {
+	domain := encoded.Text(host, encoded.HostDomains)
+	covers := func(suffix string) bool { return domain != "*"+suffix && strings.HasSuffix(domain, suffix) }
+	hasChallenge := false
+	for _, route := range encoded.All(host, encoded.HostRoutes) {
+		switch name := encoded.Text(route, encoded.RouteName); name {
+		case generated.ChallengeRoute:
+			hasChallenge = true
+		case generated.HealthRoute, generated.AmbiguousPathRoute:
+		default:
+			if !slices.ContainsFunc(wildcards[name], covers) && !redirectsToHTTPS(route, domain) {
+				return false
+			}
+		}
+	}
+	return hasChallenge
+}
+
+// redirectsToHTTPS reports whether an encoded route only leads to the same site on its HTTPS port.
+func redirectsToHTTPS(route []byte, domain string) bool {
+	// Field numbers of Route and RedirectAction.
+	const redirect, host, scheme = 3, 1, 7
+	target := encoded.Text(route, redirect, host)
+	return encoded.Text(route, redirect, scheme) == "https" && (target == "" || target == domain)
 }
 
 // dependsOn reports whether the change adds a use of a resource, or of a cluster that needs it. Other

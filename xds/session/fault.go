@@ -25,9 +25,12 @@ type fault struct {
 	due bool
 }
 
-func (x *fault) has(name string) bool {
-	_, found := slices.BinarySearch(x.names, name)
-	return found
+// hasAny reports whether the fault has one of the sorted names.
+func (x *fault) hasAny(names []string) bool {
+	return slices.ContainsFunc(x.names, func(name string) bool {
+		_, found := slices.BinarySearch(names, name)
+		return found
+	})
 }
 
 // differsFrom reports whether a content has another version of one of the resources.
@@ -51,18 +54,24 @@ func (iso *isolation) rejectedNames() []string {
 	return slices.Compact(names)
 }
 
-// addFaults records that the proxy rejects each of these resources of a response.
+// addFaults records that the proxy rejects each of these resources of a response. The names are sorted.
 func (iso *isolation) addFaults(f *content.Frame, names []string, detail string) {
-	for _, name := range names {
-		explained := func(x *fault) bool { return len(x.names) > 1 && x.detail == detail && x.has(name) }
-		iso.faults = slices.DeleteFunc(iso.faults, explained)
-		added := &fault{names: []string{name}, of: f.To.Base, detail: detail}
-		if i := slices.IndexFunc(iso.faults, func(x *fault) bool { return slices.Equal(x.names, added.names) }); i >= 0 {
-			iso.faults[i] = added
-		} else {
-			iso.faults = slices.Insert(iso.faults, 0, added)
+	explained := func(x *fault) bool { return len(x.names) > 1 && x.detail == detail && x.hasAny(names) }
+	iso.faults = slices.DeleteFunc(iso.faults, explained)
+	known := map[string]bool{}
+	for i, x := range iso.faults {
+		if len(x.names) == 1 && x.hasAny(names) {
+			iso.faults[i] = &fault{names: x.names, of: f.To.Base, detail: detail}
+			known[x.names[0]] = true
 		}
 	}
+	var added []*fault
+	for _, name := range slices.Backward(names) {
+		if !known[name] {
+			added = append(added, &fault{names: []string{name}, of: f.To.Base, detail: detail})
+		}
+	}
+	iso.faults = slices.Insert(iso.faults, 0, added...)
 }
 
 // acquit removes the resources from all faults that the ACK of a response proves to be valid.
@@ -109,7 +118,10 @@ func (s *Session) dropFaultsOfReplacedUses(done flight) {
 	for t := range s.isolations {
 		// A later rejection may be about the new use, because Envoy delays its ACK while a cluster warms.
 		if hidesRejection(t.kind) && t.isParked() && !t.rejected.at.After(done.since) {
-			replaced := func(name string) bool { return done.frame.ReplacesUse(done.before, t.kind, name) }
+			needed := content.SubscriptionTo(done.frame.Needs()[t.kind.URL])
+			replaced := func(name string) bool {
+				return needed.Has(name) && done.frame.ReplacesUse(done.before, t.kind, name)
+			}
 			s.dropFaults(t, func(x *fault) bool { return slices.ContainsFunc(x.names, replaced) })
 		}
 	}

@@ -25,7 +25,7 @@ type Due struct {
 //  4. routes, once it has ACKed the listeners
 //  5. removal of listeners
 //  6. removal of extensions, which listeners and clusters may have used
-//  7. removal of clusters, which extensions may have used
+//  7. removal of clusters, once the proxy has ACKed the extensions that may have used them
 //
 // No step waits longer than GateTimeout for an ACK. A NACK also opens the gate, so the valid
 // remainder of the change is sent. Only removals wait, indefinitely, while the proxy rejects the change
@@ -131,6 +131,9 @@ func (g *gates) nextResponse() *content.Frame {
 		if f := g.offer(extensions, false, true); f != nil {
 			return f
 		}
+	}
+	if g.mayRejectExtension() {
+		return nil
 	}
 	return g.offer(clusters, false, true)
 }

@@ -169,9 +169,9 @@ func (s *Session) forceAsked(t *typeState, plus, minus []string) {
 		if t.kind.OnDemand || t.sent.Find(name) != nil {
 			again = append(again, name)
 		}
-		if t.isParked() && t.parked.Mentions(name) {
-			s.retry(t, func(x *fault) bool { return x.has(name) })
-		}
+	}
+	if t.isParked() && slices.ContainsFunc(plus, t.parked.Mentions) {
+		s.retry(t, func(x *fault) bool { return x.hasAny(plus) })
 	}
 	if t.sub.Wildcard {
 		again = append(again, content.Without(minus, plus)...)

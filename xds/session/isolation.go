@@ -32,7 +32,7 @@ type isolation struct {
 	// suspects were rejected before. When one is due, it is sent alone, after its neighbours.
 	suspects []string
 	// evicted are the listeners that the next response removes to free their addresses (whole.go).
-	// That is tried once per content, and evictedFor is the last.
+	// That is tried once per proven content, and evictedFor is the last.
 	evicted    []string
 	evictedFor *content.Content
 	// searching means that the faults may be incomplete, so there is no verdict yet.
@@ -267,6 +267,7 @@ func (s *Session) withoutFaults(t *typeState, iso *isolation, to *content.Conten
 		return iso.rest
 	}
 	s.dropFaults(t, func(x *fault) bool { return x.differsFrom(to) })
+	iso.prune(t, to)
 	withheld := slices.Concat(iso.groups...)
 	for _, x := range iso.faults {
 		if !x.due {
@@ -276,4 +277,22 @@ func (s *Session) withoutFaults(t *typeState, iso *isolation, to *content.Conten
 	iso.against = to
 	iso.rest = to.Withholding(t.sent, withheld, len(iso.groups) > 0)
 	return iso.rest
+}
+
+// prune forgets the groups and suspects that the proxy no longer subscribes to, because a client could
+// invent any number of names. It may yet subscribe to those that it rejected on an earlier stream.
+func (iso *isolation) prune(t *typeState, to *content.Content) {
+	isGone := func(name string) bool {
+		awaitsRemoval := to.Exhaustive && t.sent.Find(name) != nil
+		return to.Find(name) == nil && !awaitsRemoval
+	}
+	for i, group := range iso.groups {
+		if slices.ContainsFunc(group, isGone) {
+			// A fault may share the group's array. The second copy frees the spare capacity.
+			iso.groups[i] = slices.Clone(slices.DeleteFunc(slices.Clone(group), isGone))
+		}
+	}
+	iso.groups = slices.DeleteFunc(iso.groups, func(group []string) bool { return len(group) == 0 })
+	earlier := content.SubscriptionTo(slices.Clone(t.earlierRejection.GetResources()))
+	iso.suspects = slices.DeleteFunc(iso.suspects, func(name string) bool { return isGone(name) && !earlier.Has(name) })
 }

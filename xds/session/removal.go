@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -32,10 +33,25 @@ func (s *Session) retainsOlder() bool {
 	return false
 }
 
+// mayRejectExtension reports whether a new version of an extension has no verdict yet. After a NACK, the
+// proxy would keep the old version, which may use any cluster.
+func (g *gates) mayRejectExtension() bool {
+	t := g.find(fsm.TypeExtension)
+	// Envoy does not acknowledge a type after it has unsubscribed from all of its resources.
+	if t == nil || !t.sub.Wildcard && len(t.sub.Names) == 0 {
+		return false
+	}
+	sendsVersions := t.state() == stateInFlight && t.inFlight.frame.NewestVersion() != ""
+	return g.isSearching(t) || sendsVersions && g.awaitsAck(t)
+}
+
 // recordDelivered updates Session.delivered when no response is due.
 func (g *gates) recordDelivered() {
 	for _, t := range g.types {
 		to := t.current(g.view)
+		if t.sent == to && t.acked == to {
+			delete(g.delivered, t)
+		}
 		if t.kind.Live || to == nil || t.sent == nil || g.delivered[t] == to {
 			continue
 		}

@@ -69,7 +69,7 @@ func (s *Session) unparkNeeded(f *content.Frame) {
 		case t == nil || !t.isParked():
 		case hidesRejection(t.kind): // see dropFaultsOfReplacedUses
 		case s.isolationOf(t) != nil:
-			s.dropFaults(t, func(x *fault) bool { return slices.ContainsFunc(names, x.has) })
+			s.dropFaults(t, func(x *fault) bool { return x.hasAny(names) })
 		case slices.ContainsFunc(names, t.parked.Mentions):
 			t.unparkAndTrust()
 		}

@@ -190,6 +190,7 @@ func (s *Session) Close() (unsettled []*fsmpb.Rejection) {
 func (s *Session) ForgetRevisions() {
 	for _, t := range s.types {
 		t.forgetRevisions()
+		t.wanted.ForgetRevisions() // it may enter delivered again before the stream has its new view
 	}
 	clear(s.delivered)
 }

@@ -52,7 +52,8 @@ func blamedIn(f *content.Frame, detail string) []string {
 
 // addressHolders returns the listeners that must be removed first, because their old versions may hold
 // the addresses of rejected ones. That happens to a proxy that has missed the steps in which listeners
-// exchanged their ports. A change that is still on trial fails instead, which closes no port.
+// exchanged their ports. A change that is still on trial fails instead, which closes no port. The
+// exception is the first response after a reconnect, which may evict the rejected listeners themselves.
 func (s *Session) addressHolders(t *typeState, done flight, blamed []string, detail string) []string {
 	if t.kind.Role != content.RoleListener || s.stale() > 0 {
 		return nil
@@ -65,11 +66,14 @@ func (s *Session) addressHolders(t *typeState, done flight, blamed []string, det
 	if len(blocked) == 0 || iso.evictedFor == to.Base {
 		return nil
 	}
-	if wasOffline := s.resumed && !t.answeredOnce; !wasOffline && !s.isProven(t.sentRevision) {
+	var removed []string
+	switch wasOffline := s.resumed && !t.answeredOnce; {
+	case s.isProven(t.sentRevision):
+		iso.evictedFor = to.Base
+		_, removed = to.Base.Changes(to)
+	case !wasOffline:
 		return nil
 	}
-	iso.evictedFor = to.Base
-	_, removed := to.Base.Changes(to)
 	var holders []string
 	for _, name := range slices.Concat(blocked, removed) {
 		blocks := func(other string) bool { return other != name && done.before.Find(name).MayOccupy(to.Find(other)) }
