@@ -65,8 +65,8 @@ type Keeper struct {
 	metrics *metrics
 	// retry is retryFirst, shorter in tests.
 	retry time.Duration
-	// lineage is used only by Run.
-	lineage lineage
+	// lineage is used only by Run. It is a pointer so that Keeper stays comparable.
+	lineage *lineage
 
 	mu sync.Mutex
 	// now is for Report. last is for the metrics: the newest backup that this node has
@@ -77,7 +77,7 @@ type Keeper struct {
 
 // New makes a Keeper.
 func New(cfg Config, deps Deps) *Keeper {
-	k := &Keeper{cfg: cfg, log: deps.Log, cluster: deps.Cluster, signer: deps.Signer, retry: retryFirst, lineage: lineage{}}
+	k := &Keeper{cfg: cfg, log: deps.Log, cluster: deps.Cluster, signer: deps.Signer, retry: retryFirst, lineage: &lineage{}}
 	k.metrics = newMetrics(deps.Registry, k)
 	return k
 }

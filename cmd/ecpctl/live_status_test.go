@@ -90,6 +90,7 @@ func TestWaitFailsOnlyForItsOwnRejection(t *testing.T) {
 		p.run(sites, "sites apply -f -"+wait).exits(cli.ExitRejected).omits("all synced")
 		p.run("", "expose other.test --without compress"+wait).exits(cli.ExitDone)
 		p.run(sites, "sites apply -f -"+wait).exits(cli.ExitDone).complains("still rejects") // changes only other.test
+
 		p.node.rejects.Store(false) // the state has yet to learn of the recovery
 		p.run(sites, "sites apply -f -"+wait).exits(cli.ExitDone).omits("still rejects")
 	}
