@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -63,8 +62,6 @@ const (
 // Gossip is this node's membership in the gossip cluster.
 type Gossip struct {
 	cfg Config
-	// lookupIP resolves the advertised name. Tests replace it.
-	lookupIP func(ctx context.Context, host string) ([]net.IPAddr, error)
 	// guessed is set if the node gossips a guessed address; see guess.go.
 	guessed atomic.Bool
 	// joined signals a new member with a guessed address.
@@ -85,13 +82,12 @@ type Gossip struct {
 
 // New makes a Gossip. Start starts it.
 func New(cfg Config) *Gossip {
-	return &Gossip{cfg: cfg, lookupIP: net.DefaultResolver.LookupIPAddr, alive: map[string]Member{}, joined: make(chan struct{}, 1)}
+	return &Gossip{cfg: cfg, alive: map[string]Member{}, joined: make(chan struct{}, 1)}
 }
 
-// Start opens the port. It first waits until the advertised name can be resolved, but only briefly
-// if the node already belongs to a cluster.
+// Start opens the port. It first waits until the advertised name can be resolved.
 func (g *Gossip) Start(ctx context.Context) error {
-	ip, err := g.ownAddress(ctx)
+	ip, err := g.lookupSelf(ctx)
 	if err != nil {
 		return err
 	}
