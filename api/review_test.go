@@ -187,6 +187,9 @@ func harms(t *testing.T) []harm {
 			{"patchSite", "", `{"compress":true}`, reportedOnRequest},
 			{"deleteSite", "", "", reportedOnRequest},
 		}},
+		{"unrecorded proxies", wire.CodeProxiesUnrecorded, (*rig).exhaustProxyQuota, []harmfulWrite{
+			{"patchSite", "", `{"compress":true}`, reportedOnRequest},
+		}},
 		{"old translation", wire.CodeOldTranslation, func(r *rig) {
 			r.storeOlderTranslation()
 			r.post(changePath, `{"retranslate":true}`, withReview...).findsNothing()
@@ -204,6 +207,19 @@ func harms(t *testing.T) []harm {
 			{"patchSite", "", `{"path":["/api=10.0.0.5:200"],"strip":["/api"]}`, reportedOnRequest},
 		}},
 	}
+}
+
+// exhaustProxyQuota connects more proxies than the tenant can record.
+func (r *rig) exhaustProxyQuota() {
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Bytes: 1 << 20}}})
+	batch := &fsmpb.ReportProxies{Node: "crowded", NodeStart: 1, Batch: 1}
+	for i := range 300 {
+		batch.Reports = append(batch.Reports, &fsmpb.ProxyReport{
+			Tenant: "default", Id: fmt.Sprint("pod-", i), Stream: 1,
+			Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: "pods"}},
+		})
+	}
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: batch}})
 }
 
 // sender prepares a new fleet for a harmful write, and returns a function that sends the write.

@@ -165,6 +165,7 @@ func (t *transition) continueFrom(from *State) {
 		}
 	}
 	t.proxies = proxies.Commit()
+	t.evictedCertificateSeenAt = from.evictedCertificateSeenAt
 	t.indexProxies()
 	t.recount()
 	t.capRestoredTimes(from)

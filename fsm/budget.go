@@ -25,7 +25,8 @@ const (
 	historyPart  = 2
 	fleetHistory = 4 // one fleet's share of the cluster's history allowance
 	// proxiesPart is the additional allowance for proxy records, as a fraction of the budget.
-	// Further proxies are served, but not listed.
+	// The oldest records of disconnected proxies are evicted first. Beyond that, proxies are served,
+	// but neither listed nor protected by rollouts.
 	proxiesPart = 4
 	// answersPart is the additional allowance for stored responses to writes with an
 	// Idempotency-Key, as a fraction of the budget. The oldest are evicted first, and their keys

@@ -82,8 +82,10 @@ const (
 	LevelRetention = 27
 	// LevelRestores lets a restore serve a revision that is not stable yet, to keep its access rules.
 	LevelRestores = 28
+	// LevelEviction lets the records of disconnected proxies make room for those of connected ones.
+	LevelEviction = 29
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 28
+	SupportedLevel = 29
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -23,11 +23,15 @@ func (t *transition) reportProxies(c *fsmpb.ReportProxies) (*fsmpb.Result, *Erro
 	}
 	t.nodes = t.nodes.Insert(key(c.Node),
 		&fsmpb.NodeStart{Node: c.Node, Start: c.NodeStart, Batch: c.Batch})
+	exhausted := map[string]bool{} // tenants for which nothing is left to evict
 	for _, r := range c.Reports {
 		// A record from a lower level can have streams of several fleets, and each must be able to end.
 		foreign := t.fromOtherFleet(r)
 		if foreign && r.GetDisconnected() == nil {
 			continue
+		}
+		if r.GetDisconnected() == nil && !exhausted[r.GetTenant()] {
+			exhausted[r.GetTenant()] = !t.evictFor(r.GetTenant(), r.GetId())
 		}
 		stream := &fsmpb.Stream{Node: c.Node, NodeStart: c.NodeStart, Number: r.GetStream()}
 		switch report := r.GetReport().(type) {
@@ -184,7 +188,7 @@ func (t *transition) proxyConnected(r *fsmpb.ProxyReport, s *fsmpb.Stream, c *fs
 	p, known := t.edit(r.Tenant, r.Id)
 	if t.level >= LevelBudget && t.needTenant(r.Tenant) != nil || !known && t.overProxies(r.Tenant) {
 		// It is served, but nothing is recorded of it: anybody who reaches the xDS port can claim any tenant. Its
-		// node reports it again when the tenant is created.
+		// node reports it again when the tenant is created, or has room.
 		return
 	}
 	if len(p.Streams) == 0 {
@@ -349,13 +353,22 @@ func (t *transition) forgetProxies(c *fsmpb.ForgetProxies) (*fsmpb.Result, *Erro
 			continue
 		}
 		n++
-		t.removeProxy(p)
-		t.emitProxyEvent(p, &fsmpb.Event{Data: &fsmpb.Event_ProxyDeleted{ProxyDeleted: &fsmpb.ProxyDeleted{Proxy: p.Id}}})
+		t.expireProxy(p)
+	}
+	if t.evictedExpired(c.GetChangedBefore()) {
+		n++
+		t.evictedCertificateSeenAt = 0
 	}
 	if n == 0 {
 		return unchanged(), nil
 	}
 	return &fsmpb.Result{}, nil
+}
+
+// expireProxy deletes a record that nobody has asked to delete.
+func (t *transition) expireProxy(p *fsmpb.Proxy) {
+	t.removeProxy(p)
+	t.emitProxyEvent(p, &fsmpb.Event{Data: &fsmpb.Event_ProxyDeleted{ProxyDeleted: &fsmpb.ProxyDeleted{Proxy: p.Id}}})
 }
 
 // disconnectedSince reports whether a proxy has had no stream since before a log time.

@@ -272,6 +272,7 @@ func (b *builder) header(h *fsmpb.Header) error {
 	s.outbox.seq, s.outbox.archived, s.readOnly = h.Seq, h.ArchivedSeq, h.ReadOnly
 	s.membership, s.budget.bytes, s.restoredAt = h.Membership, h.Budget, h.RestoredAt
 	s.rewound = h.Rewound
+	s.evictedCertificateSeenAt = h.EvictedCertificateSeenAt
 	if h.Archive != nil {
 		s.outbox.settings = h.Archive
 	}

@@ -129,6 +129,7 @@ func (t *transition) rewindRollouts() {
 }
 
 func (t *transition) rewindProxies() {
+	t.capTimes(&t.evictedCertificateSeenAt)
 	t.proxies = editRows(t.proxies, func(p *fsmpb.Proxy) {
 		t.capTimes(&p.ChangedAt, &p.RestartedAt)
 		for i := range p.StableRestarts {

@@ -45,7 +45,7 @@ func (s *State) writeSnapshot(out io.Writer, by Signer) error {
 		Format: snapshotFormat, FeatureLevel: s.level, Index: s.index, Stamp: s.stamp, Seq: s.outbox.seq,
 		Identity: s.identity, Archive: s.outbox.settings, ArchivedSeq: s.outbox.archived, ReadOnly: s.readOnly,
 		LevelIndex: s.levelIndex, Membership: s.membership, Budget: s.budget.bytes, RestoredAt: s.restoredAt,
-		Rewound: s.rewound,
+		Rewound: s.rewound, EvictedCertificateSeenAt: s.evictedCertificateSeenAt,
 	}}})
 	s.writeConfiguration(w)
 	s.writeEnrolment(w)

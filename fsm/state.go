@@ -36,6 +36,9 @@ type State struct {
 	access    *Access
 	past      past
 
+	// evictedCertificateSeenAt is all that remains of evicted proxy records.
+	evictedCertificateSeenAt int64
+
 	invitations *table[*fsmpb.Invitation] // id
 	upgrades    *table[*fsmpb.Upgrade]    // tenant, fleet
 	restoredAt  int64                     // log time of the last restore or rewind, from LevelAgents on
@@ -237,7 +240,7 @@ func (s *State) Forgettable(before int64) bool {
 			return true
 		}
 	}
-	return false
+	return s.evictedExpired(before)
 }
 
 // AllProxies yields the proxies of all tenants, by tenant and id.

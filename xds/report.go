@@ -40,7 +40,9 @@ type reporter struct {
 	// identityStreams is like openStreams, but separates the fleets that use one proxy ID.
 	identityStreams map[Identity]int
 	// unrecorded are the open streams that have not been seen in the state since they were reported.
-	unrecorded map[*stream]struct{}
+	unrecorded map[*stream]latestReports
+	// appliedIndex is the log index of the last batch.
+	appliedIndex uint64
 	// standby has the lists that agents have sent, and standbyStreams counts the open streams on them.
 	standby        map[proxyKey]*standbyList
 	standbyStreams map[proxyKey]int
@@ -67,7 +69,7 @@ func newReporter(c Config, d Deps, m *metrics) *reporter {
 		queued:   map[uint64][]*report{},
 		inFlight: map[uint64]struct{}{}, paces: map[proxyKey]*pace{}, unreported: map[Identity]map[string]*fsmpb.ProxyReport_Rejected{}, signal: make(chan struct{}, 1),
 		barriers: make(chan barrier, 1), standby: map[proxyKey]*standbyList{}, standbyStreams: map[proxyKey]int{},
-		identityStreams: map[Identity]int{}, unrecorded: map[*stream]struct{}{},
+		identityStreams: map[Identity]int{}, unrecorded: map[*stream]latestReports{},
 	}
 }
 
@@ -96,7 +98,9 @@ func (r *reporter) connected(st *stream) []*fsmpb.Rejection {
 // register reports an open stream; r.mu is held. A standby stream is reported as disconnected. That
 // has no effect on the state if the stream is new, but still confirms it (stale.go).
 func (r *reporter) register(st *stream) {
-	r.unrecorded[st] = struct{}{}
+	if _, listed := r.unrecorded[st]; !listed {
+		r.unrecorded[st] = nil
+	}
 	p := reportOf(st)
 	p.Report = &fsmpb.ProxyReport_Connected_{Connected: st.about}
 	if st.standby.Load() {
@@ -179,6 +183,7 @@ func (r *reporter) asks(st *stream) {
 	p.Report = &fsmpb.ProxyReport_Asks_{Asks: &fsmpb.ProxyReport_Asks{Types: types}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.keepIfUnrecorded(st, "", p)
 	r.enqueue(p)
 }
 

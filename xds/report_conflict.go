@@ -20,8 +20,8 @@ const (
 	conflictLogInterval = time.Minute
 )
 
-// resolveConflicts moves streams to and from standby as their IDs are taken and freed, until the
-// context ends.
+// resolveConflicts moves streams to and from standby as their IDs are taken and freed, and repeats
+// ignored reports, until the context ends.
 func (s *Server) resolveConflicts(ctx context.Context) {
 	var logged time.Time
 	for wait.Sleep(ctx, conflictCheck) {
@@ -33,6 +33,7 @@ func (s *Server) resolveConflicts(ctx context.Context) {
 					"unless it has just moved, give it a unique ID (this message is rate-limited)", "peer", st.peer)
 			}
 		}
+		s.reporter.repeatIgnored()
 	}
 }
 

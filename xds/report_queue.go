@@ -69,7 +69,7 @@ func (r *reporter) run(ctx context.Context) {
 				return
 			}
 			r.offerBarrier(barrier{stream: through, index: index})
-			r.applied()
+			r.applied(index)
 			r.metrics.reports.WithLabelValues("applied").Add(float64(len(batch) + len(summaries)))
 			if len(batch) < maxBatchReports && !wait.Sleep(ctx, r.config.ReportInterval-time.Since(began)) {
 				return
@@ -183,10 +183,11 @@ func (r *reporter) newestStream() uint64 {
 }
 
 // applied is called when a batch was applied.
-func (r *reporter) applied() {
+func (r *reporter) applied(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(r.inFlight)
+	r.appliedIndex = index
 }
 
 func (r *reporter) idle() bool {

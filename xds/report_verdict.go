@@ -93,6 +93,7 @@ func (r *reporter) queueVerdict(st *stream, url string, p *fsmpb.ProxyReport) bo
 		return false
 	}
 	r.remember(url, p)
+	r.keepIfUnrecorded(st, url, p)
 	if r.deps.Cluster == nil {
 		return true
 	}

@@ -2880,6 +2880,7 @@ components:
         - credential_exposed
         - unusable_endpoints
         - pause_ended
+        - proxies_unrecorded
         - old_translation
         - retranslated
         - paths_changed

@@ -114,6 +114,7 @@ const (
 	CodeCredentialExposed  Code = "credential_exposed"  // a header value that viewers can read seems to be a credential
 	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints
 	CodePauseEnded         Code = "pause_ended"         // a new revision also rolls out the change of a paused rollout
+	CodeProxiesUnrecorded  Code = "proxies_unrecorded"  // the rollout cannot protect proxies beyond the quota for their records
 	CodeOldTranslation     Code = "old_translation"     // a rollback restores resources that another version has generated
 	CodeRetranslated       Code = "retranslated"        // a change also updates resources that another version has generated
 	CodePathsChanged       Code = "paths_changed"       // converted Ingresses match other requests than before
@@ -167,6 +168,7 @@ func (c Code) Status() int {
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
 		CodeUnusableEndpoints, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
+		CodeProxiesUnrecorded,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

@@ -608,9 +608,11 @@ type Header struct {
 	// Log time of the last restore; absent below LevelAgents.
 	RestoredAt int64 `protobuf:"varint,24,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
 	// Total of all rewinds of the log time, in nanoseconds; absent below LevelTime.
-	Rewound       int64 `protobuf:"varint,25,opt,name=rewound,proto3" json:"rewound,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rewound int64 `protobuf:"varint,25,opt,name=rewound,proto3" json:"rewound,omitempty"`
+	// See State.EvictedCertificateSeenAt; absent below LevelEviction.
+	EvictedCertificateSeenAt int64 `protobuf:"varint,26,opt,name=evicted_certificate_seen_at,json=evictedCertificateSeenAt,proto3" json:"evicted_certificate_seen_at,omitempty"`
+	unknownFields            protoimpl.UnknownFields
+	sizeCache                protoimpl.SizeCache
 }
 
 func (x *Header) Reset() {
@@ -737,6 +739,13 @@ func (x *Header) GetRestoredAt() int64 {
 func (x *Header) GetRewound() int64 {
 	if x != nil {
 		return x.Rewound
+	}
+	return 0
+}
+
+func (x *Header) GetEvictedCertificateSeenAt() int64 {
+	if x != nil {
+		return x.EvictedCertificateSeenAt
 	}
 	return 0
 }
@@ -970,7 +979,7 @@ const file_fsm_fsmpb_snapshot_proto_rawDesc = "" +
 	"Unfinished\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04data\x18\x02 \x03(\fR\x04data\x12\x0e\n" +
-	"\x02at\x18\x03 \x01(\x03R\x02at\"\xee\x03\n" +
+	"\x02at\x18\x03 \x01(\x03R\x02at\"\xad\x04\n" +
 	"\x06Header\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12#\n" +
 	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x14\n" +
@@ -989,7 +998,8 @@ const file_fsm_fsmpb_snapshot_proto_rawDesc = "" +
 	"\x06budget\x18\x17 \x01(\x04R\x06budget\x12\x1f\n" +
 	"\vrestored_at\x18\x18 \x01(\x03R\n" +
 	"restoredAt\x12\x18\n" +
-	"\arewound\x18\x19 \x01(\x03R\arewound\"5\n" +
+	"\arewound\x18\x19 \x01(\x03R\arewound\x12=\n" +
+	"\x1bevicted_certificate_seen_at\x18\x1a \x01(\x03R\x18evictedCertificateSeenAt\"5\n" +
 	"\tTenantSeq\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\x8a\x01\n" +

@@ -277,3 +277,29 @@ func stateWithAgent(t *testing.T) *fsm.State {
 	check(t, fsm.ResultError(results[2]))
 	return st
 }
+
+func TestEvictedProxyNeedsOldCA(t *testing.T) {
+	t.Parallel()
+	connected := func(id string, certificate *fsmpb.Certificate) *fsmpb.ProxyReport {
+		about := &fsmpb.ProxyReport_Connected{Fleet: "edge", Credential: certificate}
+		return &fsmpb.ProxyReport{Tenant: "default", Id: id, Report: &fsmpb.ProxyReport_Connected_{Connected: about}}
+	}
+	reports := []*fsmpb.ProxyReport{
+		connected("old", &fsmpb.Certificate{Fingerprint: "f"}),
+		{Tenant: "default", Id: "old", Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}}},
+		connected("new", nil),
+	}
+	st, _, _ := stateWithAgent(t).Apply(2, &fsmpb.Entry{Stamp: 2, Commands: []*fsmpb.Command{
+		{Op: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Bytes: 8}}},
+		{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{Node: "a", Reports: reports}}},
+	}})
+	base := newDirectory(t)
+	f, _ := newFile(t, base)
+	for _, k := range Status(st, []*fsmpb.Answer{answerOf(t, "a", atEachStep(t, f, base)[Sign])}, nil).Keys {
+		isCA := k.Kind == wire.KeyNodeCA || k.Kind == wire.KeyProxyCA
+		want := isCA && k.ID != f.ids[k.Kind]
+		if got := strings.Join(k.NeededBy, ";"); strings.Contains(got, "evicted") != want {
+			t.Errorf("a %s is needed by %q", k.Kind, got)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -218,6 +219,10 @@ func (s *survey) agentsNeeding(st *fsm.State, kind string) (out []string) {
 // proxiesNeeding lists the proxies without an agent that may depend on an old CA. The nodes cannot
 // see their files, so only a connection is evidence.
 func (s *survey) proxiesNeeding(st *fsm.State, old *wire.ClusterKey) (out []string) {
+	if at := st.EvictedCertificateSeenAt(); at > 0 {
+		out = append(out, "proxies without an agent, whose records were evicted at the quota, were connected until "+
+			time.Unix(0, at).UTC().Format(time.RFC3339))
+	}
 	renewed := s.newestCA(old.Kind).SignsOn
 	for p := range st.AllProxies() {
 		if p.Credential == nil || p.Enrolment != "" {
