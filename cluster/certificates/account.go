@@ -13,13 +13,11 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// login returns the account that a key has at an issuer's CA, and registers it if necessary.
+// login returns the account that a key has at an issuer's CA, and registers it if necessary. The caller
+// has pinged the CA.
 func (r *Renewer) login(ctx context.Context, c *client, issuer *fsmpb.Issuer, own *fsmpb.Account) (acme.Account, error) {
 	key, err := r.accountKey(own)
 	if err != nil {
-		return acme.Account{}, err
-	}
-	if err := c.ping(ctx); err != nil {
 		return acme.Account{}, err
 	}
 	spec, account := issuer.GetSpec(), acme.Account{PrivateKey: key, TermsOfServiceAgreed: true}
@@ -47,6 +45,9 @@ func (r *Renewer) login(ctx context.Context, c *client, issuer *fsmpb.Issuer, ow
 func (r *Renewer) RegisterAccount(ctx context.Context, issuer *fsmpb.Issuer, account *fsmpb.Account) error {
 	c, err := r.clientFor(issuer.GetSpec())
 	if err != nil {
+		return err
+	}
+	if err := c.ping(ctx); err != nil {
 		return err
 	}
 	if _, err := r.login(ctx, c, issuer, account); err != nil {

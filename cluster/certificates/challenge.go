@@ -70,7 +70,8 @@ func (j *job) validate(ctx context.Context, order acme.Order) error {
 			return fmt.Errorf("the CA does not allow %s to be validated with the %s challenge", a.IdentifierValue(), kind)
 		}
 		if a.Status == acme.StatusPending && challenge.Status == acme.StatusPending {
-			if _, err := j.client.InitiateChallenge(ctx, j.account, challenge); err != nil {
+			initiate := func() (acme.Challenge, error) { return j.client.InitiateChallenge(ctx, j.account, challenge) }
+			if _, err := repeatNotFound(ctx, initiate); err != nil {
 				return err
 			}
 		}
@@ -84,7 +85,7 @@ func (j *job) validate(ctx context.Context, order acme.Order) error {
 // await polls an authorization until it is valid or has failed.
 func (j *job) await(ctx context.Context, a acme.Authorization, kind string) error {
 	for pause := minPoll; ctx.Err() == nil; pause = min(2*pause, maxPoll) {
-		now, err := j.client.GetAuthorization(ctx, j.account, a.Location)
+		now, err := j.authorizationAt(ctx, a.Location)
 		if ctx.Err() != nil {
 			break
 		}
@@ -108,11 +109,15 @@ func (j *job) authorizationsOf(ctx context.Context, order acme.Order) ([]acme.Au
 	all := make([]acme.Authorization, len(order.Authorizations))
 	for i, url := range order.Authorizations {
 		var err error
-		if all[i], err = j.client.GetAuthorization(ctx, j.account, url); err != nil {
+		if all[i], err = j.authorizationAt(ctx, url); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
+}
+
+func (j *job) authorizationAt(ctx context.Context, url string) (acme.Authorization, error) {
+	return repeatNotFound(ctx, func() (acme.Authorization, error) { return j.client.GetAuthorization(ctx, j.account, url) })
 }
 
 // clean removes the DNS records of a failed order, which a previous leader may have left behind.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -83,6 +84,31 @@ func (c *client) ping(ctx context.Context) error {
 		return fmt.Errorf("cannot reach the CA: %w", err)
 	}
 	return resp.Body.Close()
+}
+
+// retryAfter returns the pause that the CA asked for when it refused the last request, or 0. The client
+// may be nil.
+func (c *client) retryAfter() time.Duration {
+	if c == nil || c.transport.throttled == nil {
+		return 0
+	}
+	return c.transport.retryAfter
+}
+
+// repeatNotFound repeats a request for a few seconds while it gets 404. A CA may read from database
+// replicas, which do not have a new order or certificate immediately.
+func repeatNotFound[T any](ctx context.Context, request func() (T, error)) (T, error) {
+	for pause := minPoll; ; pause *= 2 {
+		result, err := request()
+		if !isNotFound(err) || pause > maxPoll || !wait.Sleep(ctx, pause) {
+			return result, err
+		}
+	}
+}
+
+func isNotFound(err error) bool {
+	p, _ := errors.AsType[acme.Problem](err)
+	return p.Status == http.StatusNotFound
 }
 
 // transport limits the size of responses and records their Retry-After, which acmez does not expose.

@@ -207,7 +207,7 @@ func (z *zone) containing(ctx context.Context, name string) (string, error) {
 func (z *zone) ask(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
 	key := dns.CanonicalName(z.GetKey())
 	m.SetTsig(key, dns.Fqdn(z.GetAlgorithm()), 300, time.Now().Unix())
-	answer, err := exchange(ctx, z.guard.DialContext, z.GetServer(), m, map[string]string{key: z.secret})
+	answer, err := exchange(ctx, z.guard.DialContext, "tcp", z.GetServer(), m, map[string]string{key: z.secret})
 	if answer != nil && answer.Rcode == dns.RcodeNotAuth {
 		return nil, fmt.Errorf("the DNS server %s does not accept the TSIG key %s, or is not authoritative for the zone", z.GetServer(), z.GetKey())
 	}
@@ -216,19 +216,44 @@ func (z *zone) ask(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
 
 type dialer func(ctx context.Context, network, address string) (net.Conn, error)
 
-// exchange asks a DNS server over TCP. It may return an answer with an error, if a signature is wrong.
-func exchange(ctx context.Context, dial dialer, server string, m *dns.Msg, keys map[string]string) (*dns.Msg, error) {
-	conn, err := dial(ctx, "tcp", server)
+// exchange asks a DNS server. It may return an answer with an error, if a signature is wrong.
+func exchange(ctx context.Context, dial dialer, network, server string, m *dns.Msg, keys map[string]string) (*dns.Msg, error) {
+	conn, err := dial(ctx, network, server)
 	if err != nil {
 		return nil, fmt.Errorf("DNS server %s: %w", server, err)
 	}
 	defer conn.Close()
-	client := dns.Client{Net: "tcp", Timeout: maxServerAnswer, TsigSecret: keys}
+	client := dns.Client{Net: network, Timeout: maxServerAnswer, TsigSecret: keys}
 	answer, _, err := client.ExchangeWithConnContext(ctx, m, &dns.Conn{Conn: conn})
 	if err != nil {
 		err = fmt.Errorf("DNS server %s: %w", server, err)
 	}
 	return answer, err
+}
+
+// resolve asks a resolver over whichever protocol it supports. The first try is brief, because a firewall
+// may drop UDP. The last one is for a slow resolver without TCP, or a lost packet.
+func resolve(ctx context.Context, dial dialer, server string, question *dns.Msg) (*dns.Msg, error) {
+	overUDP := func(limit time.Duration) *dns.Msg {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		answer, err := exchange(ctx, dial, "udp", server, question, nil)
+		if err != nil || answer.Truncated {
+			return nil
+		}
+		return answer
+	}
+	if answer := overUDP(time.Second); answer != nil {
+		return answer, nil
+	}
+	answer, err := exchange(ctx, dial, "tcp", server, question, nil)
+	if err == nil {
+		return answer, nil
+	}
+	if answer := overUDP(10 * time.Second); answer != nil {
+		return answer, nil
+	}
+	return nil, err
 }
 
 // zoneIn returns the zone of a name by the answer to a question for its SOA, "" if that does not say it.
@@ -284,7 +309,7 @@ func aliasOf(ctx context.Context, dial dialer, servers []string, name string) (a
 	err = errors.New("this node has no DNS server configured")
 	for _, server := range servers {
 		var answer *dns.Msg
-		if answer, err = exchange(ctx, dial, server, new(dns.Msg).SetQuestion(name, dns.TypeCNAME), nil); err == nil {
+		if answer, err = resolve(ctx, dial, server, new(dns.Msg).SetQuestion(name, dns.TypeCNAME)); err == nil {
 			return aliasIn(answer, name), nil
 		}
 	}

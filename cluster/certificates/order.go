@@ -26,6 +26,10 @@ import (
 // maxAttempt is the time limit of one attempt. The next attempt resumes the order.
 const maxAttempt = 5 * time.Minute
 
+// maxMissingDownloads is the number of attempts that may fail to find an issued certificate before
+// another one is ordered.
+const maxMissingDownloads = 3
+
 // job is one attempt at a certificate. Its steps are in the log, so that another leader can resume.
 type job struct {
 	*Renewer
@@ -34,6 +38,7 @@ type job struct {
 	progress *fsmpb.CertificateProgress
 	client   *client
 	account  acme.Account
+	shared   *sharedAccount
 	zone     *zone // nil for HTTP-01
 	// issued stores the new certificate in place of the secret version replaces.
 	issued   *fsmpb.PutSecret
@@ -44,7 +49,7 @@ type job struct {
 func (r *Renewer) work(ctx context.Context, in inputs) error {
 	attempt, cancel := context.WithTimeout(ctx, maxAttempt)
 	defer cancel()
-	j := &job{Renewer: r, inputs: in, progress: progressOf(in.of)}
+	j := &job{Renewer: r, inputs: in, progress: progressOf(in.of), shared: r.sharedBy(in)}
 	if j.progress.Failures == 0 {
 		j.progress.Detail = "" // the order no longer waits for its challenge route
 	}
@@ -65,15 +70,19 @@ func (j *job) fail(ctx context.Context, err error) error {
 	if _, invalid := errors.AsType[*validationError](err); invalid {
 		dropOrder(j.progress)
 	}
-	var retryAfter time.Duration
-	if j.client != nil && j.client.transport.throttled != nil {
-		retryAfter = j.client.transport.retryAfter
-	}
 	p, now := j.progress, j.Now()
-	p.Failures++
+	retryAfter := j.client.retryAfter()
+	paused, isPaused := errors.AsType[*pausedError](err)
+	// Waiting for the CA counts as failing, but does not lengthen the backoff.
+	if waits := isPaused || retryAfter > 0; !waits || p.Failures == 0 {
+		p.Failures++
+	}
 	p.Detail = detailOf(err)
 	pause := retryIn(p.Failures, leafIn(j.secret()), retryAfter, now)
 	p.Next = now.Add(max(pause, j.zone.retryAfter())).UnixNano()
+	if isPaused {
+		p.Next = paused.until.UnixNano()
+	}
 	j.Log.Warn("certificate order failed", "tenant", j.of.Tenant, "certificate", j.of.Name, "reason", p.Detail, "attempts", p.Failures)
 	return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p})
 }
@@ -138,12 +147,10 @@ func (j *job) step(ctx context.Context) (err error) {
 	if j.key == nil {
 		return errors.New("the tenant has no ACME account key: create one by running ecpctl issuers put again")
 	}
-	if j.account, err = j.login(ctx, j.client, j.issuer, j.key); err != nil {
-		return err
-	}
-	order, key, err := j.resume(ctx)
-	if err == nil && key == nil {
-		order, key, err = j.place(ctx)
+	order, key, err := j.openOrder(ctx)
+	if isUnknownAccount(err) && j.account.Location != "" {
+		j.shared.registered.Store(nil)
+		order, key, err = j.openOrder(ctx)
 	}
 	if err != nil {
 		return err
@@ -151,10 +158,24 @@ func (j *job) step(ctx context.Context) (err error) {
 	if order, err = j.finalize(ctx, order, key); err == nil {
 		err = j.download(ctx, order, key)
 	}
-	if isRejection(err) {
+	mayHaveBeenIssued := order.Status == acme.StatusValid || order.Status == acme.StatusProcessing
+	mayAppear := mayHaveBeenIssued && isNotFound(err) && j.progress.Failures < maxMissingDownloads
+	if isRejection(err) && !mayAppear {
 		dropOrder(j.progress)
 	}
 	return err
+}
+
+// openOrder returns the recorded order or a new one, with its private key.
+func (j *job) openOrder(ctx context.Context) (acme.Order, crypto.Signer, error) {
+	if err := j.useAccount(ctx); err != nil {
+		return acme.Order{}, nil, err
+	}
+	order, key, err := j.resume(ctx)
+	if err != nil || key != nil {
+		return order, key, err
+	}
+	return j.place(ctx)
 }
 
 // givesUpOn reports whether a request about an earlier order or certificate will keep failing.
@@ -172,7 +193,9 @@ func (j *job) resume(ctx context.Context) (acme.Order, crypto.Signer, error) {
 		return acme.Order{}, nil, nil
 	}
 	var authorizations []acme.Authorization
-	order, err := j.client.GetOrder(ctx, j.account, acme.Order{Location: j.progress.Order})
+	order, err := repeatNotFound(ctx, func() (acme.Order, error) {
+		return j.client.GetOrder(ctx, j.account, acme.Order{Location: j.progress.Order})
+	})
 	if err == nil && order.Status != acme.StatusValid {
 		authorizations, err = j.authorizationsOf(ctx, order)
 	}
@@ -206,10 +229,10 @@ func (j *job) place(ctx context.Context) (acme.Order, crypto.Signer, error) {
 	for _, name := range j.of.Spec.GetNames() {
 		order.Identifiers = append(order.Identifiers, acme.Identifier{Type: "dns", Value: name})
 	}
-	placed, err := j.client.NewOrder(ctx, j.account, order)
+	placed, err := j.newOrder(ctx, order)
 	if order.Replaces != "" && j.givesUpOn(err) {
 		order.Replaces = "" // it has been replaced already, or belongs to a previous account
-		placed, err = j.client.NewOrder(ctx, j.account, order)
+		placed, err = j.newOrder(ctx, order)
 	}
 	if err != nil {
 		return acme.Order{}, nil, err
@@ -246,7 +269,11 @@ func (j *job) finalize(ctx context.Context, order acme.Order, key crypto.Signer)
 	if err != nil {
 		return order, err
 	}
-	order, err = j.client.FinalizeOrder(ctx, j.account, order, request)
+	order, err = repeatNotFound(ctx, func() (acme.Order, error) {
+		// With an order that is already processing, this resumes the polling.
+		order, err = j.client.FinalizeOrder(ctx, j.account, order, request)
+		return order, err
+	})
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("the CA did not issue the certificate within %v", maxAttempt)
 	}
@@ -255,7 +282,9 @@ func (j *job) finalize(ctx context.Context, order acme.Order, key crypto.Signer)
 
 // download fetches the certificate into j.issued and schedules its renewal.
 func (j *job) download(ctx context.Context, order acme.Order, key crypto.Signer) error {
-	chains, err := j.client.GetCertificateChain(ctx, j.account, order.Certificate)
+	chains, err := repeatNotFound(ctx, func() ([]acme.Certificate, error) {
+		return j.client.GetCertificateChain(ctx, j.account, order.Certificate)
+	})
 	if err != nil {
 		return err
 	}

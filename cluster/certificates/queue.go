@@ -60,7 +60,7 @@ func taskOf(st *fsm.State, in inputs, now time.Time) task {
 		return t
 	case progress.GetFailures() > 0 && progress.GetNext() != 0:
 		t.purpose = retry
-	case progress.GetVersion() != "":
+	case in.isRenewal():
 		t.purpose = renewal
 	}
 	if order.After(t.since) {
@@ -77,10 +77,17 @@ type laneKey struct {
 }
 
 // compareTasks puts urgent tasks first, and of those the newest. A site that is added behind a
-// thousand others thus gets its certificate as quickly as it would alone.
+// thousand others thus gets its certificate as quickly as it would alone. Among retries, renewals
+// come first.
 func compareTasks(a, b task) int {
 	if a.purpose.isUrgent() && b.purpose.isUrgent() {
 		return b.since.Compare(a.since)
+	}
+	if a.purpose == b.purpose && a.isRenewal() != b.isRenewal() {
+		if a.isRenewal() {
+			return -1
+		}
+		return 1
 	}
 	fewerFailures := cmp.Compare(a.of.GetProgress().GetFailures(), b.of.GetProgress().GetFailures())
 	return cmp.Or(cmp.Compare(a.purpose, b.purpose), fewerFailures, a.since.Compare(b.since))
@@ -117,10 +124,11 @@ func (r *Renewer) dispatch(ctx context.Context, working *sync.WaitGroup) {
 		for len(lane) > 0 && r.admits(lane[0]) {
 			t := lane[0]
 			lane = lane[1:]
-			if c, _ := st.Certificate(t.of.Tenant, t.of.Name); c == t.of && t.isCurrent(st) {
+			c, _ := st.Certificate(t.of.Tenant, t.of.Name)
+			if unchanged := c == t.of && t.isCurrent(st); unchanged && r.heldFor(t.inputs) <= 0 {
 				r.start(ctx, t, working)
 			} else {
-				r.wakeUp() // it has changed since the pass read the state
+				r.wakeUp() // it has changed, or its account was paused, since the pass read the state
 			}
 		}
 		r.lanes[i] = lane

@@ -180,6 +180,8 @@ type gateway struct {
 
 	mu       sync.Mutex
 	replaces []string // of each new order
+	// refuse, if it is set, can return a problem in place of Pebble's response. order is nil for other requests.
+	refuse func(path string, order *acme.Order) *acme.Problem
 }
 
 func startGateway(t *testing.T, authority *local.Pebble) *gateway {
@@ -195,8 +197,19 @@ func startGateway(t *testing.T, authority *local.Pebble) *gateway {
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
+		respond := func(order *acme.Order) {
+			var p *acme.Problem
+			if g.refuse != nil {
+				p = g.refuse(r.URL.Path, order)
+			}
+			if p == nil {
+				proxy.ServeHTTP(w, r)
+			} else {
+				writeProblem(w, *p)
+			}
+		}
 		if r.URL.Path != "/order-plz" {
-			proxy.ServeHTTP(w, r)
+			respond(nil)
 			return
 		}
 		body, _ := io.ReadAll(r.Body)
@@ -211,13 +224,10 @@ func startGateway(t *testing.T, authority *local.Pebble) *gateway {
 		status := int(g.status.Load())
 		if status == 0 {
 			r.Body = io.NopCloser(bytes.NewReader(body))
-			proxy.ServeHTTP(w, r)
+			respond(&order)
 			return
 		}
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.Header().Set("Retry-After", "7200")
-		w.WriteHeader(status)
-		_ = json.NewEncoder(w).Encode(acme.Problem{Type: acme.ProblemTypeRateLimited, Detail: "come back later"})
+		writeProblem(w, acme.Problem{Status: status, Type: acme.ProblemTypeRateLimited, Detail: "come back later"})
 	}))
 	t.Cleanup(s.Close)
 	g.Directory, g.CA = s.URL+"/dir", filepath.Join(t.TempDir(), "ca.pem")
@@ -225,6 +235,15 @@ func startGateway(t *testing.T, authority *local.Pebble) *gateway {
 		t.Fatal(err)
 	}
 	return g
+}
+
+func writeProblem(w http.ResponseWriter, p acme.Problem) {
+	w.Header().Set("Content-Type", "application/problem+json")
+	if p.Type == acme.ProblemTypeRateLimited {
+		w.Header().Set("Retry-After", "7200")
+	}
+	w.WriteHeader(p.Status)
+	_ = json.NewEncoder(w).Encode(p)
 }
 
 // orders returns the replaces field of each order since the last call.

@@ -75,6 +75,8 @@ type Renewer struct {
 	running map[certificate]attempt
 	ended   []certificate             // attempts after which the next one is not scheduled yet
 	askAt   map[certificate]time.Time // when to request renewal information; absent means now
+	// accounts has what the attempts of each issuer share.
+	accounts map[accountID]*sharedAccount
 }
 
 type certificate struct{ tenant, name string }
@@ -119,7 +121,7 @@ func New(o Options) *Renewer {
 	return &Renewer{
 		Options: o, wake: make(chan struct{}, 1), freed: make(chan struct{}, 1),
 		running: map[certificate]attempt{}, askAt: map[certificate]time.Time{},
-		cloudflareTransport: newCloudflareTransport(),
+		accounts: map[accountID]*sharedAccount{}, cloudflareTransport: newCloudflareTransport(),
 	}
 }
 
@@ -219,6 +221,7 @@ func notify(c chan<- struct{}) {
 func (r *Renewer) pass(ctx context.Context, working *sync.WaitGroup) time.Duration {
 	st := r.Cluster.State()
 	r.mu.Lock()
+	r.forgetAccounts(st)
 	for _, a := range r.running {
 		if !a.isCurrent(st) {
 			a.cancel(errStale)
@@ -255,6 +258,8 @@ func (r *Renewer) due(ctx context.Context, st *fsm.State) (due []inputs, pause t
 				due = append(due, in)
 			case now.Before(order) && now.Before(ask):
 				pause = min(pause, order.Sub(now), ask.Sub(now))
+			case r.heldFor(in) > 0:
+				pause = min(pause, r.heldFor(in))
 			case now.Before(order) || in.issuer.GetSpec().GetDns() != nil || in.reusable || in.isLocal():
 				due = append(due, in)
 			default:
