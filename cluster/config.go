@@ -33,6 +33,8 @@ type Config struct {
 	Advertise  string
 	RaftPort   int
 	GossipPort int
+	// StartWithoutDNS lets a member of a cluster start although Advertise does not resolve.
+	StartWithoutDNS bool
 
 	// Join lists host[:gossip-port]; each may be a name with many addresses.
 	Join []string

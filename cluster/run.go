@@ -212,7 +212,7 @@ func (n *Node) startRuntime(ctx context.Context) (_ *runtime, err error) {
 // change to that in a rolling restart, a new one can begin with it.
 func (n *Node) gossipConfig() gossip.Config {
 	c := gossip.Config{
-		Bind: n.cfg.Bind, Port: n.cfg.GossipPort, Advertise: n.cfg.Advertise, Join: n.cfg.Join,
+		Bind: n.cfg.Bind, Port: n.cfg.GossipPort, Advertise: n.cfg.Advertise, Join: n.cfg.Join, StartWithoutDNS: n.cfg.StartWithoutDNS,
 		Missing: n.hostsMissingFromGossip, Tick: n.rememberAddresses, Keys: n.cfg.GossipKeys, Meta: n.meta, Log: n.log,
 	}
 	if t := n.deps.PeerTLS; t != nil {

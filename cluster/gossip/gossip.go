@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,8 @@ type Config struct {
 	// Advertise is the DNS name or IP that the others connect to. It is looked up once,
 	// at the start: memberlist needs an IP.
 	Advertise string
+	// StartWithoutDNS lets a member of a cluster start with a guessed address if Advertise does not resolve.
+	StartWithoutDNS bool
 	// Join lists host or host:port. A name may have many addresses.
 	Join []string
 	// Missing, if not nil, returns the cluster's members that gossip does not know, in the same form.
@@ -62,6 +65,8 @@ const (
 // Gossip is this node's membership in the gossip cluster.
 type Gossip struct {
 	cfg Config
+	// lookupIP resolves the advertised name. Tests replace it.
+	lookupIP func(ctx context.Context, host string) ([]net.IPAddr, error)
 	// guessed is set if the node gossips a guessed address; see guess.go.
 	guessed atomic.Bool
 	// joined signals a new member with a guessed address.
@@ -82,12 +87,13 @@ type Gossip struct {
 
 // New makes a Gossip. Start starts it.
 func New(cfg Config) *Gossip {
-	return &Gossip{cfg: cfg, alive: map[string]Member{}, joined: make(chan struct{}, 1)}
+	return &Gossip{cfg: cfg, lookupIP: net.DefaultResolver.LookupIPAddr, alive: map[string]Member{}, joined: make(chan struct{}, 1)}
 }
 
-// Start opens the port. It first waits until the advertised name can be resolved.
+// Start opens the port. It first waits until the advertised name can be resolved; but see
+// Config.StartWithoutDNS.
 func (g *Gossip) Start(ctx context.Context) error {
-	ip, err := g.lookupSelf(ctx)
+	ip, err := g.ownAddress(ctx)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,8 @@ import (
 // Debian and cloud-init map the hostname to 127.0.1.1 in /etc/hosts, so a node may be unable to look
 // up the address that other machines have for its name. It then gossips a guess, which is wrong
 // behind NAT and often on machines with several interfaces. The other nodes therefore resolve the
-// name themselves, as they do for Raft, and use the guess only until they have succeeded.
+// name themselves, as they do for Raft, and use the guess only until they have succeeded. The same
+// applies to a node that restarts during a DNS outage.
 
 // needsGuess reports whether a lookup of the advertised name gave an address that other machines
 // cannot use, although the node is meant to be reachable from them.
@@ -26,10 +27,10 @@ func (g *Gossip) needsGuess(addrs []net.IPAddr) bool {
 }
 
 // guessSelf returns the bind address, another address of the name, or that of an interface. On a
-// machine without a network, it returns the name's loopback address.
+// machine without a network, it returns a loopback address.
 func (g *Gossip) guessSelf(addrs []net.IPAddr) string {
 	bind := net.ParseIP(g.cfg.Bind)
-	if bind.IsGlobalUnicast() {
+	if bind.IsGlobalUnicast() || bind.IsLoopback() {
 		return bind.String()
 	}
 	var local []net.IPAddr
@@ -41,7 +42,7 @@ func (g *Gossip) guessSelf(addrs []net.IPAddr) string {
 	}
 	named, loopback := choose(addrs, net.IP.IsGlobalUnicast)
 	first, _ := choose(local, net.IP.IsGlobalUnicast)
-	return cmp.Or(named, first, loopback)
+	return cmp.Or(named, first, loopback, "127.0.0.1")
 }
 
 // isSelf reports whether an IP address and port lead to this node.

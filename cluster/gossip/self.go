@@ -13,13 +13,36 @@ import (
 // one. It is twice the time that Kubernetes' DNS caches a record.
 const foreignAfter = 10 * time.Second
 
+// guessAfter is how long a member of a cluster waits for a usable result from the DNS. It is longer
+// than foreignAfter, so that a foreign address takes precedence over a guess.
+const guessAfter = foreignAfter + 2*time.Second
+
+// ownAddress returns the IP address to gossip. A member of a cluster has proxies to serve, so during
+// a DNS outage it may start with a guess. A new node keeps waiting, because its name may be misspelled,
+// and Raft would store that name.
+func (g *Gossip) ownAddress(ctx context.Context) (string, error) {
+	if !g.cfg.StartWithoutDNS || g.cfg.Meta().GetClusterId() == "" {
+		return g.lookupSelf(ctx)
+	}
+	limited, cancel := context.WithTimeout(ctx, guessAfter)
+	defer cancel()
+	ip, err := g.lookupSelf(limited)
+	if err == nil || ctx.Err() != nil {
+		return ip, err
+	}
+	g.guessed.Store(true)
+	ip = g.guessSelf(nil)
+	g.cfg.Log.Warn("cannot resolve the advertised name, starting with a local address", "address", ip, "error", err)
+	return ip, nil
+}
+
 // lookupSelf resolves the advertised name. When a pod starts, its name may not be in the DNS yet,
 // or still have the address of the previous pod. With that address, the others would suspect the node
 // for as long as it runs. So lookupSelf waits for an address that this machine has, but not longer
 // than foreignAfter: behind address translation no machine has the advertised one.
 func (g *Gossip) lookupSelf(ctx context.Context) (string, error) {
 	for began, attempt := time.Now(), 0; ; attempt++ {
-		addrs, err := net.DefaultResolver.LookupIPAddr(ctx, g.cfg.Advertise)
+		addrs, err := g.lookupIP(ctx, g.cfg.Advertise)
 		own, foreign := choose(addrs, onThisMachine)
 		literal := net.ParseIP(g.cfg.Advertise) != nil
 		switch {

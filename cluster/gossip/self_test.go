@@ -1,8 +1,14 @@
 package gossip
 
 import (
+	"context"
+	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/org/envoy-control-plane/cluster/clusterpb"
 )
 
 func TestChooseOwnAddress(t *testing.T) {
@@ -29,5 +35,46 @@ func TestChooseOwnAddress(t *testing.T) {
 	}
 	if !onThisMachine(net.ParseIP("127.0.0.1")) || onThisMachine(net.ParseIP("192.0.2.1")) {
 		t.Error("a loopback address is own, one of a documentation network is not")
+	}
+}
+
+func TestOwnAddressDuringDNSOutage(t *testing.T) {
+	const bind, local, foreign = "127.0.0.2", "127.0.0.3", "192.0.2.1"
+	for name, c := range map[string]struct {
+		cluster      string
+		outage       time.Duration
+		dropsQueries bool
+		byDefault    bool
+		record, want string
+	}{
+		"failing name server": {cluster: "c", outage: time.Hour, record: local, want: bind},
+		"silent name server":  {cluster: "c", outage: time.Hour, dropsQueries: true, record: local, want: bind},
+		"short outage":        {cluster: "c", outage: 5 * time.Second, record: local, want: local},
+		"behind NAT":          {cluster: "c", record: foreign, want: foreign},
+		"by default":          {cluster: "c", byDefault: true, outage: time.Minute, record: local, want: local},
+		"new node":            {outage: time.Minute, record: local, want: local},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := New(Config{
+				Bind: bind, Advertise: "node.test", StartWithoutDNS: !c.byDefault, Log: slog.New(slog.DiscardHandler),
+				Meta: func() *clusterpb.Meta { return &clusterpb.Meta{ClusterId: c.cluster} },
+			})
+			began := time.Now()
+			g.lookupIP = func(ctx context.Context, _ string) ([]net.IPAddr, error) {
+				if c.dropsQueries {
+					<-ctx.Done()
+				}
+				if time.Since(began) < c.outage {
+					return nil, &net.DNSError{IsTemporary: true}
+				}
+				return []net.IPAddr{{IP: net.ParseIP(c.record)}}, nil
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+			defer cancel()
+			got, err := g.ownAddress(ctx)
+			if guessed := g.guessed.Load(); got != c.want || guessed != (c.want == bind) {
+				t.Errorf("%s: got %q (guessed: %t, error: %v), want %s", name, got, guessed, err, c.want)
+			}
+		})
 	}
 }

@@ -14,7 +14,7 @@ const logAhead = 64 << 20
 func ClusterConfig(c *Config) cluster.Config {
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir, Bind: c.Bind, Advertise: c.Advertise,
-		RaftPort: c.RaftPort, GossipPort: c.GossipPort, Join: c.join,
+		RaftPort: c.RaftPort, GossipPort: c.GossipPort, Join: c.join, StartWithoutDNS: c.StartWithoutDNS,
 		NoNewCluster: c.Identity.noNewCluster(), BootstrapExpect: c.bootstrapExpect, InitialMembers: c.initialMembers,
 		Restore: c.restore, FromCluster: c.fromCluster, Autoscaled: c.autoscaled,
 		NonVoter: !c.voter, Zone: c.zone, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,

@@ -32,6 +32,8 @@ type Config struct {
 	Bind      string
 	Advertise string
 
+	StartWithoutDNS bool
+
 	HTTPPort, MetricsPort, XDSPort, RaftPort, GossipPort int
 
 	join            []string
@@ -117,6 +119,7 @@ var Settings = []Setting{
 	{"data-dir", "DATA_DIR"},
 	{"bind", "BIND_ADDR"},
 	{"advertise", "ADVERTISE_ADDR"},
+	{"start-without-dns", "START_WITHOUT_DNS"},
 	{"http-port", "SERVER_PORT"},
 	{"metrics-port", "METRICS_PORT"},
 	{"xds-port", "GRPC_PORT"},
@@ -204,6 +207,8 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&c.NodeID, "node-id", Hostname(), "name of this node; must not change across restarts (default: the host name)")
 	flags.StringVar(&c.DataDir, "data-dir", "./data", "directory for the Raft log, snapshots and the node's identity")
 	flags.StringVar(&c.Bind, "bind", "0.0.0.0", "address to listen on")
+	flags.BoolVar(&c.StartWithoutDNS, "start-without-dns", false, "let a cluster member start and serve proxies "+
+		"if its advertised name has not resolved after 12 seconds")
 	flags.StringVar(&c.Advertise, "advertise", "", "DNS name or IP address that other nodes use to reach this "+
 		"node (default: --bind if it is a specific address, otherwise the host name)")
 	flags.IntVar(&c.HTTPPort, "http-port", 8080, "port of the REST API")

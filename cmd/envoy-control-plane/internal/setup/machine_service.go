@@ -50,7 +50,7 @@ func (m *machine) checkService(ctx context.Context) error {
 		return fmt.Errorf("the %[1]s service is set up for manually issued certificates, so nothing was changed; "+
 			"remove the unit or drop-in that sets PEER_CERT (`systemctl cat %[1]s` lists them)", serviceName)
 	}
-	// The node would wait for the name indefinitely.
+	// A new node would wait for the name indefinitely.
 	if _, err := net.DefaultResolver.LookupHost(ctx, m.setting("advertise")); err != nil {
 		return fmt.Errorf("--advertise: %w; create the DNS record first, or use an IP address", err)
 	}
