@@ -179,7 +179,7 @@ func (c *comparison) compareSites() {
 			c.compareRules(h[0], h[1], func(a, b *rule, d differences) {
 				name := cmp.Or(a, b).name()
 				rules[name] = cmp.Or(rules[name], &siteRule{Change: Change{Site: site, Rule: name}})
-				c.merge(rules[name], cmp.Or(h[0], h[1]).listener.place, a, b, d)
+				c.merge(rules[name], cmp.Or(h[0], h[1]).listener, a, b, d)
 			})
 			c.checkHosts(h[0], h[1])
 		}
@@ -198,23 +198,30 @@ type siteRule struct {
 
 	old, now []*rule
 	details  []string
+	// unaffected has both versions of the rule on the separate listeners where it is unchanged.
+	unaffected map[*rule]bool
 }
 
-// merge adds the versions of a rule on one listener, such as "port 80".
-func (c *comparison) merge(r *siteRule, place string, a, b *rule, d differences) {
+// merge adds the versions of a rule on one listener.
+func (c *comparison) merge(r *siteRule, l *listener, a, b *rule, d differences) {
 	var detail string
 	aspects := Other
 	switch {
 	case a == nil:
-		detail = fmt.Sprintf("added on %s: %s", place, b.outcome())
+		detail = fmt.Sprintf("added on %s: %s", l.place, b.outcome())
 		if c.before.sites[r.Site] {
 			c.unsafe("adds the rule %s of %s", r.Rule, r.Site)
 		}
 	case b == nil:
-		detail = "removed from " + place
+		detail = "removed from " + l.place
 		c.unsafe("removes the rule %s of %s", r.Rule, r.Site)
 	case len(d) == 0 && a.Fixed: // a redirect to HTTPS does not stand in for the rule that it leads to
 		return
+	case len(d) == 0 && l.isSeparate():
+		if r.unaffected == nil {
+			r.unaffected = map[*rule]bool{}
+		}
+		r.unaffected[a], r.unaffected[b] = true, true
 	default:
 		aspects, detail = c.summarize(r.Site, d)
 		if len(d) > 0 && (a.fragile || b.fragile) {
@@ -232,7 +239,19 @@ func (c *comparison) merge(r *siteRule, place string, a, b *rule, d differences)
 	}
 }
 
+// omitUnaffected keeps the successes on other listeners from hiding the failures of a changed rule.
+func (r *siteRule) omitUnaffected() {
+	count := len(r.unaffected) / 2
+	r.Partial = count > 0 && count < min(len(r.old), len(r.now)) && r.details != nil
+	if r.Partial {
+		isUnaffected := func(version *rule) bool { return r.unaffected[version] }
+		r.old = slices.DeleteFunc(r.old, isUnaffected)
+		r.now = slices.DeleteFunc(r.now, isUnaffected)
+	}
+}
+
 func (c *comparison) record(r *siteRule) {
+	r.omitUnaffected()
 	r.Old, r.New, r.Detail = routeOf(r.old), routeOf(r.now), list(slices.Compact(r.details), "; ")
 	switch {
 	case r.details == nil:

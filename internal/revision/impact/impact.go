@@ -27,7 +27,9 @@ type Change struct {
 	Site, Rule string
 	// Old is nil for an added rule, and New for a removed one.
 	Old, New *Route
-	Aspects  Aspect
+	// Partial means that Old and New omit the separate listeners on which the rule is unchanged.
+	Partial bool
+	Aspects Aspect
 	// SiteDeleted is set if the whole site is gone, and no added site has taken over its backends.
 	// A renamed site may be a typing error.
 	SiteDeleted bool

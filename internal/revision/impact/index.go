@@ -101,6 +101,12 @@ func newListener(source *revision.Listener) *listener {
 	return l
 }
 
+// isSeparate reports whether the listener may serve another application than others with the same
+// domain, which is usually "*". "ecpctl import --live-metrics" sets this mark.
+func (l *listener) isSeparate() bool {
+	return l.Settings.GetMetadata().GetFilterMetadata()["ecp.internal/site-check"].GetFields()["separate"].GetBoolValue()
+}
+
 func (x *index) addListener(l *listener) {
 	x.listeners.add(l.key, l)
 	for _, chain := range l.Chains {

@@ -52,10 +52,26 @@ func indexDiff(d impact.Diff) *diff {
 	return &diff{d, index(d.Changes), index(d.Renamed)}
 }
 
+// changeOf returns the change of a rule that has the given names in the journal, or nil. Without
+// names, a change on any listener counts.
+func (d *diff) changeOf(key ruleKey, names []string) *impact.Change {
+	c := d.changed[key]
+	if c == nil || !c.Partial || len(names) == 0 {
+		return c
+	}
+	for _, name := range slices.Concat(c.Old.Stats, c.New.Stats) {
+		if slices.Contains(names, name) {
+			return c
+		}
+	}
+	return nil
+}
+
 // mayBreak reports whether the difference includes one of a rule's breakingAspects.
 func (d *diff) mayBreak(r *rule) bool {
 	return slices.ContainsFunc(r.changedKeys, func(key ruleKey) bool {
-		return d.changed[key] != nil && d.changed[key].Aspects&breakingAspects != 0
+		c := d.changeOf(key, slices.Concat(r.oldNames, r.newNames))
+		return c != nil && c.Aspects&breakingAspects != 0
 	})
 }
 
@@ -125,7 +141,7 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 			span := v.spans[len(v.spans)-1]
 			span.MaxAgeMs = min(span.MaxAgeMs, (time.Since(delivered) - 2*settleTime).Milliseconds())
 		}
-		switch changed, renamed := s.diff().changed[key], s.diff().renamed[key]; {
+		switch changed, renamed := s.diff().changeOf(key, names), s.diff().renamed[key]; {
 		case changed != nil && changed.Old == nil:
 			return versions
 		case changed != nil:
@@ -156,7 +172,7 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 	}
 	spans := []*trafficpb.Span{spanOf(l[i].to)}
 	for _, s := range slices.Backward(l[:i]) {
-		switch changed, renamed := s.diff().changed[key], s.diff().renamed[key]; {
+		switch changed, renamed := s.diff().changeOf(key, names), s.diff().renamed[key]; {
 		case changed != nil && IsRevert(s.info):
 			return nil // even before it is complete, or the same failures would cause another revert
 		case (changed != nil || renamed != nil) && s.rollout.GetSpreadAt() == 0:
