@@ -164,3 +164,21 @@ func TestApplyPointsToSitesApply(t *testing.T) {
 			complains("spares 1 site of expose: b.test;", "sites apply")
 	}
 }
+
+func TestSiteFileNotesFailNothing(t *testing.T) {
+	t.Parallel()
+	const file = `sites:
+  a.test:
+    targets: 10.0.0.5:80
+    no-tls: true
+    request-header: "X-Key: ${SECRET}"
+    respond:
+      /admin=404
+      /metrics=404
+`
+	x := newExposeTest(t)
+	for _, command := range []string{"sites apply", "sites diff --exit-code"} {
+		x.with(file, command+" --strict --fail-on-notice").exits(cli.ExitDone).
+			complains(`stdin:5: request-header: "${SECRET}" is used as text`, "stdin:6: respond: ", "stay open")
+	}
+}

@@ -44,6 +44,9 @@ func applySet(ctx context.Context, env *cli.Env, c *client.Client, f *setFlags) 
 	if err != nil {
 		return err
 	}
+	for _, note := range file.Notes { // the values may be intended, so these fail no strict run
+		env.Note("note: %s", cli.Clean(note))
+	}
 	if f.Fleet, err = fleetToChange(ctx, env, c, f.Fleet); err != nil {
 		return err
 	}

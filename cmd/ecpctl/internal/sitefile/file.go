@@ -23,6 +23,8 @@ const maxFileBytes = 10 << 20
 type File struct {
 	// Set has the sites in the order of the file.
 	Set wire.SiteSet
+	// Notes name the values that are valid, but probably not what their author meant.
+	Notes []string
 
 	name string
 	// top has the positions of the top-level keys, and sites those of each entry of Set.
@@ -56,6 +58,7 @@ func Read(path string, stdin io.Reader) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer conserveMemory(text)()
 	return parse(name, text, func(named string) ([]byte, error) {
 		if !filepath.IsAbs(named) {
 			named = filepath.Join(filepath.Dir(path), named)

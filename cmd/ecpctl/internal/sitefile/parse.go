@@ -93,7 +93,7 @@ func parse(name string, text []byte, readFile func(name string) ([]byte, error))
 
 func (p *parser) fail(line int, format string, args ...any) {
 	x := problem{line, fmt.Sprintf(format, args...)}
-	if !p.reported[x] {
+	if !p.reported[x] && len(p.problems) < maxEntries {
 		p.reported[x] = true
 		p.problems = append(p.problems, x)
 	}
@@ -114,6 +114,10 @@ func (p *parser) err() error {
 
 // root returns the mapping of the file's only document, or nil if there is none to read.
 func (p *parser) root(text []byte) *yaml.Node {
+	if line := lineOfExcess(text); line > 0 {
+		p.fail(line, "the file has more than the limit of %d values; shorten its lists", maxValues)
+		return nil
+	}
 	roots, err := documents(text)
 	if other := otherFormat(p.file.name, text, roots); other.text != "" {
 		p.fail(other.line, "%s", other.text)
@@ -133,7 +137,7 @@ func (p *parser) root(text []byte) *yaml.Node {
 			alias.Value, alias.Alias.Line)
 	case expandedSize(roots[0], map[*yaml.Node]int{}) > maxFileBytes:
 		p.fail(roots[0].Line, "with its aliases expanded, the file is larger than the limit of %d MiB; "+
-			"look for aliases that contain each other", maxFileBytes>>20)
+			"look for very long lists, and for aliases that contain each other", maxFileBytes>>20)
 	default:
 		if len(roots) > 1 {
 			p.fail(roots[1].Line, `a site file has only one YAML document; remove the "---", and list all sites under one key "sites"`)

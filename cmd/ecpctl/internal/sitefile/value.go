@@ -14,8 +14,9 @@ import (
 
 // item is one value of a key.
 type item struct {
-	text string
-	line int
+	text  string
+	line  int
+	style yaml.Style
 }
 
 // set decodes the value of a key through its flag.
@@ -23,8 +24,15 @@ func (p *parser) set(x pair, field site.Field) position {
 	at := position{line: x.line}
 	flag := p.flags.Lookup(x.key).Value
 	if list, ok := flag.(pflag.SliceValue); ok {
+		items := p.items(x, field)
+		if len(items) > maxEntries {
+			p.fail(x.line, "%q has more than %d items, far above the limit; shorten the list", x.key, maxEntries)
+			return at
+		}
 		var texts []string
-		for _, it := range p.items(x, field) {
+		for _, it := range items {
+			p.noteJoinedItems(x.key, it)
+			p.noteVariable(x.key, it)
 			texts = append(texts, it.text)
 			at.items = append(at.items, it.line)
 		}
@@ -35,6 +43,7 @@ func (p *parser) set(x pair, field site.Field) position {
 	if !ok {
 		return at
 	}
+	p.noteVariable(x.key, item{text: text, line: x.line})
 	want := "text"
 	switch field.Type {
 	case site.Switch:
@@ -103,11 +112,11 @@ func (p *parser) items(x pair, field site.Field) (out []item) {
 	}
 	whole := out[0]
 	out = nil
-	for text := range strings.SplitSeq(whole.text, ",") {
+	for _, text := range strings.SplitN(whole.text, ",", maxEntries+1) {
 		if text = strings.TrimSpace(text); text == "" {
 			p.fail(x.line, "%q has an empty item; remove the comma", x.key)
 		}
-		out = append(out, item{text, whole.line})
+		out = append(out, item{text, whole.line, whole.style})
 	}
 	return out
 }
@@ -117,6 +126,7 @@ func (p *parser) flatten(x pair, out []item) []item {
 	n := x.value
 	isHeader := x.key == "header" || x.key == "request-header"
 	switch {
+	case len(out) > maxEntries: // the caller refuses the list
 	case n.Kind == yaml.SequenceNode && len(n.Content) > 0:
 		for _, child := range n.Content {
 			out = p.flatten(pair{x.key, child.Line, resolve(child)}, out)
@@ -125,7 +135,7 @@ func (p *parser) flatten(x pair, out []item) []item {
 		out = append(out, p.headers(n)...)
 	default:
 		if text, ok := p.scalar(x); ok {
-			out = append(out, item{text, x.line})
+			out = append(out, item{text, x.line, n.Style})
 		}
 	}
 	return out
@@ -142,7 +152,7 @@ func (p *parser) headers(mapping *yaml.Node) (out []item) {
 			p.fail(x.line, `YAML misreads the header %.80q; put each header in straight quotes, as in "Cache-Control: no-cache, no-store"`, x.key)
 			continue
 		}
-		out = append(out, item{strings.TrimSpace(x.key + ": " + n.Value), x.line})
+		out = append(out, item{strings.TrimSpace(x.key + ": " + n.Value), x.line, n.Style})
 	}
 	return out
 }

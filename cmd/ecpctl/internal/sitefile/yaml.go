@@ -130,6 +130,10 @@ func (p *parser) pairs(mapping *yaml.Node) (out []pair) {
 
 // ownPairs returns the keys that a mapping has itself, and the value of its merge key or nil.
 func (p *parser) ownPairs(mapping *yaml.Node) (own []pair, merged *yaml.Node) {
+	if len(mapping.Content)/2 > maxEntries {
+		p.fail(mapping.Line, "the mapping has more than %d keys, far above the limit; shorten it", maxEntries)
+		return nil, nil
+	}
 	lines := map[string]int{}
 	for i := 0; i+1 < len(mapping.Content); i += 2 {
 		key, value := resolve(mapping.Content[i]), resolve(mapping.Content[i+1])
