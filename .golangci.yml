@@ -154,6 +154,7 @@ linters:
             - github.com/org/envoy-control-plane/cmd/build
             - github.com/org/envoy-control-plane/cmd/ecpctl
             - github.com/org/envoy-control-plane/cmd/internal/advice
+            - github.com/org/envoy-control-plane/cmd/internal/inputfile
             - github.com/org/envoy-control-plane/cmd/internal/localnode
             - github.com/org/envoy-control-plane/cmd/internal/loopback
             - github.com/org/envoy-control-plane/cmd/internal/manifest

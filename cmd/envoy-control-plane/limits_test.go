@@ -38,6 +38,7 @@ var limitSections = []struct {
 		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
 		"api.maxCertificateNames", "api.maxLocalDomains", "internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes", "internal/site.maxAliases", "cmd/ecpctl/internal/sitefile.maxFileBytes",
+		"cmd/ecpctl/internal/sitefile.maxValues", "cmd/internal/inputfile.maxValueBytes", "cmd/internal/inputfile.maxStreamBytes",
 		"internal/site.maxUpgrades", "internal/gateway/kinds.maxTrustedProxies",
 	}},
 	{"Gateway API documents", []string{

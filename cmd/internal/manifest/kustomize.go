@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // A kustomization is never built. Its files are applied as they are, as by "kubectl apply -f", and
@@ -85,7 +85,7 @@ func (k kustomization) findPatches() (patches []patch) {
 				p.file, text = fileOrText, fileOrText
 			}
 			// The file may be in a subdirectory that is not part of the input.
-			if content, err := os.ReadFile(filepath.Join(k.dir(), p.file)); err == nil {
+			if content, err := inputfile.ReadDocuments(filepath.Join(k.dir(), p.file)); err == nil {
 				text = string(content)
 			}
 			for _, found := range kindField.FindAllStringSubmatch(text, -1) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // Document is a JSON value and its position in the input.
@@ -115,9 +116,9 @@ const stdinName = "stdin"
 
 // ReadFile reads one file, or standard input.
 func (r Reader) ReadFile(path string) ([]Document, error) {
-	name, read := path, func() ([]byte, error) { return os.ReadFile(path) }
+	name, read := path, func() ([]byte, error) { return inputfile.ReadDocuments(path) }
 	if path == "-" {
-		name, read = stdinName, func() ([]byte, error) { return io.ReadAll(r.Stdin) }
+		name, read = stdinName, func() ([]byte, error) { return inputfile.ReadDocumentsFrom(stdinName, r.Stdin) }
 	}
 	if text, ok := r.texts[path]; ok {
 		return r.Parse(name, text)

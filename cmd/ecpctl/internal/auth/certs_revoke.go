@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 func certsRevoke(env *cli.Env) *cobra.Command {
@@ -168,7 +168,7 @@ func notShared(ctx context.Context, c *client.Client, proxy string, found []stri
 
 // certificate returns the fingerprint of a certificate in a file, and when it expires, or the argument itself.
 func certificate(arg string) (fingerprint string, notAfter *time.Time, err error) {
-	raw, err := os.ReadFile(arg)
+	raw, err := inputfile.Read(arg)
 	if err != nil {
 		plain := strings.ToLower(strings.ReplaceAll(arg, ":", ""))
 		if sum, bad := hex.DecodeString(plain); bad == nil && len(sum) == sha256.Size {

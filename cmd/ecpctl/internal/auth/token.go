@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 const (
@@ -177,7 +178,7 @@ func signToken(env *cli.Env, g *grant, tenant string, expires time.Time, secret 
 func (g *grant) secret() ([]byte, error) {
 	secret := os.Getenv("JWT_SECRET")
 	if file := cmp.Or(g.secretFile, os.Getenv("JWT_SECRET_FILE")); file != "" {
-		raw, err := os.ReadFile(file)
+		raw, err := inputfile.Read(file)
 		if err != nil {
 			return nil, err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/contexts"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/localnode"
 )
 
@@ -289,7 +290,7 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
-	raw, err := os.ReadFile(file)
+	raw, err := inputfile.Read(file)
 	if err != nil {
 		return nil, err
 	}
@@ -308,7 +309,7 @@ func (env *Env) bearer() (string, error) {
 	if env.token != "" {
 		return "", Misuse("specify either --token or --token-file, not both")
 	}
-	raw, err := os.ReadFile(env.tokenFile)
+	raw, err := inputfile.Read(env.tokenFile)
 	if err != nil {
 		return "", Misuse("%s: %w", env.origin("token-file"), err)
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // CheckKeyPair returns an error if the files of --cert and --key hold each other's content. Everything
@@ -31,7 +33,7 @@ func (env *Env) WarnAboutKeyPair(certFile, keyFile string) {
 		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 			return nil
 		}
-		text, _ := os.ReadFile(name)
+		text, _ := inputfile.Read(name)
 		return text
 	}
 	if err := CheckKeyPair(certFile, read(certFile), keyFile, read(keyFile)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
@@ -53,7 +54,7 @@ func (s Store) read() (*Config, []byte, error) {
 	if dir, _ := os.Stat(filepath.Dir(s.Path)); s.Path == "" || dir == nil || !dir.IsDir() {
 		return empty, nil, nil
 	}
-	raw, err := os.ReadFile(s.Path)
+	raw, err := inputfile.Read(s.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return empty, nil, nil
 	}

@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // credentialFlags describe a secret for a server that the control plane queries.
@@ -52,7 +52,7 @@ func putCredential(ctx context.Context, env *cli.Env, c *client.Client, args []s
 func (f credentialFlags) read() (out wire.Credential, ignored []string, err error) {
 	switch {
 	case f.kubeconfig != "" && f.file+f.ca+f.address+f.scheme == "":
-		raw, err := os.ReadFile(f.kubeconfig)
+		raw, err := inputfile.Read(f.kubeconfig)
 		if err != nil {
 			return out, nil, cli.Misuse("--kubeconfig: %w", err)
 		}
@@ -68,7 +68,7 @@ func (f credentialFlags) read() (out wire.Credential, ignored []string, err erro
 		if file == "" || err != nil {
 			return ""
 		}
-		text, failure := os.ReadFile(file)
+		text, failure := inputfile.Read(file)
 		if failure != nil {
 			err = cli.Misuse("%s: %w", flag, failure)
 		}

@@ -3,7 +3,6 @@ package secret
 import (
 	"cmp"
 	"context"
-	"os"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // IssuersCommand returns the command "ecpctl issuers".
@@ -102,7 +102,7 @@ names use it by default. Repeating the command keeps the CA; other domains need 
 			return err
 		}
 		if ca != "" {
-			text, err := os.ReadFile(ca)
+			text, err := inputfile.Read(ca)
 			if err != nil {
 				return cli.Misuse("--directory-ca: %w", err)
 			}
@@ -131,7 +131,7 @@ func (f *bindingFlags) read() (*wire.ExternalAccount, error) {
 	case f.kid == "":
 		return nil, nil
 	}
-	text, err := os.ReadFile(f.keyFile)
+	text, err := inputfile.Read(f.keyFile)
 	if err != nil {
 		return nil, cli.Misuse("--eab-key-file: %w", err)
 	}

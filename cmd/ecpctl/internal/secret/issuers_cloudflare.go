@@ -3,12 +3,12 @@ package secret
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 const cloudflareFlag = "dns-cloudflare-token-file"
@@ -34,7 +34,7 @@ func (f *dnsFlags) cloudflare(old *wire.DNSProof) (*wire.DNSProof, error) {
 	if !f.flags.Changed(cloudflareFlag) {
 		return out, nil
 	}
-	text, err := os.ReadFile(f.tokenFile)
+	text, err := inputfile.Read(f.tokenFile)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		err = failed.Err // the path may be the token, passed by mistake
 	}

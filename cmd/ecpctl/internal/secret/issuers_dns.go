@@ -1,7 +1,6 @@
 package secret
 
 import (
-	"os"
 	"regexp"
 	"strings"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // dnsFlags say how an issuer's names are proved in the DNS. Together they replace what the issuer had,
@@ -59,7 +59,7 @@ func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 	case cloudflare:
 		return f.cloudflare(old)
 	case server:
-		text, err := os.ReadFile(f.keyFile)
+		text, err := inputfile.Read(f.keyFile)
 		if err != nil {
 			return nil, cli.Misuse("--dns-key-file: %w", err)
 		}
@@ -71,7 +71,7 @@ func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 		out.RFC2136 = &f.updates
 	case webhook:
 		if f.passwordFile != "" {
-			text, err := os.ReadFile(f.passwordFile)
+			text, err := inputfile.Read(f.passwordFile)
 			if err != nil {
 				return nil, cli.Misuse("--dns-password-file: %w", err)
 			}

@@ -3,12 +3,12 @@ package secret
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
@@ -28,7 +28,7 @@ func keyedPlan(name string, sources []string) (*change.Plan, error) {
 		case values[key] != nil:
 			return nil, cli.Misuse("--from-file has the key %s twice", key)
 		}
-		value, err := os.ReadFile(path)
+		value, err := inputfile.Read(path)
 		if err != nil {
 			return nil, err
 		}

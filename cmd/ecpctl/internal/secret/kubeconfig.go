@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // kubeconfig is what matters of such a file.
@@ -59,7 +59,7 @@ func readKubeconfig(raw []byte, dir, context string) (out wire.Credential, ignor
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(dir, file)
 		}
-		text, wrong := os.ReadFile(file)
+		text, wrong := inputfile.Read(file)
 		err = errors.Join(err, wrong)
 		return string(text)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"os"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 )
@@ -195,8 +195,8 @@ func secretsPlan(env *cli.Env, files, fromFiles, args []string, cert, key string
 	if len(args) != 1 || cert == "" || key == "" {
 		return nil, cli.Misuse("specify either -f or a name with --cert and --key, or with --from-file")
 	}
-	chain, err1 := os.ReadFile(cert)
-	private, err2 := os.ReadFile(key)
+	chain, err1 := inputfile.Read(cert)
+	private, err2 := inputfile.Read(key)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 	"github.com/org/envoy-control-plane/internal/site"
 )
@@ -137,7 +137,7 @@ func readFiles(patch *wire.SitePatch) error {
 			continue
 		}
 		value, _ := field.In(patch).(*string)
-		content, err := os.ReadFile(*value)
+		content, err := inputfile.Read(*value)
 		if err != nil {
 			return explainUnreadable(field.Flag(), *value, err)
 		}

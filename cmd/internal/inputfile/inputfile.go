@@ -1,0 +1,80 @@
+// Package inputfile reads the files that a user names, with a limit, so that a wrong name such as that
+// of a device or a disk image causes an error instead of exhausting the memory. Its functions are safe
+// for concurrent use.
+package inputfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+)
+
+const (
+	// maxValueBytes is the size of a file with a page, a token, a key, certificates or client settings.
+	// ecpctl refuses more.
+	maxValueBytes = 32 << 20
+	// maxStreamBytes is the size of the resources and documents in a pipe. ecpctl refuses more, but
+	// reads text files of any size.
+	maxStreamBytes = 256 << 20
+
+	chunkBytes = 32 << 10
+)
+
+// Read is like [os.ReadFile] for a file that holds one value. The limit is well above that of a
+// request, because only a part of the file may be sent.
+func Read(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return read(path, f, maxValueBytes)
+}
+
+// ReadDocuments is like [os.ReadFile] for YAML or JSON documents.
+func ReadDocuments(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadDocumentsFrom(path, f)
+}
+
+// ReadDocumentsFrom is like [ReadDocuments] for an open file or a stream. A text file may have any
+// size, because most of a config dump or a rendered chart is skipped.
+func ReadDocumentsFrom(name string, r io.Reader) ([]byte, error) {
+	limit := int64(maxStreamBytes)
+	if f, ok := r.(fs.File); ok {
+		if info, err := f.Stat(); err == nil {
+			limit = max(limit, info.Size())
+		}
+	}
+	return read(name, r, limit)
+}
+
+// read collects chunks, so that refusing an input takes no more memory than the limit.
+func read(name string, r io.Reader, limit int64) ([]byte, error) {
+	var chunks [][]byte
+	var size int64
+	for {
+		chunk := make([]byte, chunkBytes)
+		n, err := io.ReadFull(r, chunk)
+		chunks = append(chunks, chunk[:n])
+		size += int64(n)
+		if bytes.IndexByte(chunk[:n], 0) >= 0 { // documents are never binary
+			limit = maxValueBytes
+		}
+		switch {
+		case size > limit:
+			return nil, &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("the input is larger than the limit of %d MiB", limit>>20)}
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return bytes.Join(chunks, nil), nil
+		case err != nil:
+			return nil, err
+		}
+	}
+}
