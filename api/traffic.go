@@ -221,7 +221,7 @@ func summarizeTraffic(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet, absent
 	return out
 }
 
-const enableMetrics = `to enable metrics, run Envoy with ecp-agent, or with a bootstrap from "ecpctl bootstrap --metrics-interval 10s"`
+const enableMetrics = `to enable metrics, run Envoy with ecp-agent, or with a bootstrap from "ecpctl bootstrap --live-metrics" (or --metrics-interval 10s, which also stores them)`
 
 // addBackendTraffic adds live traffic and unhealthy hosts to the backends of an explanation.
 func (s *Server) addBackendTraffic(ctx context.Context, out *wire.Explanation, st *fsm.State, f *fsmpb.Fleet, rev *fsm.Revision) {

@@ -30,6 +30,9 @@ func (i *Importer) Finish() (*Imported, error) {
 		}
 	}
 	fleet, live := i.connectAll()
+	if i.options.SiteCheck {
+		fleet = i.prepareSiteCheck(fleet)
+	}
 	out.Sources = i.sources
 	fleet = i.withoutStaying(fleet, Staying(out.Bootstrap, i.sources))
 	for _, file := range i.reads {

@@ -90,6 +90,8 @@ type Options struct {
 	Live bool
 	// Bootstrap: the Envoy gets a new bootstrap, with what stays there.
 	Bootstrap bool
+	// SiteCheck adds the route statistics and the request log that an automatic rollback needs.
+	SiteCheck bool
 	// Taken reports whether other fleets use a secret with this name and another content; nil: none do.
 	Taken func(name string, secret json.RawMessage) (bool, error)
 }

@@ -31,7 +31,7 @@ func TestReleasedBootstraps(t *testing.T) {
 	const folder = "../../deploy/released/bootstraps/"
 	for name, flags := range map[string][]string{
 		"delta": nil, "sotw": {"--sotw"}, "services": {"--services"}, "metrics": {"--metrics-interval", "10s", "--label", "stage=canary", "--zone", "eu-1a"},
-		"grpc": {"--grpc"},
+		"grpc": {"--grpc"}, "live-metrics": {"--live-metrics"},
 	} {
 		r := ecpctl(t, "", "", append([]string{"bootstrap", "edge-1", "--fleet", "edge", "--xds", "cp.example.com:18000"}, flags...)...).exits(cli.ExitDone)
 		released.CheckDocument(t, folder+name+".yaml", r.out)

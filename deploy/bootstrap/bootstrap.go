@@ -47,6 +47,8 @@ type Options struct {
 	// KeepStats means that MetricsInterval is only a default, which must not change how Own sends
 	// statistics to other servers.
 	KeepStats bool
+	// LiveMetricsOnly keeps the metrics out of the archive.
+	LiveMetricsOnly bool
 	// Own is the bootstrap that the Envoy has now, as an object of JSON. What is not in its fleet stays.
 	Own map[string]any
 	// Sources are clusters in Own by which resources of the fleet get a part of their configuration from elsewhere.
@@ -103,6 +105,9 @@ func Envoy(o Options) ([]byte, error) {
 			merged["admin"] = out["admin"]
 		}
 		out = merged
+	}
+	if o.LiveMetricsOnly {
+		skipStorage(out)
 	}
 	addRuntime(out)
 	addResolver(out, o.EnvoyVersion)

@@ -21,7 +21,7 @@ func TestReleasedBootstraps(t *testing.T) {
 	c := startCluster(t, 1, "")
 	ports := freePorts(t, 2)
 	c.ecpctl(0, fleetYAML(t, ports[0], startUpstream(t, "up"))+emptyGateway(ports[1]), "apply", "-f", "-", "--fleet", "edge")
-	for name, text := range releasedBootstraps(t, c.options[0].Ports.XDS, "delta", "sotw", "services", "metrics") {
+	for name, text := range releasedBootstraps(t, c.options[0].Ports.XDS, "delta", "sotw", "services", "metrics", "live-metrics") {
 		t.Run(name, func(t *testing.T) {
 			envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: []byte(text), Dir: t.TempDir()})
 			if err != nil {

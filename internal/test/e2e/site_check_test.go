@@ -58,6 +58,12 @@ func startVisitedSite(t testing.TB, proxies int, reports, requests time.Duration
 
 // keepVisiting sends requests until the test ends. It returns when the site has had those of three reports.
 func (s *visitedSite) keepVisiting(reports, requests time.Duration) {
+	s.t.Helper()
+	s.keepVisitingSite("app.localhost", reports, requests)
+}
+
+// keepVisitingSite is like keepVisiting, for a site with a wildcard in its name.
+func (s *visitedSite) keepVisitingSite(name string, reports, requests time.Duration) {
 	t := s.t
 	t.Helper()
 	var visiting sync.WaitGroup
@@ -69,7 +75,7 @@ func (s *visitedSite) keepVisiting(reports, requests time.Duration) {
 	})
 	testkit.Until(t, "the site has traffic", func() bool {
 		var site wire.Site
-		err := get(s.urls[0]+"/api/v1/tenants/default/fleets/edge/sites/app.localhost", &site)
+		err := get(s.urls[0]+"/api/v1/tenants/default/fleets/edge/sites/"+name, &site)
 		return err == nil && site.Traffic.Requests >= 3*int64(reports/requests)
 	})
 }

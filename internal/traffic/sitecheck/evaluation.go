@@ -127,7 +127,7 @@ func (e *evaluation) findRules(ctx context.Context) []*rule {
 func (e *evaluation) nothingToJudge(ctx context.Context) *fsmpb.RolloutVerdict {
 	detail := "the nodes know of no rule with steady traffic that the change affects"
 	if e.sendsNoMetrics(ctx) {
-		detail = "none of the fleet's proxies has sent metrics; those without ecp-agent need a bootstrap with --metrics-interval"
+		detail = "none of the fleet's proxies has sent metrics; those without ecp-agent need a bootstrap with --live-metrics or --metrics-interval"
 	}
 	if e.partial {
 		if !e.final && time.Since(time.Unix(0, e.rollout.StartedAt)) < nodeGrace {

@@ -294,7 +294,7 @@ increase and the rate per second. Gauges show the sum of the proxies' averages, 
 and highest samples. Histograms show the average and percentiles. The report covers the last 60
 intervals by default, and at most 1,500.
 
-Proxies only send metrics if their bootstrap enables it (ecpctl bootstrap --metrics-interval). The
+Metrics are only stored if the bootstrap enables it (ecpctl bootstrap --metrics-interval). The
 control plane stores the metrics selected by its --proxy-metrics setting.`,
 		Example: `  ecpctl reports metrics cluster.upstream_rq_xx --fleet edge --labels envoy.response_code_class=5
   ecpctl reports metrics http.downstream_rq_time --interval hour --since 24h

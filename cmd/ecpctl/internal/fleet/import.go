@@ -25,14 +25,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 )
 
-// ImportCommand returns the command "ecpctl import".
-func ImportCommand(env *cli.Env) *cobra.Command {
-	m := &moving{}
-	f := &change.Flags{}
-	cmd := &cobra.Command{
-		Use:   "import FILE|DIR|- --fleet FLEET",
-		Short: "Create a fleet from an existing Envoy configuration",
-		Long: `Read an Envoy bootstrap, or the output of the admin endpoint /config_dump, and apply its listeners,
+const importHelp = `Read an Envoy bootstrap, or the output of the admin endpoint /config_dump, and apply its listeners,
 clusters, routes, endpoints and secrets to a fleet. The configuration may come from static files, a
 Kubernetes ConfigMap or another control plane. Files that use the v2 API are converted to v3. Pass
 all of an Envoy's configuration files together, or pass their directory.
@@ -50,8 +43,22 @@ or, with --bootstrap, if the new bootstrap would be invalid.
 With --bootstrap, the command also writes a bootstrap that connects the Envoy to the fleet and keeps
 its admin port, stats, tracing and the clusters that they refer to. Stop the old Envoy before you
 start the new one, or hot restart with --restart-epoch 1. To create a bootstrap for another Envoy,
-run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
-		Example: `  ecpctl import envoy.yaml --fleet edge --bootstrap edge-1.yaml && envoy -c edge-1.yaml
+run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".
+
+With --live-metrics, a change that breaks an HTTP route is rolled back automatically. Routes get a
+stat_prefix and a name unless they have them, listeners report failed requests, and the bootstrap sends
+metrics, which are not stored. Its own sinks and flush interval stay, but its stats_matcher is changed
+if it hides the statistics of routes. Repeat the flag for later imports and for other bootstraps.`
+
+// ImportCommand returns the command "ecpctl import".
+func ImportCommand(env *cli.Env) *cobra.Command {
+	m := &moving{}
+	f := &change.Flags{}
+	cmd := &cobra.Command{
+		Use:   "import FILE|DIR|- --fleet FLEET",
+		Short: "Create a fleet from an existing Envoy configuration",
+		Long:  importHelp,
+		Example: `  ecpctl import envoy.yaml --fleet edge --live-metrics --bootstrap edge-1.yaml && envoy -c edge-1.yaml
   ecpctl import envoy.yaml --fleet edge --dry-run
   ecpctl import /etc/envoy --fleet edge
   curl -s 'http://127.0.0.1:9901/config_dump?include_eds' | ecpctl import - --fleet edge`,
@@ -68,6 +75,7 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 	}
 	cmd.Flags().StringArrayVarP(&f.Files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	cmd.Flags().BoolVar(&m.live, "live", false, "also import the endpoints and secrets that Envoy reads from files")
+	cmd.Flags().BoolVar(&m.liveMetrics, "live-metrics", false, "set up the metrics and the request log for automatic rollbacks; nothing is stored in Postgres")
 	cmd.Flags().StringVar(&m.out, "bootstrap", "", "also write the proxy's new bootstrap to this `FILE`")
 	cmd.Flags().StringVar(&m.id, "id", "", "proxy `ID` for --bootstrap (default: the imported node.id, or else the bootstrap's file name)")
 	cmd.Flags().StringVar(&m.pki, "pki", "", "`DIRECTORY` of the CA that issues an mTLS certificate for --bootstrap (default: connect without TLS)")
@@ -87,8 +95,12 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 			return secretTaken(cmd.Context(), c, f.Fleet, name, secret)
 		}
 		f.Load = func() ([]manifest.Document, error) { return loadImport(cmd.Context(), env, c, f, m) }
-		if err := apply(cmd, args); err != nil || m.out == "" || f.DryRun {
+		if err := apply(cmd, args); err != nil {
 			return err
+		}
+		hintAtRollback(env, m)
+		if m.out == "" || f.DryRun {
+			return nil
 		}
 		if err := bootstrap.WriteFile(m.out, m.options, m.material); err != nil {
 			return fmt.Errorf("the configuration was imported, but the bootstrap was not written: %w", err)
@@ -97,6 +109,17 @@ run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".`,
 		return nil
 	}
 	return cmd
+}
+
+// hintAtRollback names the missing step towards automatic rollbacks. The hint is neither a warning nor
+// a notice, so it fails no strict run.
+func hintAtRollback(env *cli.Env, m *moving) {
+	switch {
+	case !m.liveMetrics:
+		env.Note("hint: to roll back changes that make requests fail, pass --live-metrics to every import of this fleet")
+	case m.out == "":
+		env.Note("hint: for automatic rollbacks, proxies without ecp-agent also need a bootstrap that was generated with --live-metrics")
+	}
 }
 
 // loadImport reads and checks the files, and returns their resources.
@@ -111,12 +134,12 @@ func loadImport(
 	}
 	docs, err := importFrom(env, files, m)
 	if err == nil {
-		f.Warned = m.warnings
 		err = checkImport(ctx, env, c, f.Fleet, files, m)
 	}
 	if err == nil && m.out != "" {
 		err = prepareBootstrap(ctx, env, f.Fleet, m)
 	}
+	f.Warned = m.warnings
 	return docs, err
 }
 
@@ -125,6 +148,7 @@ type moving struct {
 	out, id, pki string
 	xds          []string
 	live         bool
+	liveMetrics  bool
 	taken        func(name string, secret json.RawMessage) (bool, error)
 	warnings     int // the number printed so far
 	// found is the content of the input.
@@ -170,6 +194,9 @@ func prepareBootstrap(ctx context.Context, env *cli.Env, fleet string, m *moving
 	name := strings.TrimSuffix(filepath.Base(m.out), filepath.Ext(m.out))
 	o := bootstrap.Options{Proxy: cmp.Or(m.id, known, name), Fleet: fleet, XDS: m.xds, Own: m.found.Bootstrap, Sources: m.found.Sources}
 	o.EnvoyVersion = m.options.EnvoyVersion
+	if m.liveMetrics {
+		m.warnings += proxy.EnableLiveMetrics(env, &o)
+	}
 	if before, _ := node["cluster"].(string); before != "" && before != fleet {
 		env.Note("the new bootstrap changes node.cluster from %q to the fleet name, which may affect tracing and rate limiting", cli.Clean(before))
 	}
@@ -205,7 +232,7 @@ func forgive(env *cli.Env, mistake error) {
 
 // importFrom returns the resources in the files of an Envoy, and prints what it leaves out.
 func importFrom(env *cli.Env, files []manifest.Document, m *moving) ([]manifest.Document, error) {
-	envoy := envoyfile.NewImporter(envoyfile.Options{Live: m.live, Bootstrap: m.out != "", Taken: m.taken})
+	envoy := envoyfile.NewImporter(envoyfile.Options{Live: m.live, Bootstrap: m.out != "", SiteCheck: m.liveMetrics, Taken: m.taken})
 	for _, f := range files {
 		if err := envoy.Read(f.Origin.File(), f.Raw); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Origin, err)

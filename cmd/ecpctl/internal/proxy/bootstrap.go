@@ -19,28 +19,22 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 )
 
-// BootstrapCommand returns the command "ecpctl bootstrap".
-func BootstrapCommand(env *cli.Env) *cobra.Command {
-	var o bootstrap.Options
-	var given []string
-	var grpc bool
-	merge := ""
-	issue := &issuing{}
-	cmd := &cobra.Command{
-		Use:   "bootstrap PROXY --fleet FLEET [--xds HOST:PORT,...]",
-		Short: "Generate the bootstrap configuration for Envoy or a gRPC application",
-		Long: `Print the bootstrap configuration that connects an Envoy to a fleet. Without --xds, it lists the xDS
+const bootstrapHelp = `Print the bootstrap configuration that connects an Envoy to a fleet. Without --xds, it lists the xDS
 addresses of all control plane nodes, so that the proxy can fail over between them. Only cluster
 administrators can look up these addresses.
 
 With --merge, settings from an existing bootstrap are kept, such as the admin port, stats, tracing
 and the clusters that they refer to. Listeners and other clusters are dropped; use "ecpctl import"
 to move them to the fleet.
+
+With --live-metrics, Envoy sends metrics every 10 seconds. A merged bootstrap keeps its own sinks and
+flush interval, but its stats_matcher is changed if it hides the statistics of routes.
 
 With --out, the bootstrap and the proxy's mTLS certificate are written to a directory. The
 certificate is issued by the certificate authority (CA) from "envoy-control-plane ca init", or read
@@ -51,10 +45,22 @@ bootstrap.yaml contains absolute paths. To use the directory elsewhere, copy it 
 cd DIRECTORY && envoy -c portable.yaml
 
 With --grpc, the output is the GRPC_XDS_BOOTSTRAP file for a proxyless gRPC application. The
-application joins the fleet like a proxy; its gRPC library must support xDS.`,
+application joins the fleet like a proxy; its gRPC library must support xDS.`
+
+// BootstrapCommand returns the command "ecpctl bootstrap".
+func BootstrapCommand(env *cli.Env) *cobra.Command {
+	var o bootstrap.Options
+	var given []string
+	var grpc, liveMetrics bool
+	merge := ""
+	issue := &issuing{}
+	cmd := &cobra.Command{
+		Use:   "bootstrap PROXY --fleet FLEET [--xds HOST:PORT,...]",
+		Short: "Generate the bootstrap configuration for Envoy or a gRPC application",
+		Long:  bootstrapHelp,
 		Example: `  ecpctl bootstrap edge-1 --fleet edge > bootstrap.yaml && envoy -c bootstrap.yaml
   ecpctl bootstrap edge-1 --fleet edge --xds cp.example.com:18000 --zone eu-1a --label stage=canary
-  ecpctl bootstrap edge-1 --fleet edge --metrics-interval 10s
+  ecpctl bootstrap edge-1 --fleet edge --live-metrics
   ecpctl bootstrap edge-1 --fleet edge --merge envoy.yaml > bootstrap.yaml
   ecpctl bootstrap edge-1 --fleet edge --pki pki --out edge-1 && envoy -c edge-1/bootstrap.yaml
   ecpctl --tenant acme bootstrap mesh-1 --fleet mesh --sotw -o json
@@ -73,7 +79,10 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 	flags.BoolVar(&o.Services, "services", false, "use one stream per discovery service instead of ADS")
 	flags.DurationVar(&o.InitialFetchTimeout, "initial-fetch-timeout", 0,
 		"how long Envoy waits for its initial configuration before starting without it; 0 waits indefinitely")
-	flags.DurationVar(&o.MetricsInterval, "metrics-interval", 0, "how often Envoy sends its metrics to the control plane, such as 10s, for \"ecpctl top\" and reports; 0 disables metrics")
+	flags.DurationVar(&o.MetricsInterval, "metrics-interval", 0,
+		"send metrics this often, such as 10s, and store them for reports, which takes about 73 MB a day with 20 busy sites; 0 disables metrics")
+	flags.BoolVar(&liveMetrics, "live-metrics", false,
+		`send metrics for automatic rollbacks and "ecpctl top" without storing them, even with --metrics-interval`)
 	flags.BoolVar(&grpc, "grpc", false, "generate a JSON bootstrap for a gRPC application")
 	flags.StringVar(&merge, "merge", "", "merge with the existing bootstrap in this `FILE`")
 	AddEnvoyVersionFlag(flags, &o.EnvoyVersion)
@@ -102,6 +111,14 @@ application joins the fleet like a proxy; its gRPC library must support xDS.`,
 			if err := ownBootstrap(env, merge, &o, !cmd.Flags().Changed("merge")); err != nil {
 				return err
 			}
+		}
+		switch {
+		case liveMetrics && flags.Changed("metrics-interval") && o.MetricsInterval == 0:
+			return cli.Misuse("specify either --live-metrics or --metrics-interval 0, not both")
+		case liveMetrics:
+			EnableLiveMetrics(env, &o)
+		case o.MetricsInterval > 0:
+			noteUnstoredMetrics(env, o.Own)
 		}
 		return writeBootstrap(cmd.Context(), env, o, issue, grpc)
 	}
@@ -139,7 +156,7 @@ func AddEnvoyVersionFlag(flags *pflag.FlagSet, version *string) {
 
 // envoyOnlyFlag returns the first given flag that does not apply to gRPC applications, or "".
 func envoyOnlyFlag(cmd *cobra.Command) string {
-	for _, name := range []string{"admin", "sotw", "services", "initial-fetch-timeout", "metrics-interval", "merge", "envoy-version"} {
+	for _, name := range []string{"admin", "sotw", "services", "initial-fetch-timeout", "metrics-interval", "live-metrics", "merge", "envoy-version"} {
 		if cmd.Flags().Changed(name) {
 			return name
 		}
@@ -293,9 +310,9 @@ func (i *issuing) material(o bootstrap.Options) (*bootstrap.Material, error) {
 	}
 	m := &bootstrap.Material{TrustDomain: i.trustDomain}
 	var err1, err2, err3 error
-	m.Certificate, err1 = os.ReadFile(i.cert)
-	m.Key, err2 = os.ReadFile(i.key)
-	m.Authority, err3 = os.ReadFile(i.nodes)
+	m.Certificate, err1 = inputfile.Read(i.cert)
+	m.Key, err2 = inputfile.Read(i.key)
+	m.Authority, err3 = inputfile.Read(i.nodes)
 	return m, errors.Join(err1, err2, err3)
 }
 
