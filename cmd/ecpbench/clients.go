@@ -27,9 +27,10 @@ type proxyCounts struct {
 
 // clients are the proxies of one client process of the cluster benchmark.
 type clients struct {
-	nodes  []string
-	dialer net.Dialer
-	all    []*retryingProxy
+	nodes   []string
+	dialer  net.Dialer
+	all     []*retryingProxy
+	reports *metricReports // nil: the proxies send no metrics
 
 	// Only the goroutine that runs commands uses these.
 	expected markers
@@ -53,6 +54,7 @@ func (a *app) clientsCommand() *cobra.Command {
 	o.addFixture(f)
 	f.IntVar(&o.streams, "streams", 1, "number of proxies in all processes")
 	f.IntVar(&o.parallel, "parallel", 1, "number of proxies that make their first attempt concurrently")
+	f.DurationVar(&o.metrics, "metrics-interval", 0, "how often each proxy sends metrics; 0: never")
 	f.IntVar(&process, "process", process, "number of this process, from 0")
 	f.IntVar(&processes, "processes", processes, "number of processes")
 	cmd.RunE = func(cmd *cobra.Command, nodes []string) error {
@@ -79,6 +81,9 @@ func newClients(o *options, nodes []string, process, processes int) (*clients, e
 		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+process))},
 		Timeout:   connectTimeout, KeepAlive: -1, Control: choosePortOnConnect,
 	}}
+	if o.metrics > 0 {
+		c.reports = &metricReports{fixture: set.fixture, interval: o.metrics, began: time.Now()}
+	}
 	var own []*proxy
 	for i := process; i < len(set.all); i += processes {
 		own = append(own, set.all[i])

@@ -139,6 +139,9 @@ type ClusterSetup struct {
 	Nodes         int `json:"nodes,omitempty"`
 	FleetProxies  int `json:"fleet_proxies,omitempty"`
 	FleetClusters int `json:"fleet_clusters,omitempty"`
+	// Of api, which also sets those of cluster.
+	Requests       int     `json:"requests,omitempty"` // per second
+	MetricsSeconds float64 `json:"metrics_seconds,omitempty"`
 	// SyncMicros is how long a write of 4 KiB with its fdatasync takes.
 	SyncMicros float64 `json:"sync_us"`
 }
@@ -168,6 +171,8 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		{s.Clients > 0, ", %d clients", s.Clients},
 		{s.Size > 0, ", values of %d bytes", s.Size},
 		{s.Offered > 0, ", %d writes a second", s.Offered},
+		{s.Requests > 0, ", %d requests a second", s.Requests},
+		{s.MetricsSeconds > 0, ", proxy metrics every %g s", s.MetricsSeconds},
 		{s.Busy > 0, ", %d busy processes beside", s.Busy},
 		{s.Paused > 0, ", %d pauses (SIGSTOP) of the leader", s.Kills},
 		{s.Paused > 0, " for %g s", s.Paused},

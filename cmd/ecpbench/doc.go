@@ -36,7 +36,9 @@
 // checks the results against fixed targets. Its proxies run in several child processes ("ecpbench
 // clients") and reconnect as Envoy does.
 //
-// With --release, fanout, connect, write, failover, requests and sites compare two versions.
+// The api command uses the same proxies with three nodes, and times REST requests meanwhile.
+//
+// With --release, api, fanout, connect, write, failover, requests and sites compare two versions.
 //
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the
 // order. A server's CPU and memory usage come from /proc, and its network traffic from the sockets'

@@ -29,6 +29,8 @@ func newFixture(fleets, clusters, endpoints int) *fixture {
 
 func fleetName(f int) string { return fmt.Sprintf("bench-%d", f) }
 
+func proxyName(fleet, i int) string { return fmt.Sprintf("proxy-%d-%05d", fleet, i) }
+
 func clusterName(i int) string { return fmt.Sprintf("service-%04d", i) }
 
 // clustersOf returns the numbers of a fleet's clusters.

@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -25,7 +26,7 @@ const (
 	frameReadBuffer = 512
 )
 
-// http2Stream is the only gRPC stream of a connection, used by one goroutine. A grpc.ClientConn has
+// http2Stream is the first gRPC stream of a connection, used by one goroutine. A grpc.ClientConn has
 // seven more goroutines and needs about as much CPU and memory as the node that it would measure.
 //
 // It grants the largest windows and never extends them, so it can receive 2 GiB. It ignores the
@@ -36,12 +37,23 @@ type http2Stream struct {
 	out      bytes.Buffer // written when there is nothing to read, as in Envoy's event loop
 	frames   *http2.Framer
 	received []byte // the data that receive has not returned yet
+	// endedOther is the latest of the connection's other streams that the node has reset.
+	endedOther atomic.Uint32
 }
 
 // newHTTP2Stream begins a call. Like every write to a bytes.Buffer, this cannot fail.
 func newHTTP2Stream(conn net.Conn, path string) *http2Stream {
 	s := &http2Stream{conn: conn, in: bufio.NewReaderSize(conn, frameReadBuffer)}
 	s.frames = http2.NewFramer(&s.out, s.in)
+	s.out.WriteString(http2.ClientPreface)
+	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: math.MaxInt32})
+	_ = s.frames.WriteWindowUpdate(0, math.MaxInt32-initialWindow)
+	writeCall(s.frames, streamID, path)
+	return s
+}
+
+// writeCall writes the headers of a gRPC call.
+func writeCall(frames *http2.Framer, id uint32, path string) {
 	var headers bytes.Buffer
 	encoder := hpack.NewEncoder(&headers)
 	for _, h := range [][2]string{
@@ -54,19 +66,17 @@ func newHTTP2Stream(conn net.Conn, path string) *http2Stream {
 	} {
 		_ = encoder.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]})
 	}
-	s.out.WriteString(http2.ClientPreface)
-	_ = s.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: math.MaxInt32})
-	_ = s.frames.WriteWindowUpdate(0, math.MaxInt32-initialWindow)
-	_ = s.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: streamID, BlockFragment: headers.Bytes(), EndHeaders: true})
-	return s
+	_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: headers.Bytes(), EndHeaders: true})
 }
 
 // send queues a message.
-func (s *http2Stream) send(m payload) {
+func (s *http2Stream) send(m payload) { writeMessage(s.frames, streamID, m) }
+
+func writeMessage(frames *http2.Framer, id uint32, m payload) {
 	message := slices.Concat(append(payload{make([]byte, messageHeader)}, m...)...)
 	binary.BigEndian.PutUint32(message[1:], uint32(len(message)-messageHeader))
 	for part := range slices.Chunk(message, maxFrameSize) {
-		_ = s.frames.WriteData(streamID, false, part)
+		_ = frames.WriteData(id, false, part)
 	}
 }
 
@@ -118,6 +128,12 @@ func (s *http2Stream) flushAndWait(limit time.Duration) error {
 
 func (s *http2Stream) readFrame() error {
 	frame, err := s.frames.ReadFrame()
+	if err == nil && frame.Header().StreamID > streamID {
+		if frame.Header().Type == http2.FrameRSTStream {
+			s.endedOther.Store(frame.Header().StreamID)
+		}
+		return nil
+	}
 	switch f := frame.(type) {
 	case *http2.DataFrame:
 		s.received = append(s.received, f.Data()...)

@@ -64,6 +64,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
   ecpbench fanout --rate 1000 --for 1m --servers ecp
   ecpbench connect --streams 10000 -o json
   ecpbench cluster
+  ecpbench api
   ecpbench write
   ecpbench failover --kills 200
   ecpbench isolation
@@ -77,11 +78,11 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(*cobra.Command, []string) error {
-			return misuse("specify a command: agents, cluster, connect, failover, fanout, isolation, requests, routes, sites, sources, write")
+			return misuse("specify a command: agents, api, cluster, connect, failover, fanout, isolation, requests, routes, sites, sources, write")
 		},
 	}
 	root.AddCommand(a.fanoutCommand(), a.connectCommand(), a.writeCommand(), a.failoverCommand(), a.sourcesCommand(), a.routesCommand(),
-		a.requestsCommand(), a.sitesCommand(), a.agentsCommand(),
+		a.requestsCommand(), a.sitesCommand(), a.agentsCommand(), a.apiCommand(),
 		a.isolationCommand(), a.clusterCommand(), a.clientsCommand(), a.serverCommand(), a.newcomersCommand())
 	return root
 }

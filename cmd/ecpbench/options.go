@@ -34,6 +34,8 @@ type options struct {
 	profiled, resumed bool
 	// authorities is the directory with the authorities that certify the proxies; empty: no TLS.
 	authorities string
+	// metrics is how often the proxies of a client process send metrics; 0: never.
+	metrics time.Duration
 
 	streams, rounds, changes, parallel int
 	rate                               int           // changes per second; 0: one at a time

@@ -60,7 +60,7 @@ func newProxySet(o *options, address string) (*proxySet, error) {
 	}
 	for i := range o.streams {
 		fleet := i % o.fleets
-		p := &proxy{set: s, id: fmt.Sprintf("proxy-%d-%05d", fleet, i), fleet: fleet, names: names[fleet]}
+		p := &proxy{set: s, id: proxyName(fleet, i), fleet: fleet, names: names[fleet]}
 		if o.distinct {
 			p.names = append(slices.Clip(p.names), o.protocol.encodeNames([]string{"only-" + p.id})...)
 		}

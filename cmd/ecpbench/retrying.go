@@ -65,7 +65,15 @@ func (p *retryingProxy) attempt(ctx context.Context, address string, configured 
 		return err
 	}
 	defer socket.Close()
-	return p.exchange(newHTTP2Stream(socket, "/"+aggregatedService+"/"+delta.method()), configured)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream := newHTTP2Stream(socket, "/"+aggregatedService+"/"+delta.method())
+	return p.exchange(stream, sync.OnceFunc(func() {
+		configured()
+		if p.clients.reports != nil {
+			go p.sendMetrics(ctx, stream)
+		}
+	}))
 }
 
 // handshake returns a TLS connection to a node.

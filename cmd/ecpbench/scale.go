@@ -26,12 +26,14 @@ const (
 
 // Kinds of violations.
 const (
-	violatedCost        = "cost"
-	violatedReads       = "reads"
-	violatedElection    = "election"
-	violatedRollback    = "rollback"
-	violatedArchive     = "archive"
-	violatedConvergence = "convergence"
+	violatedCost         = "cost"
+	violatedReads        = "reads"
+	violatedElection     = "election"
+	violatedRollback     = "rollback"
+	violatedArchive      = "archive"
+	violatedConvergence  = "convergence"
+	violatedLatency      = "latency"
+	violatedAvailability = "availability"
 )
 
 // violation is a target that was missed.
@@ -147,12 +149,18 @@ func (a *app) measureScale(ctx context.Context, o *scaleOptions) error {
 		}
 		r.result.compare(names[0])
 		r.result.checkRatios()
-		if n := len(r.result.Violations); n > 0 {
-			missed = errors.Join(context.Cause(ctx), fmt.Errorf("targets were missed: see the %d violations in the result", n))
-		}
+		missed = r.result.missedTargets(ctx)
 		return nil
 	})
 	return errors.Join(err, missed)
+}
+
+// missedTargets returns an error if the result has violations.
+func (r *result) missedTargets(ctx context.Context) error {
+	if len(r.Violations) == 0 {
+		return nil
+	}
+	return errors.Join(context.Cause(ctx), fmt.Errorf("targets were missed: see the %d violations in the result", len(r.Violations)))
 }
 
 // scaleSample is what was measured of one size in one round. The phases after one that did not

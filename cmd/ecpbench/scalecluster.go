@@ -17,7 +17,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/pki"
@@ -28,6 +27,8 @@ const concurrentFleets = 8
 
 // scaleCluster is the processes of one size of the cluster benchmark, and their configuration.
 type scaleCluster struct {
+	kind     string // threenodes.ECP or release
+	members  int
 	load     options
 	postgres *local.Postgres
 	nodes    *local.Cluster
@@ -42,7 +43,7 @@ type scaleCluster struct {
 // start starts all processes and writes the configuration. No proxy connects yet. The caller must
 // call stop even after an error.
 func (c *scaleCluster) start(ctx context.Context, r *clusterRun, processes int) (err error) {
-	bin, err := r.program(threenodes.ECP)
+	bin, err := r.program(c.kind)
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,7 @@ func (c *scaleCluster) start(ctx context.Context, r *clusterRun, processes int) 
 		return err
 	}
 	if c.nodes, err = local.NewCluster(local.ClusterOptions{
-		Bin: bin, Nodes: scaleNodes, Dir: dir, DatabaseURL: c.postgres.URL,
+		Bin: bin, Nodes: c.members, Dir: dir, DatabaseURL: c.postgres.URL,
 	}); err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func (c *scaleCluster) start(ctx context.Context, r *clusterRun, processes int) 
 		process, err := startChild(ctx, r.app.err, append([]string{
 			"clients", "--process", strconv.Itoa(i), "--processes", strconv.Itoa(processes),
 			"--streams", strconv.Itoa(o.streams), "--parallel", strconv.Itoa(o.parallel), "--authorities", o.authorities,
-			"--fleets", strconv.Itoa(o.fleets), "--clusters", strconv.Itoa(o.clusters),
+			"--fleets", strconv.Itoa(o.fleets), "--clusters", strconv.Itoa(o.clusters), "--metrics-interval", o.metrics.String(),
 		}, c.nodes.XDS()...)...)
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
 )
 
 // Parts of the names of the figures that have targets.
@@ -41,6 +42,7 @@ type scaleRun struct {
 	phase          string
 	counts         proxyCounts
 	stoppedLeaders uint64
+	killed         string // the URL of the killed node
 
 	mu sync.Mutex // guards violations while fleets are polled
 }
@@ -48,6 +50,8 @@ type scaleRun struct {
 // measureSize starts a cluster and runs all phases, up to the first that does not converge.
 func measureSize(ctx context.Context, run *clusterRun, o *scaleOptions, proxies int) (_ scaleSample, err error) {
 	r := &scaleRun{options: o}
+	r.kind = threenodes.ECP
+	r.members = scaleNodes
 	r.load = o.load
 	r.load.streams, r.load.fleets = proxies, proxies*o.load.fleets/o.load.streams
 	defer func() { err = errors.Join(err, r.stop(ctx)) }()
@@ -57,12 +61,7 @@ func measureSize(ctx context.Context, run *clusterRun, o *scaleOptions, proxies 
 	if r.idle, err = r.usedMemory(); err != nil {
 		return r.scaleSample, err
 	}
-	for _, phase := range []struct {
-		name string
-		run  func(context.Context) error
-		// cost says whether the phase's time and CPU are figures.
-		cost bool
-	}{
+	err = r.runPhases(ctx, run.app, []scalePhase{
 		{"connect", r.connect, true},
 		{"rest", func(ctx context.Context) error { return pause(ctx, o.rest) }, true},
 		{"reads", r.readAtRest, false},
@@ -71,13 +70,28 @@ func measureSize(ctx context.Context, run *clusterRun, o *scaleOptions, proxies 
 		{"kill", r.killLeader, true},
 		{"restart", r.restartNodes, true},
 		{"archive", r.checkArchive, false},
-	} {
+	})
+	return r.scaleSample, err
+}
+
+// scalePhase is one step of a run.
+type scalePhase struct {
+	name string
+	run  func(context.Context) error
+	// cost says whether the phase's time and CPU are figures.
+	cost bool
+}
+
+// runPhases runs phases up to the first that does not converge.
+func (r *scaleRun) runPhases(ctx context.Context, a *app, phases []scalePhase) error {
+	for _, phase := range phases {
+		r.killed = ""
 		r.phase, r.counts, r.stoppedLeaders = phase.name, proxyCounts{}, 0
 		began, known := time.Now(), len(r.violations)
 		err := r.measurePhase(ctx, phase.run, phase.cost)
-		run.app.note("%d proxies, %s: %s", proxies, phase.name, seconds(time.Since(began)))
+		a.note("%d proxies, %s: %s", r.load.streams, phase.name, seconds(time.Since(began)))
 		for _, v := range r.violations[known:] {
-			run.app.note("violation (%s): %s", v.Kind, v.Detail)
+			a.note("violation (%s): %s", v.Kind, v.Detail)
 		}
 		// The figures of the earlier phases are still worth printing.
 		if errors.Is(err, errPhaseTimeout) || errors.Is(err, errTimeout) || errors.Is(err, errRolledBack) {
@@ -85,10 +99,10 @@ func measureSize(ctx context.Context, run *clusterRun, o *scaleOptions, proxies 
 			break
 		}
 		if err != nil {
-			return r.scaleSample, fmt.Errorf("%s: %w", phase.name, err)
+			return fmt.Errorf("%s: %w", phase.name, err)
 		}
 	}
-	return r.scaleSample, nil
+	return nil
 }
 
 func (r *scaleRun) add(name, unit string, value float64) {
@@ -297,6 +311,7 @@ func (r *scaleRun) killLeader(ctx context.Context) error {
 	}
 	began := time.Now()
 	r.nodes.Nodes[leader].Kill()
+	r.killed = r.nodes.URLs()[leader]
 	r.stoppedLeaders++
 	if err := r.changeEndpoints(ctx); err != nil {
 		return err

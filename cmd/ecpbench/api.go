@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+)
+
+// apiOptions are the flags of api.
+type apiOptions struct {
+	scaleOptions
+	sizes  []int
+	phases []string
+}
+
+func (a *app) apiCommand() *cobra.Command {
+	o := &apiOptions{scaleOptions: scaleOptions{
+		clusterOptions: clusterOptions{servers: []string{threenodes.ECP}, clients: 1},
+		load:           options{protocol: delta, endpoints: 10, changes: 1, parallel: 64},
+		processes:      4,
+		bake:           2 * time.Second,
+	}}
+	cmd := &cobra.Command{
+		Use:   "api",
+		Short: "Measure the REST API's latency and availability with many proxies",
+		Long: `api starts three nodes with mTLS and a Postgres archive for each number of --proxies. It
+connects the proxies, and then times the GET routes and small writes in these phases:
+
+  rest     nothing else happens
+  churn    every fleet's endpoints change, a second after the last change has arrived
+  rollout  every fleet rolls out revisions to one proxy, 10%, 50% and all
+  restart  the nodes are restarted one by one, starting during a rollout
+  kill     the leader is killed during a rollout
+
+Requests are sent at a fixed rate, and timed from when they were due. Like a load balancer,
+the client uses the nodes that pass /ready, and tries another if a connection is refused.
+It never repeats a request that got an error response. /health does no work, so its latency
+shows how busy the machine is.
+
+Each of these is reported as a violation, and makes the exit code 1: a p99 of 100 ms or more
+in the first three phases, a failed request that was not in flight on the killed node, an
+election that no stopped leader explains, a rollback, and a phase that does not converge.`,
+		Example: `  ecpbench api
+  ecpbench api --proxies 10000 --phases rest,churn --metrics-interval 10s`,
+		Args: cobra.NoArgs,
+	}
+	f := cmd.Flags()
+	o.addCluster(f, 1)
+	f.IntSliceVar(&o.sizes, "proxies", []int{1000, 10_000}, "numbers of proxies; each gets a new cluster")
+	f.StringSliceVar(&o.phases, "phases", apiPhaseNames(), "phases to run")
+	f.IntVar(&o.load.fleets, "fleets", 1, "number of fleets")
+	f.IntVar(&o.load.clusters, "clusters", 20, "clusters per fleet")
+	f.IntVar(&o.rate, "rate", 30, "requests per second")
+	f.DurationVar(&o.lasting, "for", 30*time.Second, "minimum duration of rest, churn and rollout")
+	f.DurationVar(&o.load.metrics, "metrics-interval", 0, "how often each proxy sends live metrics of all clusters; 0: never")
+	f.DurationVar(&o.limit, "phase-timeout", 10*time.Minute, "time in which each phase must converge")
+	f.StringVar(&o.release, "release", "", releaseUsage)
+	f.StringVar(&o.load.profile, "profile", "", "write the nodes' CPU profiles of each phase to `DIR`; this slows the nodes")
+	f.StringSliceVar(&o.ecpArgs, "serve-args", nil, "additional flags for envoy-control-plane serve")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.measureAPI(cmd.Context(), o) }
+	return cmd
+}
+
+func (o *apiOptions) check() error {
+	if err := errors.Join(o.clusterOptions.check(), o.load.checkFixture()); err != nil {
+		return err
+	}
+	switch {
+	case len(o.sizes) == 0 || len(o.phases) == 0:
+		return misuse("--proxies and --phases must not be empty")
+	case o.rate < 1 || o.rate > 1000:
+		return misuse("--rate is %d; it must be 1 to 1000", o.rate)
+	case o.load.clusters > 50: // a report must fit the node's window; see http2Stream
+		return misuse("--clusters is %d; it must be at most 50", o.load.clusters)
+	case o.load.metrics < 0:
+		return misuse("--metrics-interval must not be negative")
+	case o.limit <= o.lasting:
+		return misuse("--phase-timeout must be longer than --for")
+	}
+	for _, name := range o.phases {
+		if !slices.Contains(apiPhaseNames(), name) {
+			return misuse("--phases contains unknown phase %q; valid values are %s", name, strings.Join(apiPhaseNames(), ", "))
+		}
+	}
+	for _, proxies := range o.sizes {
+		if proxies < 1 || proxies%o.load.fleets != 0 {
+			return misuse("--proxies contains %d; each number must be a positive multiple of --fleets", proxies)
+		}
+		if perNode := (options{streams: proxies}); perNode.checkFiles() != nil {
+			return misuse("--proxies contains %d, and a node may need as many open files; raise the limit with ulimit -n", proxies)
+		}
+	}
+	return nil
+}
+
+func (a *app) measureAPI(ctx context.Context, o *apiOptions) error {
+	if err := o.check(); err != nil {
+		return err
+	}
+	if err := o.load.makeProfileDir(); err != nil {
+		return err
+	}
+	most := slices.Max(o.sizes)
+	setup := ClusterSetup{
+		Nodes: threenodes.Members, Proxies: most, FleetProxies: most / o.load.fleets,
+		FleetClusters: o.load.clusters, Instances: o.load.endpoints,
+		Requests: o.rate, MetricsSeconds: o.load.metrics.Seconds(),
+	}
+	budget := max(defaultStateBudget, most/proxiesPerMiB)
+	o.ecpArgs = append([]string{"--state-budget", strconv.Itoa(budget)}, o.ecpArgs...)
+	var missed error
+	err := a.measureClusters(ctx, "api", &o.clusterOptions, setup, func(ctx context.Context, r *clusterRun) error {
+		samples, err := runRounds(a, o.rounds, o.servers,
+			func(kind string) (scaleSample, error) { return o.measureVersion(ctx, r, kind) },
+			func(s scaleSample) string { return fmt.Sprintf("%d violations", len(s.violations)) })
+		if err != nil {
+			return err
+		}
+		for _, kind := range o.servers {
+			r.result.addSize(kind, samples[kind])
+		}
+		missed = r.result.missedTargets(ctx)
+		return nil
+	})
+	return errors.Join(err, missed)
+}
+
+// measureVersion measures this version or the release at every size.
+func (o *apiOptions) measureVersion(ctx context.Context, run *clusterRun, kind string) (all scaleSample, err error) {
+	for _, proxies := range o.sizes {
+		s, err := o.measureProxies(ctx, run, kind, proxies)
+		if err != nil {
+			return all, err
+		}
+		for _, f := range s.Figures {
+			f.Name = fmt.Sprintf("%d proxies, %s", proxies, f.Name)
+			all.Figures = append(all.Figures, f)
+		}
+		if kind != release { // a baseline has no targets
+			all.violations = append(all.violations, s.violations...)
+		}
+	}
+	return all, nil
+}

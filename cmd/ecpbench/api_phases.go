@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+)
+
+const (
+	// maxLatency is the target for the p99 while all nodes are up.
+	maxLatency = 100 * time.Millisecond
+	// profileSeconds is the length of one CPU profile. A phase has several, because its length is
+	// unknown and its nodes may stop. "go tool pprof" merges them.
+	profileSeconds = 3
+)
+
+// apiPhase is a load under which requests are timed.
+type apiPhase struct {
+	name string
+	run  func(*scaleRun, context.Context) error
+	// steady phases are repeated until --for has passed, and have a latency target.
+	steady bool
+}
+
+func apiPhases() []apiPhase {
+	return []apiPhase{
+		{"rest", func(*scaleRun, context.Context) error { return nil }, true},
+		{"churn", (*scaleRun).churn, true},
+		{"rollout", (*scaleRun).rollOut, true},
+		{"restart", (*scaleRun).restartNodes, false},
+		{"kill", (*scaleRun).killLeader, false},
+	}
+}
+
+func apiPhaseNames() (names []string) {
+	for _, p := range apiPhases() {
+		names = append(names, p.name)
+	}
+	return names
+}
+
+// measureProxies starts a cluster and runs the selected phases.
+func (o *apiOptions) measureProxies(ctx context.Context, run *clusterRun, kind string, proxies int) (_ scaleSample, err error) {
+	r := &scaleRun{options: &o.scaleOptions}
+	r.kind = kind
+	r.members = threenodes.Members
+	r.load = o.load
+	r.load.streams = proxies
+	defer func() { err = errors.Join(err, r.stop(ctx)) }()
+	if err := r.start(ctx, run, o.processes); err != nil {
+		return r.scaleSample, err
+	}
+	phases := []scalePhase{{"connect", r.connect, true}}
+	if o.load.metrics > 0 {
+		phases = append(phases, scalePhase{"metrics", r.awaitMetrics, false})
+	}
+	for _, p := range apiPhases() {
+		if slices.Contains(o.phases, p.name) {
+			phases = append(phases, scalePhase{p.name, func(ctx context.Context) error { return r.timeRequests(ctx, p) }, true})
+		}
+	}
+	err = r.runPhases(ctx, run.app, phases)
+	return r.scaleSample, err
+}
+
+// awaitMetrics waits until the live traffic includes every proxy.
+func (r *scaleRun) awaitMetrics(ctx context.Context) error {
+	return r.eachFleet(ctx, func(ctx context.Context, fleet int) error {
+		return poll(ctx, func() (string, error) {
+			live, err := r.api.FleetTraffic(ctx, fleetName(fleet), client.TrafficOptions{})
+			if err != nil || live.ReportingProxies == r.load.streams/r.load.fleets {
+				return "", err
+			}
+			return fmt.Sprintf("%d proxies of fleet %s send metrics", live.ReportingProxies, live.Fleet), nil
+		})
+	})
+}
+
+// timeRequests sends requests for as long as a phase runs, and adds their figures.
+func (r *scaleRun) timeRequests(ctx context.Context, p apiPhase) error {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	var (
+		group   errgroup.Group
+		timings []apiTiming
+	)
+	group.Go(func() error {
+		timings = newBalancer(r.nodes.URLs()).offer(running, apiRequests(), r.options.rate)
+		return nil
+	})
+	if r.load.profile != "" {
+		for node := range r.members {
+			group.Go(func() error { return r.recordProfiles(running, node) })
+		}
+	}
+	until := time.Now().Add(r.options.lasting)
+	err := p.run(r, ctx)
+	for err == nil && p.steady && time.Now().Before(until) {
+		if err = pause(ctx, time.Second); err == nil {
+			err = p.run(r, ctx)
+		}
+	}
+	stop()
+	err = errors.Join(err, group.Wait())
+	r.addLatencies(timings, p.steady)
+	r.addFailures(timings)
+	return err
+}
+
+// recordProfiles writes consecutive CPU profiles of a node until ctx ends.
+func (r *scaleRun) recordProfiles(ctx context.Context, node int) error {
+	api, err := client.New(client.Options{Servers: []string{r.nodes.URLs()[node]}, RetryFor: time.Second})
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	for part := 1; pause(ctx, pollEvery) == nil; part++ {
+		p, err := api.Profile(ctx, wire.ProfileCPU, client.ProfileOptions{Seconds: profileSeconds})
+		if err != nil {
+			continue // the node is down, or the phase is over
+		}
+		name := fmt.Sprintf("%s-%d-%s-node-%d-%03d.pprof", r.kind, r.load.streams, r.phase, node+1, part)
+		if err := os.WriteFile(filepath.Join(r.load.profile, name), p.Data, 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addLatencies adds the quantiles of each class of requests. Failed requests count too.
+func (r *scaleRun) addLatencies(timings []apiTiming, steady bool) {
+	byClass, byPath := map[string][]float64{}, map[string][]float64{}
+	for _, t := range timings {
+		ms := micros(t.took) / 1000
+		byClass[t.class] = append(byClass[t.class], ms)
+		byPath[t.path] = append(byPath[t.path], ms)
+	}
+	for _, class := range []string{classHealth, classRead, classWrite} {
+		took := slices.Sorted(slices.Values(byClass[class]))
+		p99 := quantile(took, 0.99)
+		r.add(class+", p50", "ms", quantile(took, 0.5))
+		r.add(class+", p99", "ms", p99)
+		hasTarget := steady && class != classHealth
+		if hasTarget && p99 >= float64(maxLatency.Milliseconds()) {
+			r.violate(violatedLatency, "the p99 of %s is %.0f ms; the target is %v", class, p99, maxLatency)
+		}
+	}
+	if !steady {
+		return
+	}
+	for _, path := range proxyReads() {
+		took := slices.Sorted(slices.Values(byPath[tenantPath+path]))
+		r.add(path+", p50", "ms", quantile(took, 0.5))
+		r.add(path+", max", "ms", quantile(took, 1))
+	}
+}
+
+func (r *scaleRun) addFailures(timings []apiTiming) {
+	var failed []error
+	lost := 0
+	for _, t := range timings {
+		switch {
+		case t.err == nil:
+		case t.server == r.killed && !errors.Is(t.err, errResponse):
+			lost++
+		default:
+			failed = append(failed, t.err)
+		}
+	}
+	r.add("requests", "", float64(len(timings)))
+	r.add("failed requests", "", float64(len(failed)))
+	if r.killed != "" {
+		r.add("requests in flight on the killed node", "", float64(lost))
+	}
+	if len(failed) > 0 {
+		r.violate(violatedAvailability, "%d of %d requests failed; the first: %v", len(failed), len(timings), failed[0])
+	}
+}

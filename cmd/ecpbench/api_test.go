@@ -1,0 +1,59 @@
+//go:build full
+
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/deploy/local"
+)
+
+func TestAPI(t *testing.T) {
+	bin, err := local.Binaries(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	code := run(t.Context(), []string{
+		"api", "--proxies", "20", "--clusters", "2", "--for", "1ms", "--metrics-interval", "1s",
+		"--serve-args", "--drain-time=100ms,--proxy-grace=100ms",
+		"--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json",
+	}, strings.NewReader(""), &out, t.Output())
+	r := &result{}
+	if err := json.Unmarshal(out.Bytes(), r); err != nil || len(r.Servers) != 1 {
+		t.Fatalf("exit code %d, result %q: %v", code, &out, err)
+	}
+	for _, phase := range apiPhases() {
+		if f := r.Servers[0].figure("20 proxies, " + phase.name + ": GET routes, p99"); f == nil || f.Value <= 0 {
+			t.Errorf("%s: %+v", phase.name, f)
+		}
+	}
+	if f := r.Servers[0].figure("20 proxies, rest: failed requests"); f == nil || f.Value > 0 {
+		t.Errorf("requests failed at rest: %v", r.Violations)
+	}
+}
+
+func TestAPITargets(t *testing.T) {
+	r := &scaleRun{phase: "p", killed: "a"}
+	timings := []apiTiming{
+		{apiRequest{class: classHealth}, "a", time.Second, io.EOF},
+		{apiRequest{class: classRead}, "b", 99 * time.Millisecond, io.EOF},
+		{apiRequest{class: classWrite}, "a", 100 * time.Millisecond, errResponse},
+	}
+	r.addLatencies(timings, true)
+	r.addFailures(timings)
+	want := []violation{
+		{violatedLatency, "0 proxies, p: the p99 of writes is 100 ms; the target is 100ms"},
+		{violatedAvailability, "0 proxies, p: 2 of 3 requests failed; the first: EOF"},
+	}
+	if !slices.Equal(r.violations, want) {
+		t.Errorf("violations %v, want %v", r.violations, want)
+	}
+}
