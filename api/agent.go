@@ -31,6 +31,7 @@ func listAgents(s *Server, c *call, st *fsm.State) (any, error) {
 		q.Proxies = append(q.Proxies, row.GetId())
 	}
 	reports := s.agentReports(c.ctx, q)
+	p.missing = missing(nil, reports.Missing...)
 	return encode(p, rows, next, (*fsmpb.Agent).GetId, func(row *fsmpb.Agent) (*wire.Agent, error) {
 		return c.agentJSON(st, row, reports), nil
 	})

@@ -36,6 +36,7 @@ func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
 	all := func(wire.Expiry) bool { return true }
 	same := func(x wire.Expiry) wire.Expiry { return x }
 	agents := s.agentReports(c.ctx, agentsQuery(st, t.GetName(), slices.Collect(st.Proxies(t.GetName(), ""))...))
+	p.missing = missing(nil, agents.Missing...)
 	return paged(p, sortedAfter(p.after, c.expiries(s, st, t.GetName(), agents), place), place, all, same), nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 )
 
 // ledger is the log that all nodes of a test share: the real state machine
@@ -82,6 +83,7 @@ type node struct {
 	proposeErr error
 	readErr    error
 	gather     func(q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error)
+	hung       string // another node, which never responds to Gather
 	moved      []string
 	removed    []string
 	drained    []string
@@ -157,14 +159,21 @@ func (n *node) WaitApplied(ctx context.Context, index uint64) (*fsm.State, error
 	return n.State(), nil
 }
 
-func (n *node) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+func (n *node) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
 	n.mu.Lock()
-	gather := n.gather
+	gather, hung := n.gather, n.hung
 	n.mu.Unlock()
 	if gather == nil {
 		return nil, nil
 	}
-	return gather(q)
+	if hung == "" {
+		return gather(q)
+	}
+	ctx, end := peerwait.Begin(ctx, hung)
+	defer end()
+	<-ctx.Done()
+	answers, _ := gather(q)
+	return answers, map[string]error{hung: ctx.Err()}
 }
 
 func (n *node) Report(context.Context) (*fsmpb.ClusterReport, error) {

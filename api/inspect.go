@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 
@@ -48,13 +47,6 @@ func proxyConfig(s *Server, c *call, st *fsm.State) (any, error) {
 		out.Types, err = shown.expected()
 	}
 	return out, err
-}
-
-// gather asks all nodes, for a bounded time.
-func (s *Server) gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
-	ctx, cancel := context.WithTimeout(ctx, maxGather)
-	defer cancel()
-	return s.deps.Cluster.Gather(ctx, q)
 }
 
 // contents finds the Envoy messages of the versions that a proxy has, up to wire.MaxPageBytes. Nodes report only

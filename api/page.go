@@ -18,6 +18,8 @@ type page struct {
 	// after is the key of the last item of the page before.
 	after string
 	call  *call
+	// missing are the nodes whose reports the items lack.
+	missing []wire.MissingNode
 }
 
 // page reads limit and cursor. A cursor contains the kind of list that it is from, and
@@ -100,6 +102,10 @@ func encode[Row, Item any](
 	out.WriteByte(']')
 	if next != "" {
 		out.WriteString(`,"next":"` + next + `"`)
+	}
+	if len(p.missing) > 0 {
+		out.WriteString(`,"missing":`)
+		_ = encoder.Encode(p.missing) // strings always encode
 	}
 	out.WriteString("}\n")
 	return out.Bytes(), nil

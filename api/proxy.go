@@ -35,8 +35,10 @@ func listProxies(s *Server, c *call, st *fsm.State) (any, error) {
 		candidates = st.ProxiesOfAfter(t.GetName(), fleet, p.after)
 	}
 	rows, next := take(p, candidates, (*fsmpb.Proxy).GetId, keep)
-	reports, meant := s.reports(c.ctx, t.GetName(), rows...), c.meantFleet(st)
+	reports, failed := s.reports(c.ctx, t.GetName(), rows...)
 	agents := s.agentReports(c.ctx, agentsQuery(st, t.GetName(), rows...))
+	p.missing = missing(failed, agents.Missing...)
+	meant := c.meantFleet(st)
 	return encode(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {
 		return s.proxyJSON(c, st, row, reports[row.GetId()], agents, meant), nil
 	})
@@ -74,7 +76,7 @@ func getProxy(s *Server, c *call, st *fsm.State) (any, error) {
 		}
 		return nil, s.orRefused(c, err)
 	}
-	reports := s.reports(c.ctx, row.GetTenant(), row)
+	reports, _ := s.reports(c.ctx, row.GetTenant(), row)
 	q := agentsQuery(st, row.GetTenant(), row)
 	q.Brief = false
 	return s.proxyJSON(c, st, row, reports[row.GetId()], s.agentReports(c.ctx, q), c.meantFleet(st)), nil
@@ -87,7 +89,8 @@ func (s *Server) orRefused(c *call, err error) error {
 		return err
 	}
 	id := c.param("proxy")
-	if r := s.reports(c.ctx, c.param("tenant"), &fsmpb.Proxy{Id: id})[id].refusal; r.ProxyRefusal != nil {
+	reports, _ := s.reports(c.ctx, c.param("tenant"), &fsmpb.Proxy{Id: id})
+	if r := reports[id].refusal; r.ProxyRefusal != nil {
 		return refuse(wire.CodeProxyNotFound, "proxy %q has never connected: %s", id, r)
 	}
 	return err
@@ -128,14 +131,14 @@ type proxyReport struct {
 }
 
 // reports asks all nodes about proxies. The streams of a node that does not answer have no details.
-func (s *Server) reports(ctx context.Context, tenant string, rows ...*fsmpb.Proxy) map[string]proxyReport {
+func (s *Server) reports(ctx context.Context, tenant string, rows ...*fsmpb.Proxy) (map[string]proxyReport, map[string]error) {
 	q := &fsmpb.StreamsQuery{Tenant: tenant}
 	for _, row := range rows {
 		q.Proxies = append(q.Proxies, row.GetId())
 	}
 	out := map[string]proxyReport{}
 	if q.Proxies == nil {
-		return out
+		return out, nil
 	}
 	answers, failed := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Streams{Streams: q}})
 	for node, err := range failed {
@@ -154,7 +157,7 @@ func (s *Server) reports(ctx context.Context, tenant string, rows ...*fsmpb.Prox
 			}
 		}
 	}
-	return out
+	return out, failed
 }
 
 func statusJSON(row *fsmpb.Proxy) string {

@@ -171,7 +171,7 @@ func TestProxyList(t *testing.T) {
 		"?search=p1+us":                   {},
 	} {
 		ids := []string{}
-		for _, p := range decoded[wire.List[wire.Proxy]](r.get(proxiesPath+query), 200).Items {
+		for _, p := range decoded[partialList[wire.Proxy]](r.get(proxiesPath+query), 200).Items {
 			ids = append(ids, p.ID)
 		}
 		if !slices.Equal(ids, want) {
@@ -184,13 +184,13 @@ func TestProxyList(t *testing.T) {
 		}
 	}
 	r.get(proxiesPath+"?status=up").refused(wire.CodeInvalidParameter, "query.status")
-	page := decoded[wire.List[wire.Proxy]](r.get(proxiesPath+"?limit=2"), 200)
-	rest := decoded[wire.List[wire.Proxy]](r.get(proxiesPath+"?limit=2&cursor="+page.Next), 200)
+	page := decoded[partialList[wire.Proxy]](r.get(proxiesPath+"?limit=2"), 200)
+	rest := decoded[partialList[wire.Proxy]](r.get(proxiesPath+"?limit=2&cursor="+page.Next), 200)
 	if len(rest.Items) != 1 || rest.Items[0].ID != "p3" || rest.Next != "" {
 		t.Errorf("second page: %+v", rest)
 	}
-	page = decoded[wire.List[wire.Proxy]](r.get(proxiesPath+"?fleet=edge&limit=1"), 200)
-	rest = decoded[wire.List[wire.Proxy]](r.get(proxiesPath+"?fleet=edge&limit=1&cursor="+page.Next), 200)
+	page = decoded[partialList[wire.Proxy]](r.get(proxiesPath+"?fleet=edge&limit=1"), 200)
+	rest = decoded[partialList[wire.Proxy]](r.get(proxiesPath+"?fleet=edge&limit=1&cursor="+page.Next), 200)
 	if len(rest.Items) != 1 || rest.Items[0].ID != "p2" || rest.Next != "" {
 		t.Errorf("second page of a fleet: %+v", rest)
 	}

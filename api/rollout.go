@@ -108,7 +108,7 @@ func (s *Server) qualify(ctx context.Context, f *fsmpb.Fleet, r *wire.Rollout) e
 
 // countStep asks all nodes for the proxies that should have a revision.
 func (s *Server) countStep(ctx context.Context, of target) (now wire.RolloutStep) {
-	answers, _ := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Rollout{Rollout: &fsmpb.RolloutQuery{
+	answers, failed := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Rollout{Rollout: &fsmpb.RolloutQuery{
 		Tenant: of.tenant, Fleet: of.fleet, Revision: of.revision, MinIndex: s.deps.Cluster.State().Index(),
 	}}})
 	for _, a := range answers {
@@ -116,7 +116,22 @@ func (s *Server) countStep(ctx context.Context, of target) (now wire.RolloutStep
 		now.Synced += a.GetRollout().GetSynced()
 		now.Rejected += a.GetRollout().GetRejected()
 	}
+	if isPartial(ctx, len(failed)) { // clients stop waiting for a step without proxies
+		now.Proxies = max(now.Proxies, connectedWith(s.deps.Cluster.State(), of))
+	}
 	return now
+}
+
+// connectedWith counts the proxies that are recorded as connected, and should have a revision.
+func connectedWith(st *fsm.State, of target) (n uint32) {
+	delivery := st.Delivery(of.tenant, of.fleet)
+	for p := range st.ProxiesOf(of.tenant, of.fleet) {
+		place := fsm.Place(of.tenant, of.fleet, p.GetId())
+		if len(p.GetStreams()) > 0 && delivery.RevisionFor(p.GetId(), place, p) == of.revision {
+			n++
+		}
+	}
+	return n
 }
 
 // listRollouts shows the rollouts that are kept, newest first.

@@ -108,6 +108,7 @@ func (s *Server) handle(c *call) (a *answer, err error) {
 	if tenant := c.param("tenant"); tenant != "" {
 		c.turn = s.turns.Request(tenant)
 	}
+	c.limitPeerWait()
 	return c.route.handle(s, c)
 }
 

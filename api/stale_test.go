@@ -56,7 +56,7 @@ func TestLostAgentReportsArePending(t *testing.T) {
 				return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Agents{Agents: c.answer}}}, c.failed
 			}
 		})
-		if got := decoded[wire.List[wire.Agent]](r.get(agentsPath), 200).Items[0].ReportPending; got != c.want {
+		if got := decoded[partialList[wire.Agent]](r.get(agentsPath), 200).Items[0].ReportPending; got != c.want {
 			t.Errorf("%s: report_pending is %t", name, got)
 		}
 	}

@@ -17,8 +17,6 @@ const (
 	// maxStatusWait is the wait parameter of a fleet status request. A longer wait gets
 	// invalid_parameter.
 	maxStatusWait = 5 * time.Minute
-	// maxGather is the timeout of one query to all nodes.
-	maxGather = 5 * time.Second
 	// maxRejections is the number of rejections listed in a fleet's status. The rest are only
 	// counted.
 	maxRejections = 1000
@@ -73,6 +71,9 @@ func (w *watch) run(ctx context.Context) (any, error) {
 		status, err := w.s.statuses.do(ctx, w.target, w.look)
 		if err != nil {
 			return nil, err
+		}
+		if isPartial(ctx, len(status.Missing)) {
+			status.Converged = false
 		}
 		if status.Converged || status.Proxies.Rejected > 0 || time.Until(w.until) <= 0 {
 			if status.MissingSecrets, err = w.s.lacking.do(ctx, w.target, w.findMissingSecrets); err != nil {
@@ -166,14 +167,6 @@ func withdraw(live map[string]*fsmpb.ProxySync, r *fsmpb.Rollout) {
 	if id := r.GetProxy(); id != "" {
 		live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_REJECTED, RejectedDetail: r.GetReason()}
 	}
-}
-
-func missing(failed map[string]error) []wire.MissingNode {
-	var out []wire.MissingNode
-	for _, node := range slices.Sorted(maps.Keys(failed)) {
-		out = append(out, wire.MissingNode{Node: node, Reason: "it does not answer"})
-	}
-	return out
 }
 
 // sum counts the proxies. One that is connected in the state, but that no node reports,

@@ -29,7 +29,7 @@ func (w *watch) findNeedsRejected(ctx context.Context) *wire.Dependents {
 	}
 	// The state learns of a recovery later than the nodes do.
 	current := &watch{s: w.s, target: target{tenant: w.tenant, fleet: w.fleet}}
-	if current.look(ctx).Proxies.Rejected == 0 {
+	if status := current.look(ctx); status.Proxies.Rejected == 0 && !isPartial(ctx, len(status.Missing)) {
 		return nil
 	}
 	list, err := w.s.sites.Get(ctx, w.tenant, w.fleet, storedFleet(st, w.tenant, w.fleet, rev))

@@ -102,7 +102,7 @@ func shapes() map[string]any {
 		"KeyRotation": wire.KeyRotation{}, "KeyRotated": wire.KeyRotated{}, "RouteRevision": wire.RouteRevision{},
 		"ManagedCertificate": wire.ManagedCertificate{}, "ManagedCertificateList": wire.List[wire.ManagedCertificate]{}, "ManagedCertificatePut": wire.ManagedCertificatePut{},
 		"ManagedCertificateWritten": wire.ManagedCertificateWritten{}, "CertificateStatus": wire.CertificateStatus{},
-		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": wire.List[wire.Expiry]{}, "ProxyList": wire.List[wire.Proxy]{}, "Locality": wire.Locality{},
+		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": partialList[wire.Expiry]{}, "ProxyList": partialList[wire.Proxy]{}, "Locality": wire.Locality{},
 		"Stream": wire.Stream{}, "TypeStatus": wire.TypeStatus{}, "Rejected": wire.Rejected{},
 		"FleetStatus": wire.FleetStatus{}, "ProxyCounts": wire.ProxyCounts{}, "Rejection": wire.Rejection{},
 		"RejectionGroup": wire.RejectionGroup{}, "RejectionGroupList": wire.List[wire.RejectionGroup]{}, "FleetChange": wire.FleetChange{}, "PendingProxy": wire.PendingProxy{}, "MissingNode": wire.MissingNode{}, "History": wire.History{},
@@ -137,7 +137,7 @@ func shapes() map[string]any {
 		"SiteTraffic":     wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "SiteInterval": wire.SiteInterval{}, "SiteHistoryEntry": wire.SiteHistoryEntry{}, "RouteMetrics": wire.RouteMetrics{},
 
 		"JoinToken": wire.JoinToken{}, "JoinTokenList": wire.List[wire.JoinToken]{}, "JoinTokenPut": wire.JoinTokenPut{},
-		"JoinTokenCreated": wire.JoinTokenCreated{}, "Agent": wire.Agent{}, "AgentList": wire.List[wire.Agent]{}, "Crash": wire.Crash{},
+		"JoinTokenCreated": wire.JoinTokenCreated{}, "Agent": wire.Agent{}, "AgentList": partialList[wire.Agent]{}, "Crash": wire.Crash{},
 		"Upgrade": wire.Upgrade{}, "UpgradeMachine": wire.UpgradeMachine{}, "UpgradeStart": wire.UpgradeStart{}, "UpgradeRevert": wire.UpgradeRevert{},
 		"AgentFacts": wire.AgentFacts{}, "EnvoyFacts": wire.EnvoyFacts{}, "ClusterHealth": wire.ClusterHealth{}, "UnhealthyHost": wire.UnhealthyHost{},
 

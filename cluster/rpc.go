@@ -25,6 +25,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 )
 
 // server answers the RPCs of other nodes.
@@ -468,6 +469,8 @@ func (n *Node) query(ctx context.Context, rt *runtime, serverID string, q *fsmpb
 	if err != nil {
 		return nil, err
 	}
+	ctx, end := peerwait.Begin(ctx, serverID)
+	defer end()
 	reply, err := client.Query(ctx, &clusterpb.QueryRequest{Query: q})
 	if err != nil {
 		return nil, fmt.Errorf("query %s: %w", nodeOf(serverID), err)

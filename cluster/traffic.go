@@ -7,6 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -26,6 +27,8 @@ func (n *Node) queryTraffic(ctx context.Context, rt *runtime, serverID string, q
 	if err != nil {
 		return nil, err
 	}
+	ctx, end := peerwait.Begin(ctx, serverID)
+	defer end()
 	reply, err := client.Query(ctx, &clusterpb.QueryRequest{Traffic: q})
 	if err != nil {
 		return nil, fmt.Errorf("query %s: %w", nodeOf(serverID), err)

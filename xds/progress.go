@@ -214,7 +214,7 @@ func (h *hub) addWaiter(w *waiter) (end func()) {
 }
 
 // liveResponseWait is how long a fleet query waits for one response to endpoints or secrets. It may wait
-// for two, which must fit the timeouts of its callers.
+// for two, if its caller has the time.
 const liveResponseWait = 900 * time.Millisecond
 
 // answerFleet returns how far each proxy with a stream here is with a revision. A proxy that may still
@@ -222,6 +222,12 @@ const liveResponseWait = 900 * time.Millisecond
 // is pending, the query waits for the responses to the data that was current when it arrived.
 func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.FleetAnswer {
 	g := s.goalOf(q.GetTenant(), q.GetFleet(), q.GetRevision())
+	// A slow proxy must not make this node look hung, so some time is left for the answer to travel.
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
+		defer cancel()
+	}
 	awaitResponses := func() progress {
 		ctx, cancel := context.WithTimeout(ctx, liveResponseWait)
 		defer cancel()
@@ -233,9 +239,10 @@ func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.Fl
 	if p.responding > 0 && p.responding == len(p.pending) {
 		p = awaitResponses()
 		// A type has one response in flight at a time, so the current data may only just have been sent.
-		// Only rejections count now, or a slow proxy could never keep up with constant changes.
+		// Only rejections count now, or a slow proxy could never keep up with constant changes. A wait
+		// that was cut short does not rule them out.
 		if len(p.pending) == 0 {
-			if next := awaitResponses(); next.count(fsmpb.ProxySync_REJECTED) > 0 {
+			if next := awaitResponses(); next.count(fsmpb.ProxySync_REJECTED) > 0 || ctx.Err() != nil {
 				p = next
 			}
 		}

@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -117,6 +118,26 @@ func TestStatusAwaitsTheResponseToEndpoints(t *testing.T) {
 		c.want("endpoints a") // unchanged
 		f.endpoints("a", 6)
 		want("a change behind unchanged endpoints", "PENDING", liveResponseWait+delay)
+	})
+}
+
+// A slow proxy is pending, and its node answers well before the caller gives up.
+func TestStatusMeetsItsDeadline(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		f := newFixture(t)
+		c, one := f.asksForEndpoints(adsDelta)
+		c.accept("endpoints a")
+		f.wantSync("p1", one, "SYNCED", one)
+		f.endpoints("a", 2)
+		first := c.want("endpoints a")
+		f.endpoints("a", 3)
+		time.AfterFunc(700*time.Millisecond, func() { c.ack(first) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		a := f.server.answerFleet(ctx, &fsmpb.FleetQuery{Tenant: "default", Fleet: "web"})
+		if ctx.Err() != nil || a.Proxies[0].State != fsmpb.ProxySync_PENDING {
+			t.Errorf("%v, %v", a, ctx.Err())
+		}
 	})
 }
 

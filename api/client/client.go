@@ -51,6 +51,8 @@ type Options struct {
 	// OnStale, if set, makes a read try the other servers when a node marks its response as possibly
 	// out of date. If none is current, the read returns the stale response, and OnStale is called.
 	OnStale func(server string)
+	// OnMissing, if set, is called for each node whose reports a page of proxies, agents or expiries lacks.
+	OnMissing func(wire.MissingNode)
 	// Strong makes every read reflect all writes acknowledged before it. Strong reads fail without
 	// a quorum.
 	Strong bool
@@ -91,6 +93,7 @@ type session struct {
 	tokenRejected func()
 	beforeWrite   func()
 	onStale       func(string)
+	onMissing     func(wire.MissingNode)
 
 	waitForReady bool
 	findings     bool
@@ -113,7 +116,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, strong: o.Strong, retryFor: o.RetryFor, attempt: attemptOneOfMany, userAgent: o.UserAgent,
 		http:      &http.Client{Transport: o.Transport, CheckRedirect: noRedirect},
 		tokenFunc: o.TokenFunc, tokenRejected: o.TokenRejected, beforeWrite: o.BeforeWrite, waitForReady: o.WaitForReady,
-		onStale: o.OnStale, findings: o.Findings, review: o.Review,
+		onStale: o.OnStale, onMissing: o.OnMissing, findings: o.Findings, review: o.Review,
 	}
 	for _, server := range o.Servers {
 		base, err := baseURL(server)

@@ -65,7 +65,19 @@ func pageOf[T any](
 	if cursor != "" {
 		q.Set("cursor", cursor)
 	}
-	return fetch[wire.List[T]](ctx, c, path, q)
+	var page struct {
+		wire.List[T]
+		Missing []wire.MissingNode `json:"missing"`
+	}
+	if err := c.get(ctx, path, q, &page); err != nil {
+		return nil, err
+	}
+	if c.onMissing != nil {
+		for _, node := range page.Missing {
+			c.onMissing(node)
+		}
+	}
+	return &page.List, nil
 }
 
 // queryOf returns the parameters that are not empty, given as name, value,

@@ -5091,6 +5091,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Agent'}}
         next: {type: string}
+        missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: Nodes whose reports are not included}
     Crash:
       type: object
       description: An unexpected exit of Envoy
@@ -5178,6 +5179,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Expiry'}}
         next: {type: string}
+        missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: Nodes whose reports are not included}
     ProxyList:
       type: object
       additionalProperties: false
@@ -5185,6 +5187,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Proxy'}}
         next: {type: string}
+        missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: Nodes whose reports are not included}
     Locality:
       type: object
       additionalProperties: false
@@ -5286,7 +5289,7 @@ components:
         fleet: {$ref: '#/components/schemas/OwnName'}
         revision: {$ref: '#/components/schemas/Index'}
         proxies: {$ref: '#/components/schemas/ProxyCounts'}
-        converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing; their proxies are pending until they reconnect or a minute has passed}
+        converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing only with `wait`; their proxies are pending until they reconnect or a minute has passed}
         orphaned: {type: array, maxItems: 100, items: {type: string}, description: 'The proxies that lost their node, have not reconnected and are no longer pending. They may still serve an older revision'}
         rejections: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/Rejection'}}
         pending: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/PendingProxy'}}

@@ -270,6 +270,18 @@ func TestClusterSaysWhenBackupsAreOff(t *testing.T) {
 	}
 }
 
+func TestListsWarnOfMissingNodes(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("GET /tenants/default/proxies", 200, map[string]any{
+		"items": []wire.Proxy{{ID: "edge-1"}}, "missing": []wire.MissingNode{{Node: "n2", Reason: "it does not answer"}},
+	})
+	r := ecpctl(t, s.url, "", "proxies").exits(cli.ExitDone).prints("edge-1")
+	if !strings.Contains(r.stderr, "warning: node n2 does not report its proxies") {
+		t.Errorf("standard error is %q", r.stderr)
+	}
+}
+
 func TestTextFromElsewhereCannotDriveTheTerminal(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)

@@ -30,6 +30,7 @@ var limitSections = []struct {
 }{
 	{"Requests to the REST API", []string{
 		"api/wire.MaxBodyBytes", "api/wire.MaxBodyValues", "api/resource.maxDepth", "api.Config.RequestLimit", "api.maxStatusWait",
+		"api.maxPeerWait",
 		"--caller-rate", "api/internal/authn.MaxTokenLife", "api.maxKeyBytes", "fsm.maxRememberedFor", "api.maxTranslatedBytes",
 		"api/wire.MaxTokenBytes", "api.maxHeaderBytes", "api.loginRate", "api.maxLoginBytes", "api/internal/login.maxRequests",
 		"api/internal/turn.largeReadBytes", "api/internal/turn.maxTenantReads", "api/internal/turn.maxNodeReads",

@@ -255,7 +255,14 @@ func (env *Env) clientOptions() (client.Options, error) {
 		Servers: strings.Split(env.Server, ","), Tenant: env.Tenant, Authorities: authorities,
 		Strong: env.strong, RetryFor: env.timeout, WaitForReady: env.waitForReady,
 		UserAgent: "ecpctl", BeforeWrite: env.AnnounceContext, OnStale: env.warnStale, Findings: true, Review: true,
+		OnMissing: env.warnMissing,
 	}, nil
+}
+
+func (env *Env) warnMissing(m wire.MissingNode) {
+	if _, warned := env.warnedMissing.LoadOrStore(m.Node, true); !warned {
+		env.Note("warning: node %s does not report its proxies: %s", Clean(m.Node), Clean(m.Reason))
+	}
 }
 
 func (env *Env) warnStale(server string) {

@@ -33,6 +33,8 @@ type Env struct {
 	announced sync.Once
 	// warnedStale does the same for the warning about a stale node.
 	warnedStale sync.Once
+	// warnedMissing has the IDs of the missing nodes that a warning has named.
+	warnedMissing sync.Map
 
 	// Other global flags.
 	timeout time.Duration
