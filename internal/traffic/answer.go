@@ -104,7 +104,7 @@ func (f *fleet) answer(q *trafficpb.Selection, now time.Time) *trafficpb.Fleet {
 // sumStreams sums the current reports and counts their proxies in out. Without a window, the sums are
 // rates. With one, they extend each report to now, because the history lacks that time.
 func (f *fleet) sumStreams(out *trafficpb.Fleet, w *window, now time.Time) map[*row]*total {
-	totals, proxies := map[*row]*total{}, map[string]bool{}
+	totals, proxies := map[*row]*total{}, make(map[string]bool, len(f.streams))
 	for s := range f.streams {
 		if s.starting(now) {
 			out.Starting++
@@ -118,16 +118,18 @@ func (f *fleet) sumStreams(out *trafficpb.Fleet, w *window, now time.Time) map[*
 		if w != nil {
 			weight *= w.secondsAfter(s.at)
 		}
-		for r, x := range s.series {
-			if x.report != s.reports || r.route {
+		for _, x := range s.summed {
+			if x.report != s.reports {
 				continue
 			}
-			t := totals[r]
+			t := x.row.total
 			if t == nil {
 				t = &total{}
-				totals[r] = t
+				x.row.total = t
+				totals[x.row] = t
 			}
-			t.add(&x.amounts, weight)
+			addUsed(t.counters[:], x.counters[:], x.used.counters, float32(weight))
+			addUsed(t.latency[:], x.latency[:], x.used.latency, float32(weight))
 			if x.hosts.anyUnhealthy() {
 				t.addHosts(&trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected()})
 			}
@@ -135,6 +137,9 @@ func (f *fleet) sumStreams(out *trafficpb.Fleet, w *window, now time.Time) map[*
 				t.addFailingProxies(1, s.proxy)
 			}
 		}
+	}
+	for r := range totals {
+		r.total = nil
 	}
 	out.Reporting = uint32(len(proxies))
 	return totals

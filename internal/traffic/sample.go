@@ -1,6 +1,9 @@
 package traffic
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+)
 
 // Kind says what a name refers to. Nodes exchange these numbers, so only append.
 type Kind uint8
@@ -153,6 +156,17 @@ type amounts struct {
 func (a *amounts) add(b *amounts, weight float64) {
 	addScaled(a.counters[:], b.counters[:], weight)
 	addScaled(a.latency[:], b.latency[:], weight)
+}
+
+// usedAmounts has the bit sets of the amounts that are not zero. In one report, few are.
+type usedAmounts struct{ counters, latency uint32 }
+
+// addUsed is like addScaled, for the elements in a bit set.
+func addUsed(to, from []float32, used uint32, weight float32) {
+	for ; used != 0; used &= used - 1 {
+		i := bits.TrailingZeros32(used)
+		to[i] += from[i] * weight
+	}
 }
 
 // addScaled ignores the elements of from that only a newer node knows.

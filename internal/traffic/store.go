@@ -87,6 +87,8 @@ type row struct {
 	route      bool
 	// pending pairs up the host gauges during Stream.Add.
 	pending hostView
+	// total saves a map lookup for each series during fleet.sumStreams, and is nil otherwise.
+	total *total
 }
 
 // slot is the traffic of one MinWindow.

@@ -3,6 +3,7 @@ package traffic
 import (
 	"bytes"
 	"math"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -17,6 +18,8 @@ type Stream struct {
 	fleet  *fleet
 	proxy  string
 	series map[*row]*series
+	// summed lists the series other than routes. Queries read them all, which is slow in a map.
+	summed []*series
 
 	journal journal.Source
 	// responses collects the counts for the journal during Add.
@@ -42,12 +45,14 @@ type Stream struct {
 
 // series is one stream's view of a row. It exists only if the row has counters or unhealthy hosts.
 type series struct {
-	report int              // the latest one that mentioned the row
+	row    *row
+	report int // the latest one that mentioned the row
+	used   usedAmounts
+	hosts  hostView
 	totals [counters]uint32 // an overflow looks like a reset
 	known  uint32           // bit set of totals
 	// grpcTotal sums the GRPCErrors samples of the latest report. totals has the previous report's sum.
 	grpcTotal uint32
-	hosts     hostView
 	panicMode panicMode
 	amounts
 	restarts
@@ -166,13 +171,15 @@ func (s *Stream) beginReport(stamp int64, now time.Time) {
 	for r, x := range s.series {
 		x.panicMode = x.panicModeAt(s.at)
 		x.endReport(!s.lossyFor(r))
-		x.amounts, x.hosts.excluded = amounts{}, 0
+		x.amounts, x.used = amounts{}, usedAmounts{}
+		x.hosts.excluded = 0
 		x.totals[GRPCErrors], x.grpcTotal = x.grpcTotal, 0
 		if x.report != s.reports {
 			delete(s.series, r)
 			s.fleet.release(seriesBytes)
 		}
 	}
+	s.summed = slices.DeleteFunc(s.summed, func(x *series) bool { return x.report != s.reports })
 	s.reports, s.at, s.stamp = s.reports+1, now, stamp
 	if f, start := s.fleet, now.Add(-s.interval); s.interval > 0 && (f.since.IsZero() || start.Before(f.since)) {
 		f.since = start
@@ -235,8 +242,11 @@ func (s *Stream) seriesOf(r *row) *series {
 		if !s.reserve(seriesBytes, r.route) {
 			return nil
 		}
-		x = &series{panicMode: panicMode{active: r.hostsUntil.IsZero()}} // a new cluster has never had a healthy host
+		x = &series{row: r, panicMode: panicMode{active: r.hostsUntil.IsZero()}} // a new cluster has never had a healthy host
 		s.series[r] = x
+		if !r.route {
+			s.summed = append(s.summed, x)
+		}
 	}
 	x.report = s.reports
 	return x
@@ -296,7 +306,12 @@ func (s *Stream) addTraffic(sample *Sample) {
 		return
 	}
 	if m == Latency {
-		addScaled(x.latency[:], sample.Latency[:], 1)
+		for i, n := range &sample.Latency {
+			if n != 0 {
+				x.latency[i] += n
+				x.used.latency |= 1 << i
+			}
+		}
 		s.spread(r, func(a *amounts, share float64) { addScaled(a.latency[:], sample.Latency[:], share) })
 		return
 	}
@@ -309,6 +324,7 @@ func (s *Stream) count(r *row, x *series, m Metric, n float64) {
 		return
 	}
 	x.counters[m] += float32(n)
+	x.used.counters |= 1 << m
 	if r.route && m <= Responses5xx {
 		outcomes := [...]journal.Outcome{Responses4xx: journal.ClientError, Responses5xx: journal.ServerError}
 		s.responses = append(s.responses, journal.Count{Name: r.name, Outcome: outcomes[m], N: float32(n)})
