@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"slices"
+	"strconv"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -26,18 +26,36 @@ func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	place := func(x wire.Expiry) string {
-		at := fmt.Sprintf("%020d %s %s", x.Expires.UnixNano(), x.Kind, x.Name)
-		if x.Kind == wire.ExpiryDocument { // several fleets may have the same one
-			at += " " + x.Fleets[0]
+	q := &fsmpb.AgentsQuery{Tenant: t.GetName(), Brief: true}
+	for agent := range st.Access().Agents(t.GetName(), "") {
+		if row, ok := st.Proxy(t.GetName(), agent.GetId()); ok && row.GetFleet() == agent.GetFleet() {
+			q.Proxies = append(q.Proxies, row.GetId())
 		}
-		return at
 	}
-	all := func(wire.Expiry) bool { return true }
-	same := func(x wire.Expiry) wire.Expiry { return x }
-	agents := s.agentReports(c.ctx, agentsQuery(st, t.GetName(), slices.Collect(st.Proxies(t.GetName(), ""))...))
+	agents := s.agentReports(c.ctx, q)
 	p.missing = missing(nil, agents.Missing...)
-	return paged(p, sortedAfter(p.after, c.expiries(s, st, t.GetName(), agents), place), place, all, same), nil
+	first := smallest[wire.Expiry]{limit: p.limit + 1} // one more shows whether there is a next page
+	for x := range c.expiries(s, st, t.GetName(), agents) {
+		if key := expiryKey(x); key > p.after {
+			first.add(key, x)
+		}
+	}
+	return paged(p, first.sorted(), expiryKey, nil, func(x wire.Expiry) wire.Expiry { return x }), nil
+}
+
+// expiryKey orders the list, and is its cursor. It starts with the time as 20 digits.
+func expiryKey(x wire.Expiry) string {
+	var at []byte
+	if nanos := x.Expires.UnixNano(); nanos >= 1e18 { // 19 digits; package fmt is too slow for every proxy
+		at = strconv.AppendInt(append(make([]byte, 0, 20), '0'), nanos, 10)
+	} else {
+		at = fmt.Appendf(nil, "%020d", nanos)
+	}
+	key := string(at) + " " + x.Kind + " " + x.Name
+	if x.Kind == wire.ExpiryDocument { // several fleets may have the same one
+		key += " " + x.Fleets[0]
+	}
+	return key
 }
 
 // expiries yields what the caller may see, in no order.

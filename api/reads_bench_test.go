@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/cputime"
 )
 
 // manyProxies returns a state with 10,000 proxies.
@@ -26,7 +27,10 @@ func manyProxies() *ledger {
 	for i := range 10_000 {
 		report.Reports = append(report.Reports, &fsmpb.ProxyReport{
 			Tenant: "default", Id: fmt.Sprint("proxy-", i), Stream: uint64(i + 1),
-			Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: "edge", Protocol: "delta", Build: "1.40.0"}},
+			Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{
+				Fleet: "edge", Protocol: "delta", Build: "1.40.0",
+				Credential: &fsmpb.Certificate{NotAfter: time.Now().Add(time.Duration(1+i*7919%10_000) * time.Hour).UnixNano()},
+			}},
 		})
 	}
 	l.apply(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: report}})
@@ -35,8 +39,14 @@ func manyProxies() *ledger {
 
 func handlerOf(b *testing.B, l *ledger, c api.Config) http.Handler {
 	b.Helper()
+	var synced []*fsmpb.ProxySync
+	for i := range 10_000 {
+		synced = append(synced, is(fmt.Sprint("proxy-", i*7919%10_000), fsmpb.ProxySync_SYNCED, 0))
+	}
+	n := newNode(l)
+	n.answers(syncs("n1", synced...))
 	server, err := api.New(c, api.Deps{
-		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Cluster: newNode(l), Resources: plainResources{},
+		Log: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Cluster: n, Resources: plainResources{},
 	})
 	if err != nil {
 		b.Fatal(err)
@@ -53,15 +63,18 @@ func BenchmarkReads(b *testing.B) {
 		{"proxy", proxyPath},
 		{"page", "/api/v1/tenants/default/proxies?limit=100"},
 		{"status", fleetPath + "/status"},
+		{"expiries", "/api/v1/tenants/default/expiries"},
+		{"search", "/api/v1/tenants/default/proxies?search=nothing"},
+		{"fleet", fleetPath},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			for b.Loop() {
+			cputime.Loop(b, func() {
 				w := httptest.NewRecorder()
 				server.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost"+c.path, http.NoBody))
 				if w.Code != http.StatusOK {
 					b.Fatalf("%d: %s", w.Code, w.Body)
 				}
-			}
+			})
 		})
 	}
 }

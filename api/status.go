@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -142,7 +141,11 @@ func (w *watch) look(ctx context.Context) wire.FleetStatus {
 	answers, failed := w.s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Fleet{Fleet: &fsmpb.FleetQuery{
 		Tenant: w.tenant, Fleet: w.fleet, Revision: w.revision, MinIndex: st.Index(),
 	}}})
-	live := map[string]*fsmpb.ProxySync{}
+	reported := 0
+	for _, a := range answers {
+		reported += len(a.GetFleet().GetProxies())
+	}
+	live := make(map[string]*fsmpb.ProxySync, reported)
 	for _, a := range answers {
 		for _, p := range a.GetFleet().GetProxies() {
 			live[p.GetProxy()] = fsm.WorseSync(live[p.GetProxy()], p)
@@ -197,30 +200,36 @@ func (w *watch) sum(st *fsm.State, live map[string]*fsmpb.ProxySync, missing []w
 		}
 		live[p.GetId()] = &fsmpb.ProxySync{Proxy: p.GetId(), State: fsmpb.ProxySync_PENDING, WaitingFor: waitingFor}
 	}
-	for _, id := range slices.Sorted(maps.Keys(live)) {
-		tally(&out, live[id])
-	}
+	tally(&out, live)
 	out.Proxies.Connected = len(live)
 	out.Converged = out.Proxies.Synced == len(live)
 	return out
 }
 
-// tally counts one connected proxy.
-func tally(out *wire.FleetStatus, p *fsmpb.ProxySync) {
-	switch p.GetState() {
-	case fsmpb.ProxySync_SYNCED:
-		out.Proxies.Synced++
-	case fsmpb.ProxySync_REJECTED:
-		if out.Proxies.Rejected++; len(out.Rejections) < maxRejections {
-			out.Rejections = append(out.Rejections, wire.Rejection{
-				Proxy: p.GetProxy(), Type: fsm.ShortType(p.GetRejectedType()), Detail: p.GetRejectedDetail(),
-			})
+// tally counts the connected proxies, and names the first ones that are not synced.
+func tally(out *wire.FleetStatus, live map[string]*fsmpb.ProxySync) {
+	rejected := smallest[*fsmpb.ProxySync]{limit: maxRejections}
+	pending := smallest[*fsmpb.ProxySync]{limit: maxNamed}
+	for id, p := range live {
+		switch p.GetState() {
+		case fsmpb.ProxySync_SYNCED:
+			out.Proxies.Synced++
+		case fsmpb.ProxySync_REJECTED:
+			out.Proxies.Rejected++
+			rejected.add(id, p)
+		default:
+			out.Proxies.Pending++
+			pending.add(id, p)
 		}
-	default:
-		if out.Proxies.Pending++; len(out.Pending) < maxNamed {
-			out.Pending = append(out.Pending, wire.PendingProxy{
-				Proxy: p.GetProxy(), Revision: p.GetRevision(), WaitingFor: p.GetWaitingFor(),
-			})
-		}
+	}
+	for p := range rejected.sorted() {
+		out.Rejections = append(out.Rejections, wire.Rejection{
+			Proxy: p.GetProxy(), Type: fsm.ShortType(p.GetRejectedType()), Detail: p.GetRejectedDetail(),
+		})
+	}
+	for p := range pending.sorted() {
+		out.Pending = append(out.Pending, wire.PendingProxy{
+			Proxy: p.GetProxy(), Revision: p.GetRevision(), WaitingFor: p.GetWaitingFor(),
+		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/cputime"
 	"github.com/org/envoy-control-plane/xds/content"
 	"github.com/org/envoy-control-plane/xds/session"
 )
@@ -245,4 +246,19 @@ func BenchmarkChangeForManyGroups(b *testing.B) {
 			b.Fatal(len(affected))
 		}
 	}
+}
+
+// BenchmarkAnswerFleet measures one node's third of the status of 10,000 proxies.
+func BenchmarkAnswerFleet(b *testing.B) {
+	h := newHerd(b, content.Delta, 3333)
+	for i, st := range h.streams {
+		st.id.Proxy = fmt.Sprint("proxy-", i*7919%10_000)
+	}
+	time.Sleep(h.server.config.WarmingGrace) // newer streams need more checks
+	cputime.Loop(b, func() {
+		a := h.server.answerFleet(b.Context(), &fsmpb.FleetQuery{Tenant: "default", Fleet: "web"})
+		if len(a.Proxies) != len(h.streams) || a.Proxies[0].State != fsmpb.ProxySync_SYNCED {
+			b.Fatal(len(a.Proxies), a.Proxies[0])
+		}
+	})
 }

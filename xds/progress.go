@@ -247,7 +247,9 @@ func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.Fl
 			}
 		}
 	}
-	return &fsmpb.FleetAnswer{Proxies: byProxy(maps.Values(p.proxies))}
+	// The caller merges the answers of all nodes, so their order does not matter.
+	all := make([]*fsmpb.ProxySync, 0, len(p.proxies))
+	return &fsmpb.FleetAnswer{Proxies: slices.AppendSeq(all, maps.Values(p.proxies))}
 }
 
 // answerProgress waits until the answer to a FleetQuery may be another one, except for responses to
