@@ -3,6 +3,7 @@ package xds
 import (
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -107,6 +108,11 @@ func (s *Server) fanOut(ctx context.Context) {
 		for _, st := range q.next() {
 			st.queued = false // before pump, so that later changes queue the stream again
 			st.pump(false)
+		}
+		if !q.empty() {
+			// Each response wakes its connection's writer. Let those run now, or API requests and Raft's
+			// messages would queue behind thousands of them.
+			runtime.Gosched()
 		}
 		select {
 		case <-ctx.Done():
