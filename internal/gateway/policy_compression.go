@@ -28,6 +28,11 @@ func (b *builder) compression(p *policy, spec *policyapi.BackendTrafficPolicySpe
 	if len(names) == 0 {
 		return nil
 	}
+	// Envoy's zstd holds a streamed response back until it ends. The list of "ecpctl expose --compress" is
+	// reordered here, so that stored sites need no edit.
+	if p.belongsToSite() && slices.Equal(names, []string{"zstd", "brotli", "gzip"}) {
+		slices.Reverse(names)
+	}
 	field := "compressor"
 	if len(spec.Compressor) == 0 {
 		field = "compression"
