@@ -44,7 +44,7 @@ func (in *submission) intentOf(c *call) (review.Intent, error) {
 		KnownFindings: c.asksFor(wire.HeaderFindings), AllFindings: c.asksFor(wire.HeaderReview), HasFleet: c.has,
 	}
 	if ch := in.change; ch != nil {
-		intent.Force = ch.command.GetForce()
+		intent.Force = ch.command.GetForce() && !ch.excused
 		intent.Urgent = ch.command.GetStrategy().GetPreset() == "now"
 	}
 	return intent, cmp.Or(forceErr, dryErr)

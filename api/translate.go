@@ -61,6 +61,8 @@ type changeRequest struct {
 	named review.Named
 	// plan is the latest translation. It is nil if the change needs none.
 	plan *translation.Plan
+	// excused means that [changeRequest.excuseGrowth] has forced the command, and not the client.
+	excused bool
 	// prepare and verify are set if the change's documents depend on the state. Each translation
 	// first calls prepare, which rewrites request, and finally verify, which may refuse plan.
 	prepare func(*fsm.State) error
@@ -96,7 +98,10 @@ func (s *Server) translate(c *call, st *fsm.State, ch *changeRequest) (err error
 	if ch.plan, err = s.translations.Plan(c.ctx, st, req); err != nil {
 		return cmp.Or(ch.checkFleet(c, st), err)
 	}
-	return ch.rewriteCommand(st)
+	if err := ch.rewriteCommand(st); err != nil {
+		return err
+	}
+	return ch.excuseGrowth(c, st)
 }
 
 // rewriteCommand fills a change's command from its plan, and verifies the result.
