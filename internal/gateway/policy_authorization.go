@@ -213,6 +213,10 @@ func (g *generator) principal(owner *policy, r policyapi.AuthorizationRule) *pre
 				has = g.accountHas
 			}
 			all = append(all, has(provider, claim.Name, claim.ValueType == "StringArray", claim.Values...))
+			namesDomain := claim.Name == policyapi.EmailClaim && account && slices.ContainsFunc(claim.Values, isDomain)
+			if namesDomain && r.Action == actionAllow {
+				all = append(all, g.addressIsUnambiguous(provider, claim.ValueType == "StringArray", claim.Values))
+			}
 			exactAddress := claim.Name == policyapi.EmailClaim && !account
 			if exactAddress && owner.isSiteClaimRule(r) { // accountHas includes this condition
 				all = append(all, g.addressIsTrusted(provider))

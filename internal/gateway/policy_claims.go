@@ -35,7 +35,7 @@ func (g *generator) accountHas(provider, name string, list bool, values ...strin
 	for _, value := range values {
 		m := exactString(value)
 		m.IgnoreCase = name == policyapi.EmailClaim // Envoy folds only ASCII
-		if m.IgnoreCase && strings.HasPrefix(value, "@") {
+		if m.IgnoreCase && isDomain(value) {
 			m.MatchPattern = &matcherv3.StringMatcher_Suffix{Suffix: value}
 		}
 		matchers = append(matchers, stringValue(m))
@@ -55,6 +55,25 @@ func (g *generator) accountHas(provider, name string, list bool, values ...strin
 	}
 	return whole
 }
+
+// addressIsUnambiguous matches the tokens whose address has at most one "@", or is one of the values.
+// Otherwise "@corp.test" would admit a@other.test@corp.test, whose mail may go to other.test.
+func (g *generator) addressIsUnambiguous(provider string, list bool, values []string) *predicate {
+	twice := &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_SafeRegex{
+		SafeRegex: &matcherv3.RegexMatcher{Regex: `(?s).*@.*@.*`},
+	}}
+	ambiguous := g.claimMatches(provider, []string{policyapi.EmailClaim}, list, []*matcherv3.ValueMatcher{stringValue(twice)})
+	alternatives := []*predicate{notPredicate(ambiguous)}
+	for _, value := range values {
+		if !isDomain(value) && strings.Count(value, "@") > 1 {
+			alternatives = append(alternatives, g.accountHas(provider, policyapi.EmailClaim, list, value))
+		}
+	}
+	return orPredicate(alternatives...)
+}
+
+// isDomain reports whether a value for the claim email stands for all addresses of a domain.
+func isDomain(value string) bool { return strings.HasPrefix(value, "@") }
 
 // addressIsTrusted matches the tokens whose email_verified is true or "true". It also matches those
 // without that claim, because Entra ID never sends it.
