@@ -48,6 +48,7 @@ func (g *generator) upstreamTLS(p *tlsPolicy, protocol string, gw *gateway, uses
 	if gw.clientCertificate != "" {
 		config.CommonTlsContext = commonTLS(uses, gw.clientCertificate)
 	}
+	offerBackendAlgorithms(config.CommonTlsContext.TlsParams)
 	switch protocol {
 	case protocolHTTP:
 		config.CommonTlsContext.AlpnProtocols = []string{"http/1.1"}
@@ -63,6 +64,18 @@ func (g *generator) upstreamTLS(p *tlsPolicy, protocol string, gw *gateway, uses
 	}
 	config.CommonTlsContext.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: validation}
 	return g.tlsSocket(config)
+}
+
+// offerBackendAlgorithms extends the defaults of Envoy 1.40 to what Go's TLS client offers: it adds the
+// curves P-384 and P-521, and signatures with P-521 and Ed25519.
+func offerBackendAlgorithms(p *tlsv3.TlsParameters) {
+	p.EcdhCurves = []string{"X25519MLKEM768", "X25519", "P-256", "P-384", "P-521"}
+	p.SignatureAlgorithms = []string{
+		"ecdsa_secp256r1_sha256", "rsa_pss_rsae_sha256", "rsa_pkcs1_sha256",
+		"ecdsa_secp384r1_sha384", "rsa_pss_rsae_sha384", "rsa_pkcs1_sha384",
+		"ecdsa_secp521r1_sha512", "rsa_pss_rsae_sha512", "rsa_pkcs1_sha512",
+		"ed25519", "rsa_pkcs1_sha1",
+	}
 }
 
 // subjectAltNames returns the names of which a backend's certificate must have one. Without them,

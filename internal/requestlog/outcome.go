@@ -162,8 +162,8 @@ func resetCause(evidence string) (cause, reason string) {
 		return wire.CauseConnectFailed, "the proxy could not connect to the backend"
 	case has("overflow"):
 		return wire.CauseBackendReset, "a circuit breaker rejected the request, because too many are waiting for the backend"
-	case has("protocol_error"):
-		return wire.CauseBackendReset, "the backend's response was invalid; it may use another protocol"
+	case has("protocol_error"): // Envoy does not say what was wrong
+		return wire.CauseBackendReset, "the backend's response was invalid; it may repeat Content-Length, have a malformed header, or not be HTTP"
 	}
 	return wire.CauseBackendReset, "the backend closed the connection without a response"
 }

@@ -51,8 +51,16 @@ func (x *index) cluster(name string) *cluster {
 		addresses = []string{eds.ServiceName}
 	}
 	out.label = cmp.Or(list(addresses, ","), out.label)
+	isGenerated := x.revision.IsGenerated(name)
+	if isGenerated {
+		ignoreAddressFallback(c)
+	}
 	if tls := new(tlsv3.UpstreamTlsContext); c.GetTransportSocket().GetTypedConfig().UnmarshalTo(tls) == nil {
 		t[trait{Protocol, "backend TLS"}] = encode(c.TransportSocket)
+		if params := tls.GetCommonTlsContext().GetTlsParams(); isGenerated && params != nil { // no document sets these
+			params.EcdhCurves = nil
+			params.SignatureAlgorithms = nil
+		}
 		out.label, out.trust, c.TransportSocket = "https://"+out.label, []traits{trustOf(tls, hostnames)}, nil
 	}
 	for key, config := range c.TypedExtensionProtocolOptions {
@@ -72,6 +80,21 @@ func (x *index) cluster(name string) *cluster {
 	}
 	out.traits = []traits{t.addFields(c)}
 	return out
+}
+
+// ignoreAddressFallback undoes a generated cluster's fallback to IPv6, which follows from its address, its
+// scheme and its policies.
+func ignoreAddressFallback(c *clusterv3.Cluster) {
+	options := c.GetUpstreamConnectionOptions()
+	if options.GetHappyEyeballsConfig() == nil {
+		return
+	}
+	c.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STRICT_DNS}
+	c.DnsLookupFamily = clusterv3.Cluster_V4_PREFERRED
+	options.HappyEyeballsConfig = nil
+	if encode(options) == "" {
+		c.UpstreamConnectionOptions = nil
+	}
 }
 
 // trustOf returns the TLS settings that do not simply follow from the backend's address and protocol.
