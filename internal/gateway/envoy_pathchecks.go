@@ -69,7 +69,9 @@ func (c *pathChecks) addTo(respelled []compiledMatch) {
 		if m.protection.forwards {
 			c.keepWithin(i)
 		}
-		if m.protection.protects() {
+		if m.protection.anyCase && m.match.GetPathSeparatedPrefix() != "" {
+			c.protectInAnyCase(i)
+		} else if m.protection.protects() {
 			c.protect(i)
 		}
 		if c.g.exceeds(c.size) { // the caller's charge then fails
@@ -134,11 +136,29 @@ func (c *pathChecks) keepWithin(i int) {
 func (c *pathChecks) protect(i int) {
 	m := c.matches[i]
 	later := c.firstLater(i, func(p *protection) bool { return p.lacks(m.protection) })
-	if later < 0 {
-		return
+	if later >= 0 {
+		c.refuseSpellings(i, c.scopes[i], later)
 	}
-	pattern := &matcherv3.RegexMatcher{Regex: c.scopes[i].Spellings()}
-	if c.scopes[i].SpellingsSize() > envoyRegexSize {
+}
+
+// protectInAnyCase is like protect, for a closed prefix in front of a backend that may ignore case, as
+// Express and IIS do. Only a shorter prefix loses requests, because any other rule names their spelling.
+func (c *pathChecks) protectInAnyCase(i int) {
+	for later := i + 1; later < len(c.matches); later++ {
+		encloses := len(c.scopes[later].Start) < len(c.scopes[i].Start) && c.scopes[later].Overlaps(c.scopes[i])
+		isOpen := encloses && c.matches[later].protection.forwards
+		if isOpen || later > i+maxComparedMatches {
+			c.refuseSpellings(i, c.scopes[i].InAnyCase(), later)
+			return
+		}
+	}
+}
+
+// refuseSpellings keeps the spellings of a scope of the match i from the matches from later on.
+func (c *pathChecks) refuseSpellings(i int, scope spelling.Scope, later int) {
+	m := c.matches[i]
+	pattern := &matcherv3.RegexMatcher{Regex: scope.Spellings()}
+	if scope.SpellingsSize() > envoyRegexSize {
 		pattern = spellingsMatcher(pattern.Regex)
 	}
 	switch check := withPath(m.match, pattern); {
@@ -148,7 +168,7 @@ func (c *pathChecks) protect(i int) {
 	case c.allowed != spelling.Allowed{}:
 		c.refuseBefore(later, c.ifAmbiguous(check, i))
 		if m.match.GetPrefix() == "" { // other escapes are not ambiguous
-			c.refuseBefore(later, c.g.otherSpellings(m.match))
+			c.refuseBefore(later, withPath(m.match, spellingsMatcher(scope.WithParameters())))
 		}
 	default:
 		c.refuseBefore(later, check)

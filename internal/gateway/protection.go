@@ -34,6 +34,8 @@ type protection struct {
 	// refusesMalformed means that an Ingress uses the rule to keep malformed escapes from its regular
 	// expressions. That is no protection of a resource.
 	refusesMalformed bool
+	// anyCase means that the rule also protects its path in other capitalization.
+	anyCase bool
 	// rewritesByRegex means that a regular expression rewrites the path.
 	rewritesByRegex bool
 	// limited means that a policy has a rate limit.
@@ -147,7 +149,7 @@ func (x *rule) protection() *protection {
 	if x.summary != nil {
 		return x.summary
 	}
-	p := &protection{at: x.at}
+	p := &protection{at: x.at, anyCase: x.closesSitePath()}
 	isOfIngress := x.route.object.GetLabels()[kinds.LabelIngressAccess] != ""
 	p.refusesMalformed = isOfIngress && x.filters.extension.status == http.StatusBadRequest
 	all := []*filters{&x.filters}

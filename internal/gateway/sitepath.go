@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -10,8 +11,14 @@ import (
 	"google.golang.org/protobuf/proto"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
+
+// belongsToSite reports whether "ecpctl expose" manages the route.
+func (r *route) belongsToSite() bool {
+	return r.object.GetLabels()[wire.LabelExpose] != "" || r.isMaintenance()
+}
 
 // exceptSitePaths keeps the health check of a site from the backends of "ecpctl expose --path", which are
 // other applications. A separate policy for their rules would make the site refuse ambiguous paths.
@@ -72,4 +79,15 @@ func (x *rule) redirectsWithinSite(f *gatewayv1.HTTPRequestRedirectFilter) bool 
 	}
 	i := slices.Index(x.route.rules, x)
 	return i >= 0 && strings.HasPrefix(x.route.ruleNames()[i], policyapi.ExposeRedirectRule)
+}
+
+// closesSitePath reports whether a rule is a response of "ecpctl expose --respond" with a 4xx status.
+func (x *rule) closesSitePath() bool {
+	status := x.filters.extension.status
+	isClientError := status >= http.StatusBadRequest && status < http.StatusInternalServerError
+	if !isClientError || !x.route.belongsToSite() {
+		return false
+	}
+	i := slices.Index(x.route.rules, x)
+	return i >= 0 && strings.HasPrefix(x.route.ruleNames()[i], policyapi.ExposeResponseRule)
 }

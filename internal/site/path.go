@@ -17,7 +17,7 @@ import (
 const (
 	// These have a backend or a response of their own. If the prefix is public, publicMark follows.
 	pathRule     = policyapi.ExposePathRule
-	responseRule = "expose-respond-"
+	responseRule = policyapi.ExposeResponseRule
 	publicMark   = "public-"
 	// These are derived: they treat requests as the enclosing rule does, apart from the login and headers.
 	publicRule     = policyapi.ExposePublicRule

@@ -23,5 +23,8 @@ const (
 // ExposeRedirectRule starts the names of the rules for the redirects of `ecpctl expose --respond`.
 const ExposeRedirectRule = "expose-redirect-"
 
+// ExposeResponseRule starts the names of the rules for its other responses.
+const ExposeResponseRule = "expose-respond-"
+
 // SiteClaimRulePrefix starts the names of the authorization rules that `ecpctl expose --oidc-allow` writes.
 const SiteClaimRulePrefix = "expose-claim-"

@@ -34,6 +34,11 @@ const (
 	Anything
 )
 
+// InAnyCase returns the scope that also has the other capitalizations of the start.
+func (s Scope) InAnyCase() Scope {
+	return Scope{Start: strings.ToLower(s.Start), Rest: s.Rest, IgnoreCase: true}
+}
+
 // Overlaps reports whether a path may be in both scopes, if case is ignored.
 func (s Scope) Overlaps(other Scope) bool {
 	n := min(len(s.Start), len(other.Start))

@@ -52,10 +52,18 @@ func respell(path, slash string) string {
 	})
 }
 
+// respellStart is like respell, and ignores case if the scope does.
+func (s Scope) respellStart(slash string) string {
+	if s.IgnoreCase { // the flag would add Unicode letters to the classes of the separators
+		return "(?i:" + respell(s.Start, ")"+slash+"(?i:") + ")"
+	}
+	return respell(s.Start, slash)
+}
+
 // WithParameters matches the paths of an exact path or a prefix of segments with any parameters and
 // escapes, but only with plain slashes. Those paths have the same segments for every backend.
 func (s Scope) WithParameters() string {
-	pattern := "/" + respell(s.Start, anyParameters+"/") + anyParameters
+	pattern := "/" + s.respellStart(anyParameters+"/") + anyParameters
 	if s.Rest == Subpaths {
 		return pattern + AnySubpath
 	}
@@ -78,10 +86,7 @@ func (s Scope) WithSessionID() (paths, sessionID string) {
 // Spellings matches every path that a backend may read as one in the scope, unless the path has a
 // hidden parent segment. It also matches the paths of the scope itself.
 func (s Scope) Spellings() string {
-	pattern := anyRoot + respell(s.Start, anySeparator)
-	if s.IgnoreCase { // the flag would add Unicode letters to the classes of the separators
-		pattern = anyRoot + "(?i:" + respell(s.Start, ")"+anySeparator+"(?i:") + ")"
-	}
+	pattern := anyRoot + s.respellStart(anySeparator)
 	switch {
 	case s.Rest == Subpaths:
 		return pattern + segmentEnd

@@ -99,8 +99,11 @@ func (p *declaredPaths) describeSafeguard(m *routev3.RouteMatch) string {
 	if p.bySafeguard == nil {
 		p.bySafeguard = map[string]string{}
 		for _, scope := range p.byRoute {
-			p.bySafeguard[scope.Spellings()] = scope.Start
-			p.bySafeguard[scope.WithParameters()] = scope.Start
+			for _, s := range []spelling.Scope{scope, scope.InAnyCase()} {
+				for _, safeguard := range []string{s.Spellings(), s.WithParameters()} {
+					p.bySafeguard[safeguard] = max(p.bySafeguard[safeguard], scope.Start) // paths may differ only in case
+				}
+			}
 		}
 	}
 	if path := p.bySafeguard[expression]; path != "" {
