@@ -49,6 +49,9 @@ type compiledMatch struct {
 	ingressUpgrades *versionSplit
 	// defaultRetry means that a route needs the virtual host's retry policy.
 	defaultRetry bool
+	// name is that of the routes, and retriesReads the result of [route.retriesReads].
+	name         string
+	retriesReads bool
 	// buffers means that retries, mirrors, policies or raw filters may need the whole body of a request.
 	buffers bool
 }
@@ -141,6 +144,8 @@ func (g *generator) encodeRoute(l *listener, r *route) (out []compiledMatch) {
 				return nil
 			}
 			c.routes = g.marshal(host)
+			c.name = name
+			c.retriesReads = r.retriesReads(host.Routes)
 			c.upgradePolicy = r.branches[i][0].policies.otherUpgrades()
 			if r.hasIngressUpgrades(l) && !r.branches[i][0].policies.listsUpgrades() {
 				c.ingressUpgrades = &versionSplit{}
@@ -253,6 +258,9 @@ func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Rout
 		e.Action = &routev3.Route_Route{Route: action}
 		if x.route.setsProxyHeaders(l) {
 			addProxyHeaders(e)
+		}
+		if x.route.belongsToSite() {
+			removeSiteLookalikes(e, f)
 		}
 		if f.cors == nil && br.policies != nil {
 			return withPreflight(e, br.policies.cors)

@@ -36,6 +36,8 @@ type routeTable struct {
 	changesQueries bool
 	// checksVersion means that a route depends on [waitsForUpgrade].
 	checksVersion bool
+	// retried has the routes for which [route.retriesReads] holds.
+	retried map[hostRoute]bool
 
 	// listener is the first listener of the table's filter chain.
 	listener *listener
@@ -54,7 +56,7 @@ func (g *generator) newRouteTable(l *listener, name string) *routeTable {
 	servesIngresses := shared && l.clientSettings.Ingress.Upgrades
 	return &routeTable{
 		name: name, body: append(g.cache.buffer[:0], g.marshal(&routev3.RouteConfiguration{Name: name})...),
-		uses: newUsage(), rawFilters: map[string]bool{},
+		uses: newUsage(), rawFilters: map[string]bool{}, retried: map[hostRoute]bool{},
 		listener: l, policies: map[policySet]*routePolicies{}, credentials: map[string]*setting{},
 		policyFilters: g.sharedPolicyFilters && shared, checksVersion: servesIngresses, changesQueries: servesIngresses,
 	}
@@ -185,6 +187,9 @@ func (g *generator) addVirtualHost(t *routeTable, l *listener, hostname string, 
 			break
 		}
 		host, defaultRetry, buffers = append(host, m.routes...), defaultRetry || m.defaultRetry, buffers || m.buffers
+		if m.retriesReads {
+			t.retried[hostRoute{name, m.name}] = true
+		}
 	}
 	if defaultRetry {
 		host = append(host, g.defaultRetry...)
@@ -235,7 +240,10 @@ func (g *generator) addRouteTable(t *routeTable) *routeTable {
 	}
 	body := slices.Concat(t.body, g.marshal(settings))
 	g.cache.buffer, t.body = t.body, nil
-	g.add(fsm.TypeRoute, t.name, body, t.uses)
+	resource := g.add(fsm.TypeRoute, t.name, body, t.uses)
+	if len(t.retried) > 0 {
+		g.retryTables = append(g.retryTables, retryTable{resource, t.retried})
+	}
 	if t.policyFilters {
 		g.addCredentials(t)
 	}

@@ -44,6 +44,8 @@ type generator struct {
 	addedLate map[*clientSpec][]*corev3.HeaderValueOption
 	// defaultRetry and retryBuffer are encoded fields of VirtualHost.
 	defaultRetry, retryBuffer []byte
+	// retryTables are the input of addRetryHeaders.
+	retryTables []retryTable
 	// virtualHosts counts the virtual hosts that have been begun.
 	virtualHosts int
 	// scratch is the buffer for the virtual host that is being encoded, and matches that for its matches.
@@ -96,6 +98,7 @@ func (g *generator) generate() error {
 			return g.err
 		}
 	}
+	g.addRetryHeaders()
 	slices.SortFunc(g.resources, func(x, y *fsmpb.Resource) int {
 		return cmp.Or(cmp.Compare(x.TypeUrl, y.TypeUrl), cmp.Compare(x.Name, y.Name))
 	})

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
@@ -53,6 +54,36 @@ func removeAllSpellings(name string) *mutationv3.HeaderMutation {
 		return removeMatching(raisedMatcher(pattern.String()))
 	}
 	return removeMatching(&matcherv3.RegexMatcher{Regex: pattern.String()})
+}
+
+// listLookalikes returns other spellings of a header, whose name is in lower case. Their number grows
+// exponentially, so the more separators a name has, the fewer kinds of punctuation are combined.
+func listLookalikes(name string) []string {
+	words := strings.Split(strings.NewReplacer("_", "-", ".", "-").Replace(name), "-")
+	var combined string
+	switch separators := len(words) - 1; {
+	case separators <= 1:
+		combined = "-_.!#$%&'*+^`|~"
+	case separators <= 4:
+		combined = "-_."
+	case separators <= 7:
+		combined = "-_"
+	default:
+		combined = "-"
+	}
+	all := []string{words[0]}
+	for _, word := range words[1:] {
+		var longer []string
+		for _, start := range all {
+			for _, separator := range combined {
+				longer = append(longer, start+string(separator)+word)
+			}
+		}
+		all = longer
+	}
+	all = append(all, strings.Join(words, "_"), strings.Join(words, "."))
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(other string) bool { return other == name })
 }
 
 func removeMatching(names *matcherv3.RegexMatcher) *mutationv3.HeaderMutation {

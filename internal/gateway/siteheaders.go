@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"slices"
+	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -30,4 +31,30 @@ func addProxyHeaders(e *routev3.Route) {
 		}
 	}
 	e.RequestHeadersToAdd = append(headers, e.RequestHeadersToAdd...)
+}
+
+// removeSiteLookalikes removes the other spellings of the request headers that a site sets or removes. The
+// route lists them, because a pattern needs a filter, and adding that would drain the site's connections.
+func removeSiteLookalikes(e *routev3.Route, f *filters) {
+	var names []string
+	for _, change := range f.request {
+		for _, h := range change.Set {
+			names = append(names, listLookalikes(strings.ToLower(string(h.Name)))...)
+		}
+		for _, name := range change.Remove {
+			// Only the user's removals are in lower case. One of a lookalike must spare the real header.
+			if name == strings.ToLower(name) && !strings.ContainsAny(name, "_.") {
+				names = append(names, listLookalikes(name)...)
+			}
+		}
+	}
+	e.RequestHeadersToRemove = append(slices.Clip(e.RequestHeadersToRemove), slices.DeleteFunc(names, isManagedHeader)...)
+}
+
+// isManagedHeader reports whether a header frames the body or comes from the proxy. A site that sets
+// X_Forwarded_Proto must not lose X-Forwarded-Proto.
+func isManagedHeader(name string) bool {
+	return slices.Contains([]string{
+		"content-length", "content-type", "transfer-encoding", "x-forwarded-for", "x-forwarded-proto", "x-request-id",
+	}, name)
 }

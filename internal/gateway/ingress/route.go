@@ -262,7 +262,11 @@ func (c *converter) emitGroup(at *site, g group) {
 		if g.guarded { // kubectl creates objects in their order, and the route must never lack its policies
 			c.emitPolicies(at, g, name)
 		}
-		c.emit(s, "HTTPRoute", name, nil, spec)[kinds.LabelIngressAccess] = at.access
+		labels := c.emit(s, "HTTPRoute", name, nil, spec)
+		labels[kinds.LabelIngressAccess] = at.access
+		if s.hasOwnRetries() {
+			labels[LabelOwnRetries] = "true"
+		}
 		c.documents[len(c.documents)-1].Rules = r.origins
 	}
 }

@@ -123,3 +123,13 @@ func withSecureCookie(balancer *policyapi.LoadBalancer) *policyapi.LoadBalancer 
 	cookie.Attributes["Secure"] = ""
 	return &policyapi.LoadBalancer{Type: balancer.Type, ConsistentHash: &policyapi.ConsistentHash{Type: "Cookie", Cookie: &cookie}}
 }
+
+// LabelOwnRetries marks the HTTPRoutes for an Ingress with a retry setting, with the value "true". They
+// never repeat a request that a backend may have received.
+const LabelOwnRetries = "ingress.ecp.internal/own-retries"
+
+// hasOwnRetries reports whether an Ingress says which failures to retry, how often, or for how long.
+func (s *source) hasOwnRetries() bool {
+	const name = "proxy-next-upstream"
+	return cmp.Or(s.values[name], s.values[name+"-tries"], s.values[name+"-timeout"]) != nil
+}

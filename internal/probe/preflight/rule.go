@@ -66,7 +66,7 @@ func (c *config) sharedHeaders(h *host) *routev3.Route {
 	c.decode(encoded.Without(h.Body, encoded.HostRoutes, encoded.HostDomains), &host)
 	c.decode(h.tableSettings, &table)
 	return &routev3.Route{
-		RequestHeadersToAdd:    slices.Concat(host.GetRequestHeadersToAdd(), table.GetRequestHeadersToAdd()),
+		RequestHeadersToAdd:    slices.Concat(generated.WithoutRetryHeader(host.GetRequestHeadersToAdd()), table.GetRequestHeadersToAdd()),
 		RequestHeadersToRemove: slices.Concat(host.GetRequestHeadersToRemove(), table.GetRequestHeadersToRemove()),
 	}
 }
@@ -243,6 +243,7 @@ func (r *rule) probeRoute(source *routev3.Route, item *routev3.WeightedCluster_C
 		action.PathRewrite = original.GetPathRewrite()
 	}
 	route.RequestHeadersToAdd = slices.Concat(r.schemeHeader(), item.GetRequestHeadersToAdd(), source.GetRequestHeadersToAdd())
+	route.RequestHeadersToAdd = generated.WithoutRetryHeader(route.RequestHeadersToAdd) // a probe has its own retries
 	route.RequestHeadersToRemove = slices.Concat(item.GetRequestHeadersToRemove(), source.GetRequestHeadersToRemove())
 	return route
 }

@@ -48,3 +48,20 @@ func TestProxyHeadersCanBeRolledBack(t *testing.T) {
 		t.Errorf("a header of the user can be rolled back: %+v", diff)
 	}
 }
+
+// The route moves the retry header from the virtual host to the site's own rule.
+func TestRetryHeaderIsNoFilter(t *testing.T) {
+	site := `a.test targets: ["10.0.0.5:80"]` + plain
+	own := object("HTTPRoute", "own", `parentRefs: [{kind: ListenerSet, name: a.test}], hostnames: [a.test], `+
+		`rules: [{matches: [{path: {value: /own}}], backendRefs: [{name: web, port: 80}]}]`)
+	if diff := Compare(revisionOf(t, site), revisionOf(t, site, own)); len(diff.Changes) != 1 || diff.Changes[0].Old != nil {
+		t.Errorf("the difference is %+v", diff)
+	}
+}
+
+func TestAddressFallbackCanBeRolledBack(t *testing.T) {
+	site := `a.test targets: ["app.test:80"]` + plain
+	if diff := Compare(revisionOf(t, site), revisionOf(t, site, `a.test targets: ["https://app.test"]`)); diff.Unsafe != "" {
+		t.Errorf("the difference is %+v", diff)
+	}
+}

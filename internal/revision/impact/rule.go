@@ -71,6 +71,7 @@ func (x *index) decodeHost(h *host) (out decodedHost) {
 	settings.TypedPerFilterConfig = nil
 	if h.Generated { // these follow from the rules
 		settings.RetryPolicy = nil
+		settings.RequestHeadersToAdd = generated.WithoutRetryHeader(settings.RequestHeadersToAdd)
 		settings.RequestBodyBufferLimit = nil
 	}
 	out.traits.addFields(settings)
@@ -124,6 +125,7 @@ func (x *index) addRoute(h *host, r *rule, route revision.Route) {
 		t[trait{Protection, "invalid policy"}] = route.InvalidPolicy
 		r.fragile = r.fragile || route.Share != nil
 		route.Metadata = nil
+		route.RequestHeadersToAdd = generated.WithoutRetryHeader(route.RequestHeadersToAdd)
 		t[trait{Rewrite, "proxy headers"}] = takeProxyHeaders(route.Route)
 	}
 	switch status := route.GetDirectResponse().GetStatus(); route.Kind {

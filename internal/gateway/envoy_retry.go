@@ -1,0 +1,120 @@
+package gateway
+
+import (
+	"slices"
+	"strings"
+
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
+	"github.com/org/envoy-control-plane/internal/gateway/ingress"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/revision/encoded"
+)
+
+// A backend that reloads closes its idle connections, and a request that is sent just then gets no
+// response. Sites and Ingresses therefore retry GET and HEAD. That takes a header, because a retry policy
+// that is limited to those methods would no longer retry the failed connection of a POST.
+//
+// The header is added last, and only while there is room, so that it never makes a fleet too large.
+
+// The numbers of request_headers_to_add in VirtualHost and in Route.
+const (
+	fieldHostHeaders  = 7
+	fieldRouteHeaders = 9
+)
+
+// hostRoute has the names of a virtual host and one of its routes.
+type hostRoute struct{ host, route string }
+
+// retryTable is a route configuration with the routes that should get the header.
+type retryTable struct {
+	resource *fsmpb.Resource
+	routes   map[hostRoute]bool
+}
+
+// retriesReads reports whether the Envoy routes for one of the route's matches should get the header.
+func (r *route) retriesReads(routes []*routev3.Route) bool {
+	labels := r.object.GetLabels()
+	isPlainIngress := labels[kinds.LabelIngressAccess] != "" && labels[ingress.LabelOwnRetries] == ""
+	if !isPlainIngress && !r.belongsToSite() {
+		return false
+	}
+	forwards := func(e *routev3.Route) bool { return e.GetRoute() != nil }
+	return slices.ContainsFunc(routes, forwards) && !slices.ContainsFunc(routes, hasRetrySetting)
+}
+
+// hasRetrySetting reports whether a route has a retry policy, or a filter that changes the header.
+func hasRetrySetting(e *routev3.Route) bool {
+	isRetryHeader := func(name string) bool { return strings.EqualFold(name, generated.RetryHeader) }
+	for _, h := range e.RequestHeadersToAdd {
+		if isRetryHeader(h.Header.Key) {
+			return true
+		}
+	}
+	return e.GetRoute().GetRetryPolicy() != nil || slices.ContainsFunc(e.RequestHeadersToRemove, isRetryHeader)
+}
+
+// addRetryHeaders edits the route configurations, after everything else has been charged.
+func (g *generator) addRetryHeaders() {
+	header := g.marshal(overwrite(generated.RetryHeader, generated.RetryReads))
+	room := maxGeneratedBytes - g.size
+	for _, t := range g.retryTables {
+		editHost := func(host []byte) []byte {
+			edited := t.withRetryHeader(host, header)
+			growth := len(edited) - len(host)
+			if growth > room {
+				return host
+			}
+			room -= growth
+			return edited
+		}
+		t.resource.Body = encoded.Replace(t.resource.Body, editHost, encoded.TableHosts)
+		t.resource.Hash = fsm.ResourceHash(t.resource.Body, nil, 0)
+	}
+}
+
+// withRetryHeader adds the header to an encoded virtual host, or to single routes if others must not have
+// it. Envoy compiles each copy of the expression, which takes 3 KiB.
+func (t retryTable) withRetryHeader(host, header []byte) []byte {
+	name := encoded.Text(host, encoded.HostName)
+	forwards := func(route []byte) bool { return encoded.Last(route, encoded.RouteAction) != nil }
+	retries := func(route []byte) bool {
+		return forwards(route) && t.routes[hostRoute{name, encoded.Text(route, encoded.RouteName)}]
+	}
+	var someRetry, someMustNot bool
+	for route := range encoded.Values(host, encoded.HostRoutes) {
+		if retries(route) {
+			someRetry = true
+		} else if forwards(route) {
+			someMustNot = true
+		}
+	}
+	switch {
+	case !someRetry:
+		return host
+	case !someMustNot:
+		return insertField(host, fieldHostHeaders, header)
+	}
+	return encoded.Replace(host, func(route []byte) []byte {
+		if !retries(route) {
+			return route
+		}
+		return insertField(route, fieldRouteHeaders, header)
+	}, encoded.HostRoutes)
+}
+
+// insertField adds a value before the first field with a greater number, as [generator.marshal] would.
+func insertField(message []byte, number protowire.Number, value []byte) []byte {
+	at := 0
+	for n, field := range encoded.Fields(message) {
+		if n > number {
+			break
+		}
+		at += len(field)
+	}
+	return slices.Concat(message[:at], encoded.Append(nil, number, value), message[at:])
+}

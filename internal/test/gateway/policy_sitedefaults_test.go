@@ -1,0 +1,138 @@
+//go:build full
+
+package gateway
+
+import (
+	"compress/gzip"
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+const gatewayForSites = httpGateway + `
+allowedListeners: {namespaces: {from: Same}}
+metadata: {labels: {ecp.internal/pass-through: "true"}}`
+
+func (policies) SiteDefaults() []scenario {
+	return []scenario{
+		{name: "retries", documents: gatewayForSites, then: testSiteRetries, thenOnOldest: true},
+		{name: "compressed stream", documents: gatewayForSites, then: testCompressedStream, thenOnOldest: true},
+		{name: "spellings", documents: gatewayForSites, then: testSiteSpellings, thenOnOldest: true},
+		{name: "backend algorithms", documents: gatewayForSites, then: testBackendAlgorithms, thenOnOldest: true},
+	}
+}
+
+// closedOnce returns a request whose first attempt gets no response. Its own retry header must have no effect.
+func closedOnce(method, url, want string) call {
+	return call{
+		method: method, url: url, header: headers{"Test-Fail: 0 1", "X-Envoy-Retry-On: reset"},
+		want: want, sawHeader: headers{"X-Envoy-Retry-On"},
+	}
+}
+
+func testSiteRetries(t *testing.T, f *fleet) {
+	expose := f.siteEditor(t, "x.test")
+	defer expose("--delete")
+	expose(backends["a"].address + " --no-tls")
+	f.eventually(t, call{url: "http://x.test/", want: "a"})
+	calls := []call{
+		closedOnce("GET", "http://x.test/", "a"), closedOnce("HEAD", "http://x.test/", "a"),
+		closedOnce("POST", "http://x.test/", "503"), closedOnce("DELETE", "http://x.test/", "503"),
+		{url: "http://x.test/", header: headers{"Test-Fail: 503 1", "X-Envoy-Retry-On: 5xx"}, want: "503"},
+		{url: "http://x.test/", header: headers{"Test-Fail: 0 3", "X-Envoy-Max-Retries: 9"}, want: "503"},
+		{url: "ws://x.test/", want: "a"},
+	}
+	f.check(t, calls...)
+
+	expose("--path /half=half-down")
+	f.change(t, f.update(httpGateway+`
+allowedListeners: {namespaces: {from: Same}}
+metadata: {annotations: {ecp.internal/trusted-proxies: 127.0.0.0/8}}
+--- HTTPRoute own
+parentRefs: [{kind: ListenerSet, name: x.test}]
+hostnames: [x.test]
+rules: [{matches: [{path: {value: /own}}], to: b}]`))
+	defer f.change(t, wire.ChangeSet{DeleteDocuments: []string{"HTTPRoute/default/own", "BackendTrafficPolicy/default/own"}})
+	f.eventually(t, call{url: "http://x.test/own", want: "b"})
+	upload := call{method: "POST", url: "http://x.test/half", body: 10, want: "a"}
+	f.check(t, append(calls, upload, upload, closedOnce("GET", "http://x.test/own", "503"))...)
+
+	f.change(t, f.update("\n--- BackendTrafficPolicy own\ntarget: x.test\nretry: {retryOn: {triggers: [connect-failure]}}"))
+	f.eventually(t, closedOnce("GET", "http://x.test/", "503"))
+}
+
+func TestIngressRetriesReads(t *testing.T) {
+	proxy := startEdgeProxy(t, "ingress-retries", "")
+	f := newFleet(t, proxy.name, proxy.envoy)
+	f.migrate(t, false, "", ingress("app", "", "x.test Prefix / a"), ingress("once", "proxy-next-upstream: off", "x.test Prefix /once b"))
+	f.eventually(t, call{url: "http://x.test/", want: "a"}, call{url: "http://x.test/once", want: "b"})
+	f.check(t, closedOnce("GET", "http://x.test/", "a"), closedOnce("POST", "http://x.test/", "503"),
+		closedOnce("GET", "http://x.test/once", "503"))
+}
+
+func testCompressedStream(t *testing.T, f *fleet) {
+	line := strings.Repeat("x", 100)
+	address := f.serve(t, "stream", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, line)
+		if r.URL.Path == "/endless" && http.NewResponseController(w).Flush() == nil {
+			<-r.Context().Done()
+		}
+	}))
+	expose := f.siteEditor(t, "x.test")
+	defer expose("--delete")
+	expose(address + " --no-tls --compress")
+	c := call{url: "http://x.test/", header: headers{"Accept-Encoding: zstd"}, want: "200", gotHeader: headers{"Content-Encoding: zstd"}}
+	f.eventually(t, c)
+
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	request := must(http.NewRequestWithContext(ctx, http.MethodGet, c.url+"endless", nil))
+	request.Header.Set("Accept-Encoding", "gzip, deflate, br, zstd")
+	response, err := f.transport(c).RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if got := response.Header.Get("Content-Encoding"); got != "gzip" {
+		t.Fatalf("a browser gets the encoding %q", got)
+	}
+	text, err := gzip.NewReader(response.Body)
+	if err == nil {
+		_, err = io.ReadFull(text, make([]byte, len(line)))
+	}
+	if err != nil {
+		t.Errorf("the start of the stream did not arrive: %v", err)
+	}
+}
+
+func testSiteSpellings(t *testing.T, f *fleet) {
+	expose := f.siteEditor(t, "x.test")
+	defer expose("--delete")
+	expose(backends["a"].address + " --no-tls --path /api=b --path /METRICS=c --path /metrics/open=c " +
+		"--respond /metrics=404 --respond /api/SKUs=403 --respond /ping=200 --request-header X-Role:guest " +
+		"--request-header X-User-Id: --request-header X_Forwarded_Proto:https --request-header X_Team:")
+	f.eventually(t, call{url: "http://x.test/api", want: "b"})
+	f.check(t, slices.Concat(
+		gets("x.test", "404", "/metrics", "/metrics/Open"),
+		gets("x.test", "400", "/Metrics", "/Metrics/", "/%4detrics?a", "//Metrics", "/Metrics;a", "/Metrics%2Fa", "/api/skus", "/API/SKUs"),
+		gets("x.test", "c", "/METRICS", "/METRICS/a", "/metrics/open"),
+		gets("x.test", "a", "/Metricsx", "/a/Metrics", "/API", "/Ping"),
+	)...)
+	f.check(t, call{
+		url: "http://x.test/api", want: "b",
+		header:    headers{"X-Role: a", "X_Role: a", "X.Role: a", "X~Role: a", "X_User.Id: a", "X_Other: a", "X-Team: a"},
+		sawHeader: headers{"X-Role: guest", "X_Role", "X.Role", "X~Role", "X_User.Id", "X_Other: a", "X-Team: a", "X-Forwarded-Proto: http"},
+	})
+
+	f.change(t, f.update(httpGateway+`
+allowedListeners: {namespaces: {from: Same}}
+metadata: {annotations: {ecp.internal/allow: repeated-slashes}}`))
+	f.eventually(t, call{url: "http://x.test//Metrics", want: "a"})
+	f.check(t, gets("x.test", "400", "/Metrics", "/Metrics;a/b")...)
+}
