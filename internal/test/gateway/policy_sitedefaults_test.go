@@ -24,6 +24,7 @@ func (policies) SiteDefaults() []scenario {
 		{name: "retries", documents: gatewayForSites, then: testSiteRetries, thenOnOldest: true},
 		{name: "compressed stream", documents: gatewayForSites, then: testCompressedStream, thenOnOldest: true},
 		{name: "spellings", documents: gatewayForSites, then: testSiteSpellings, thenOnOldest: true},
+		{name: "repeated length", documents: gatewayForSites, then: testRepeatedLength},
 		{name: "backend algorithms", documents: gatewayForSites, then: testBackendAlgorithms, thenOnOldest: true},
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -82,6 +83,18 @@ func testBackendAlgorithms(t *testing.T, f *fleet) {
 		check(name+"/1.3", "200", &tls.Config{Certificates: withKey(key)})
 	}
 	check("expired", "503", &tls.Config{Certificates: []tls.Certificate{certs["expired"].Certificate}})
+}
+
+func testRepeatedLength(t *testing.T, f *fleet) {
+	expose := f.siteEditor(t, "length.test")
+	defer expose("--delete")
+	expose(backends["a"].address + " --no-tls")
+	const length = "Test-Respond: Content-Length: 1"
+	c := call{url: "http://length.test/", header: headers{length, length, "Test-Body: 1"}, want: "502"}
+	f.eventually(t, c)
+	if e := f.entriesOf(t, c)[0]; !strings.Contains(e.Reason, "Content-Length") {
+		t.Errorf("the log has %+v", e)
+	}
 }
 
 // resolveToLoopback is a name server that has 127.0.0.1 and ::1 for every name.
