@@ -31,8 +31,8 @@ func Differences() []string {
 			"request for an upgrade until the backend has responded, so one that needs its body, as with docker exec, times out.",
 		"The headers of a request may have 60 KiB in total, even if nginx's buffers are smaller.",
 		"A rate limit responds with 429 instead of 503, and adds X-RateLimit-* headers.",
-		"A failed connection to a backend is retried twice; other failures are not. A failed request gets 503 instead of 502. " +
-			"A request may be idle for 5 minutes instead of 1.",
+		"A failed connection to a backend is retried twice, as is a GET or HEAD if the backend closes the connection. " +
+			"A failed request gets 503 instead of 502. A request may be idle for 5 minutes instead of 1.",
 		"Error responses have Envoy's bodies, and the command-line flags of ingress-nginx, such as --default-backend-service, are not read.",
 	}
 }
