@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
@@ -53,8 +52,6 @@ func (b *builder) addBackend(id string, object *document.Backend) {
 		return
 	}
 	s.tls = &tlsPolicy{id: id, insecure: tls.InsecureSkipVerify}
-	isSplit := object.Labels[policyapi.LabelExposePolicy] != "" && tls.SNI == "" // a login's server has an SNI
-	s.tls.belongsToSite = object.Labels[wire.LabelExpose] != "" || isSplit
 	if s.tls.Hostname = gatewayv1.PreciseHostname(tls.SNI); tls.SNI == "" {
 		s.tls.addresses = s.Addresses
 	}

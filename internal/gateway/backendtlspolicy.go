@@ -28,8 +28,6 @@ type tlsPolicy struct {
 	addresses []kinds.Address
 	// insecure means that any certificate is accepted.
 	insecure bool
-	// belongsToSite marks the settings for the https:// targets of "ecpctl expose".
-	belongsToSite bool
 }
 
 func (b *builder) addBackendTLSPolicy(id string, object *gatewayv1.BackendTLSPolicy) {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,10 +150,6 @@ func (g *generator) newCluster(name string, be *backend, policy *tlsPolicy, gw *
 		c.TransportSocket = g.upstreamTLS(policy, be.protocol, gw, uses)
 	}
 	rp.editCluster(g, c, be, uses)
-	isSiteTarget := policy != nil && policy.belongsToSite
-	if isSiteTarget && len(be.addresses) == 1 {
-		fallBackToIPv6(c, rp)
-	}
 	return c, uses
 }
 
@@ -210,25 +205,6 @@ func setAddresses(c *clusterv3.Cluster, addresses []kinds.Address) {
 	}
 	c.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: discovery}
 	c.LoadAssignment = &endpointv3.ClusterLoadAssignment{ClusterName: c.Name, Endpoints: []*endpointv3.LocalityLbEndpoints{group}}
-}
-
-// fallBackToIPv6 makes each connection of a cluster for one name try all of its addresses, starting with
-// IPv4. Envoy can do that only if it treats them as one host, so the cluster stays as it is if a policy
-// checks its hosts or chooses among them. rp may be nil.
-func fallBackToIPv6(c *clusterv3.Cluster, rp *routePolicies) {
-	needsHosts := func(s *setting) bool {
-		return slices.Contains([]string{"health_check", "load_balancer", "sticky_endpoint"}, s.name)
-	}
-	isBalanced := rp != nil && slices.ContainsFunc(rp.settings, needsHosts)
-	if c.GetType() != clusterv3.Cluster_STRICT_DNS || isBalanced {
-		return
-	}
-	c.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_LOGICAL_DNS}
-	c.DnsLookupFamily = clusterv3.Cluster_ALL
-	c.UpstreamConnectionOptions = cmp.Or(c.UpstreamConnectionOptions, &clusterv3.UpstreamConnectionOptions{})
-	c.UpstreamConnectionOptions.HappyEyeballsConfig = &clusterv3.UpstreamConnectionOptions_HappyEyeballsConfig{
-		FirstAddressFamilyVersion: clusterv3.UpstreamConnectionOptions_V4,
-	}
 }
 
 // ejectUnreachableHosts ejects hosts after connection failures, but never because of their

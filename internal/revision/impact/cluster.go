@@ -52,9 +52,6 @@ func (x *index) cluster(name string) *cluster {
 	}
 	out.label = cmp.Or(list(addresses, ","), out.label)
 	isGenerated := x.revision.IsGenerated(name)
-	if isGenerated {
-		ignoreAddressFallback(c)
-	}
 	if tls := new(tlsv3.UpstreamTlsContext); c.GetTransportSocket().GetTypedConfig().UnmarshalTo(tls) == nil {
 		t[trait{Protocol, "backend TLS"}] = encode(c.TransportSocket)
 		if params := tls.GetCommonTlsContext().GetTlsParams(); isGenerated && params != nil { // no document sets these
@@ -80,21 +77,6 @@ func (x *index) cluster(name string) *cluster {
 	}
 	out.traits = []traits{t.addFields(c)}
 	return out
-}
-
-// ignoreAddressFallback undoes a generated cluster's fallback to IPv6, which follows from its address, its
-// scheme and its policies.
-func ignoreAddressFallback(c *clusterv3.Cluster) {
-	options := c.GetUpstreamConnectionOptions()
-	if options.GetHappyEyeballsConfig() == nil {
-		return
-	}
-	c.ClusterDiscoveryType = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STRICT_DNS}
-	c.DnsLookupFamily = clusterv3.Cluster_V4_PREFERRED
-	options.HappyEyeballsConfig = nil
-	if encode(options) == "" {
-		c.UpstreamConnectionOptions = nil
-	}
 }
 
 // trustOf returns the TLS settings that do not simply follow from the backend's address and protocol.

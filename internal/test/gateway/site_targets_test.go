@@ -10,23 +10,15 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"golang.org/x/net/dns/dnsmessage"
-	"sigs.k8s.io/yaml"
-
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
 )
 
 // serveTLSTarget starts a server that responds with its address, and closes each connection.
@@ -95,56 +87,4 @@ func testRepeatedLength(t *testing.T, f *fleet) {
 	if e := f.entriesOf(t, c)[0]; !strings.Contains(e.Reason, "Content-Length") {
 		t.Errorf("the log has %+v", e)
 	}
-}
-
-// resolveToLoopback is a name server that has 127.0.0.1 and ::1 for every name.
-func resolveToLoopback(conn net.PacketConn) {
-	buffer := make([]byte, 1500)
-	for {
-		n, from, err := conn.ReadFrom(buffer)
-		if err != nil {
-			return
-		}
-		var m dnsmessage.Message
-		if m.Unpack(buffer[:n]) != nil || len(m.Questions) != 1 {
-			continue
-		}
-		q := m.Questions[0]
-		var body dnsmessage.ResourceBody = &dnsmessage.AResource{A: [4]byte{127, 0, 0, 1}}
-		if q.Type == dnsmessage.TypeAAAA {
-			body = &dnsmessage.AAAAResource{AAAA: netip.IPv6Loopback().As16()}
-		}
-		m.Response = true
-		m.Additionals = nil
-		m.Answers = []dnsmessage.Resource{{Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class, TTL: 60}, Body: body}}
-		_, _ = conn.WriteTo(must(m.Pack()), from)
-	}
-}
-
-func TestTargetFallsBackToIPv6(t *testing.T) {
-	ports := must(local.FreePorts(2))
-	dns := must(net.ListenPacket("udp", local.Loopback(ports[0])))
-	defer dns.Close()
-	go resolveToLoopback(dns)
-
-	f := newFleet(t, "dual-stack", nil)
-	var config object
-	if err := yaml.Unmarshal(must(bootstrap.Envoy(bootstrap.Options{Proxy: f.name, Fleet: f.name, XDS: cluster.XDS()})), &config); err != nil {
-		t.Fatal(err)
-	}
-	config["typed_dns_resolver_config"] = object{"name": "envoy.network.dns_resolver.cares", "typed_config": object{
-		"@type":     "type.googleapis.com/envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig",
-		"resolvers": []object{{"socket_address": object{"address": "127.0.0.1", "port_value": ports[0]}}},
-	}}
-	f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Bootstrap: must(yaml.Marshal(config)), Dir: t.TempDir()}))
-	defer f.envoy.Kill()
-
-	settings := &tls.Config{Certificates: []tls.Certificate{certs["backend"].Certificate}}
-	v4 := serveTLSTarget(t, local.Loopback(ports[1]), settings)
-	serveTLSTarget(t, fmt.Sprint("[::1]:", ports[1]), settings)
-	f.change(t, f.update(gatewayForSites))
-	f.siteEditor(t, "x.test")(fmt.Sprint("https://backend.test:", ports[1], " --no-tls", backendCAFlag(t)))
-	f.eventually(t, call{url: "http://x.test/", want: "200", gotBody: "127.0.0.1"})
-	v4.Close()
-	f.check(t, call{method: "POST", url: "http://x.test/", want: "200", gotBody: "::1"})
 }
