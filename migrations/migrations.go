@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/org/envoy-control-plane/internal/ddl"
 )
 
 //go:embed *.sql
@@ -58,7 +60,7 @@ SET LOCAL lock_timeout = '60s';
 SET LOCAL statement_timeout = '10min';
 SET LOCAL idle_in_transaction_session_timeout = '60s';
 SELECT pg_advisory_xact_lock(hashtext('envoy-control-plane/migrations'));
-SET LOCAL lock_timeout = '` + lockTimeout + "'"
+SET LOCAL lock_timeout = '` + ddl.LockTimeout + "'"
 
 const table = `CREATE TABLE IF NOT EXISTS schema_migrations (
     version    integer     PRIMARY KEY,
@@ -103,7 +105,7 @@ func apply(ctx context.Context, conn *pgx.Conn, all []Migration) (applied int, e
 		}
 		done, err = checksums(ctx, conn)
 	}
-	if refusedWith(err, "42501") { // insufficient_privilege
+	if ddl.RefusedWith(err, "42501") { // insufficient_privilege
 		err = fmt.Errorf("the database user lacks permission to change the schema; "+
 			"run envoy-control-plane migrate as the schema's owner: %w", err)
 	}
@@ -173,11 +175,11 @@ func (m Migration) apply(ctx context.Context, conn *pgx.Conn) (did bool, err err
 		return false, err
 	}
 	if len(indexes) > 0 {
-		if err := buildIndexes(ctx, conn, indexes); err != nil {
+		if err := ddl.BuildIndexes(ctx, conn, indexes); err != nil {
 			return false, fmt.Errorf("version %d (%s): %w", m.Version, m.Name, err)
 		}
 	}
-	err = retryLock(ctx, func() error {
+	err = ddl.RetryLock(ctx, func() error {
 		did, err = m.step(ctx, conn, sql)
 		return err
 	})

@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/org/envoy-control-plane/internal/ddl"
 )
 
 // withoutIdentity selects the default partitions that lack a replica identity and that the user may
@@ -32,7 +34,7 @@ func setReplicaIdentities(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	for _, partition := range partitions {
-		err := tryLocking(ctx, conn, "ALTER TABLE "+partition+" REPLICA IDENTITY FULL")
+		err := ddl.TryLocking(ctx, conn, "ALTER TABLE "+partition+" REPLICA IDENTITY FULL")
 		if _, refused := errors.AsType[*pgconn.PgError](err); refused {
 			break
 		}
