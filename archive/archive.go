@@ -9,10 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/archive/postgres"
+	"github.com/org/envoy-control-plane/archive/internal/readpool"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/wait"
@@ -36,8 +34,8 @@ type Archive struct {
 	quarantined atomic.Int64
 
 	mu    sync.Mutex
-	fault error         // why the writer does not write; nil when it does
-	pool  *pgxpool.Pool // for reading, while Run runs
+	fault error          // why the writer does not write; nil when it does
+	pool  *readpool.Pool // for reading, while Run runs
 	// lastError is the newest failure, even if the writer has recovered.
 	lastError   error
 	lastErrorAt time.Time
@@ -76,7 +74,7 @@ const (
 // Run writes whenever the node leads, until ctx ends. When the database fails it tries
 // again, and Status says so.
 func (a *Archive) Run(ctx context.Context) error {
-	pool, err := postgres.Pool(ctx, a.cfg.ReadURL)
+	pool, err := readpool.New(ctx, a.cfg.ReadURL, a.metrics.waitingReads)
 	if err != nil {
 		return fmt.Errorf("archive: %w", err)
 	}
@@ -85,9 +83,12 @@ func (a *Archive) Run(ctx context.Context) error {
 		a.setPool(nil)
 		pool.Close()
 	}()
-	var refusals sync.WaitGroup
-	defer refusals.Wait()
-	refusals.Go(func() { a.storeRefusals(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { a.storeRefusals(ctx) })
+	if a.cfg.ReadURL != a.cfg.DatabaseURL {
+		background.Go(func() { pool.WatchReplicas(ctx) })
+	}
 	backoff := minBackoff
 	for ctx.Err() == nil {
 		if !a.cluster.IsLeader() {
@@ -125,12 +126,18 @@ func (a *Archive) lead(ctx context.Context) error {
 	}
 	defer s.quarantined.Store(0)
 	defer s.close()
+	var indexer sync.WaitGroup
+	defer indexer.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	startIndexer := sync.OnceFunc(func() { indexer.Go(func() { a.indexInBackground(ctx) }) })
 	for ctx.Err() == nil {
 		more, err := s.writeOnce(ctx)
 		if err != nil {
 			return err
 		}
 		a.recovered()
+		startIndexer() // after the first pass, which creates and drops partitions
 		if more {
 			continue
 		}
@@ -170,7 +177,7 @@ func (a *Archive) setFault(err error) error {
 	return was
 }
 
-func (a *Archive) setPool(p *pgxpool.Pool) {
+func (a *Archive) setPool(p *readpool.Pool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pool = p

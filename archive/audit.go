@@ -75,25 +75,29 @@ func (a *Archive) copyRefusals(ctx context.Context, rows [][]any) error {
 	return err
 }
 
-// audit selects writes and refusals in one order, also those of a cluster whose backup this one began with. $7 and $8
+// auditSQL selects writes and refusals in one order, also those of a cluster whose backup this one began with. $7 and $8
 // are the last row of the page before.
-const audit = `
+func auditSQL() string {
+	return `
 SELECT entries.* FROM unnest($1::text[], $11::timestamptz[]) AS own (own_cluster, own_until), LATERAL (
     (SELECT at, '` + wire.OutcomeApplied + `' AS outcome, kind AS what, tenant, fleet, by, address, request_id, credential,
         coalesce(data->>'service', data->>'name', data->>'proxy', 'revision ' || (data->>'revision'),
             CASE kind WHEN 'upgrade_moved' THEN concat_ws(' ', CASE WHEN data ? 'revert' THEN 'revert of' END, 'Envoy', data->>'version', data->>'state') END, '') AS detail,
         lpad(seq::text, 20, '0') AS id
     FROM fleet_events
-    WHERE cluster = own_cluster AND at < own_until AND address <> '' AND ($2 = '' OR tenant = $2) AND ($3 = '' OR fleet = $3) AND ($4 = '' OR by = $4)
+    WHERE cluster = own_cluster AND at < own_until AND address <> '' AND ($2 = '' OR tenant = $2) AND ($3 = '' OR fleet = $3)
+        AND ` + matchText("by", 4) + `
         AND at >= $5 AND at < $6 AND at <= $7 AND (at, lpad(seq::text, 20, '0')) < ($7, $8) AND $9 <> '` + wire.OutcomeRefused + `'
     ORDER BY at DESC, id DESC LIMIT $10)
   UNION ALL
     (SELECT at, '` + wire.OutcomeRefused + `', what, tenant, fleet, by, address, request_id, credential, detail, request_id
     FROM refusals
-    WHERE cluster = own_cluster AND at < own_until AND ($2 = '' OR tenant = $2) AND ($3 = '' OR fleet = $3) AND ($4 = '' OR by = $4)
+    WHERE cluster = own_cluster AND at < own_until
+        AND ` + matchText("tenant", 2) + ` AND ` + matchText("fleet", 3) + ` AND ` + matchText("by", 4) + `
         AND at >= $5 AND at < $6 AND at <= $7 AND (at, request_id) < ($7, $8) AND $9 <> '` + wire.OutcomeApplied + `'
     ORDER BY at DESC, request_id DESC LIMIT $10)
 ) entries ORDER BY at DESC, id DESC LIMIT $10`
+}
 
 // Audit returns a page of writes and refusals, newest first. A write appears once it is archived.
 func (a *Archive) Audit(ctx context.Context, q wire.AuditQuery) (*wire.Audit, error) {
@@ -109,22 +113,24 @@ func (a *Archive) Audit(ctx context.Context, q wire.AuditQuery) (*wire.Audit, er
 			q.Since = begun // what is older belongs to a former tenant of the name
 		}
 	}
-	before, id, err := auditPosition(q)
+	before, beforeID, err := auditPosition(q)
 	if err != nil {
 		return nil, err
 	}
-	out := &wire.Audit{Items: []wire.AuditEntry{}}
+	out := &wire.Audit{}
 	err = a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) error {
+		*out = wire.Audit{Items: []wire.AuditEntry{}}
 		clusters, until, err := clustersOf(ctx, tx, a.cluster.State().Identity())
 		if err != nil {
 			return err
 		}
-		rows, err := tx.Query(ctx, audit, clusters, q.Tenant, q.Fleet, q.By, q.Since.UTC(), q.Until.UTC(),
-			before, id, q.Outcome, limit+1, until)
+		rows, err := tx.Query(ctx, auditSQL(), clusters, q.Tenant, q.Fleet, q.By, q.Since.UTC(), q.Until.UTC(),
+			before, beforeID, q.Outcome, limit+1, until)
 		if err != nil {
 			return err
 		}
 		var e wire.AuditEntry
+		var id string
 		_, err = pgx.ForEachRow(rows, []any{
 			&e.At, &e.Outcome, &e.What, &e.Tenant, &e.Fleet, &e.By, &e.Address, &e.RequestID, &e.Credential, &e.Detail, &id,
 		}, func() error {

@@ -68,7 +68,8 @@
 // Reports that cover many proxies read aggregates, which the leader computes from stored events
 // when no batch is pending (digest.go). All other queries read the events. A cluster that was
 // bootstrapped or restored from a backup inherits the history of the earlier timeline, up to the
-// point where the two diverged (history.go).
+// point where the two diverged (history.go). The indexes for filters are built in the background
+// (indexes.go), and package readpool spreads queries over read replicas.
 //
 // Package archive/rollup writes proxy metrics independently. This package manages their partitions
 // and serves their report.

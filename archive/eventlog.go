@@ -13,6 +13,7 @@ import (
 // number, in order.
 func (a *Archive) EventsAfter(ctx context.Context, tenant string, number uint64, limit int) (events []wire.Event, err error) {
 	err = a.withSpans(ctx, func(ctx context.Context, r *reader, spans []span) error {
+		events = nil
 		for i := len(spans) - 1; i >= 0 && len(events) < limit; i-- {
 			after, err := r.bisect(ctx, spans[i], tenant, "tenant_seq", number)
 			if err != nil {
@@ -33,6 +34,7 @@ func (a *Archive) EventsAfter(ctx context.Context, tenant string, number uint64,
 // Up to through, no event is missing.
 func (a *Archive) OwnEventsAfter(ctx context.Context, seq uint64, limit int) (events []wire.Event, through uint64, err error) {
 	err = a.withSpans(ctx, func(ctx context.Context, r *reader, spans []span) error {
+		events = nil
 		for i := len(spans) - 1; i >= 0 && len(events) < limit; i-- {
 			more, err := r.ascending(ctx, spans[i], "", seq, limit-len(events))
 			if err != nil {

@@ -82,3 +82,10 @@ func Quantile(le []float64, n []int64, count int64, q float64) *float64 {
 	}
 	return b.quantile(q, count)
 }
+
+// Lookup reads one value on the read URL, after the statements in settings.
+func (a *Archive) Lookup(ctx context.Context, settings, sql string, value any) error {
+	return a.onPool(ctx, beginLookup+";"+settings, func(ctx context.Context, tx pgx.Tx) error {
+		return tx.QueryRow(ctx, sql).Scan(value)
+	})
+}

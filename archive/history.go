@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -66,32 +65,6 @@ func pageLimit(limit int) (int, error) {
 		return 0, fsm.Refusal(fsm.CodeInvalid, "limit: must be between 0 and %d", wire.MaxLimit)
 	}
 	return cmp.Or(limit, wire.DefaultLimit), nil
-}
-
-// beginLookup opens a transaction for reads that need no common snapshot. Without it they would use
-// the default isolation, and a standby refuses SERIALIZABLE.
-const beginLookup = `BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY;
-SET LOCAL idle_in_transaction_session_timeout = '30s'`
-
-// onPool runs f in a transaction on the read URL, within Timeout. An error that is not
-// a refusal becomes one: the database refuses a value, or does not answer.
-func (a *Archive) onPool(ctx context.Context, beginQuery string, f func(context.Context, pgx.Tx) error) error {
-	a.mu.Lock()
-	pool := a.pool
-	a.mu.Unlock()
-	if pool == nil {
-		return fsm.Refusal(fsm.CodeUnavailable, "the archive has not started")
-	}
-	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timeout)
-	defer cancel()
-	err := pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: beginQuery}, func(tx pgx.Tx) error { return f(ctx, tx) })
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(pg.Code, "22") { // data exception
-		return fsm.Refusal(fsm.CodeInvalid, "the query or its cursor contains an invalid value: %s", pg.Message)
-	}
-	if err != nil && fsm.CodeOf(err) == "" {
-		return fmt.Errorf("%w: %w", fsm.Refusal(fsm.CodeUnavailable, "the archive database is unavailable"), err)
-	}
-	return err
 }
 
 // reader reads one page.
@@ -254,6 +227,10 @@ func (r *reader) pending(before, after uint64) error {
 // stored adds a span's matching events below a sequence. A page reads one timeline after the
 // other by sequence, so that Postgres reads a range of an index and never sorts.
 func (r *reader) stored(ctx context.Context, sp span, before uint64) error {
+	sp, err := r.narrowToPeriod(ctx, sp)
+	if err != nil {
+		return err
+	}
 	args := []any{
 		sp.clusterID, sp.epoch, r.tenant, int64(sp.first), int64(min(sp.through, before-1)), r.query.Limit + 1 - len(r.events),
 	}
@@ -263,10 +240,14 @@ func (r *reader) stored(ctx context.Context, sp span, before uint64) error {
 		args = append(args, value)
 		sql += " AND " + condition + " $" + strconv.Itoa(len(args))
 	}
-	for _, f := range []struct{ column, value string }{{"fleet", r.query.Fleet}, {"kind", r.query.Kind}, {"by", r.query.By}} {
+	for _, f := range []struct{ column, value string }{{"fleet", r.query.Fleet}, {"kind", r.query.Kind}} {
 		if f.value != "" {
 			where(f.column+" =", f.value)
 		}
+	}
+	if r.query.By != "" {
+		args = append(args, r.query.By)
+		sql += " AND " + matchText("by", len(args))
 	}
 	if !r.query.Since.IsZero() {
 		where("at >=", r.query.Since)

@@ -14,6 +14,7 @@ type metrics struct {
 	// defaultRows has values only while this node writes.
 	defaultRows     *prometheus.GaugeVec
 	droppedRefusals prometheus.Counter
+	waitingReads    prometheus.Gauge
 }
 
 func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
@@ -30,6 +31,9 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 		gaps:    counter("ecp_archive_gap_events_total", "Events dropped from the outbox before this node could archive them."),
 		droppedRefusals: counter("ecp_archive_refusals_dropped_total",
 			"Denied requests that this node did not write to the audit log because of overload or a database error."),
+		waitingReads: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "ecp_archive_waiting_reads", Help: "Archive queries on this node that are waiting for a database connection.",
+		}),
 		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "ecp_archive_batch_seconds", Help: "Time taken to write a batch of events to the archive.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 15),
@@ -42,7 +46,7 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 	if registry == nil {
 		return m
 	}
-	registry.MustRegister(m.batches, m.events, m.errors, m.gaps, m.seconds, m.defaultRows, m.droppedRefusals,
+	registry.MustRegister(m.batches, m.events, m.errors, m.gaps, m.seconds, m.defaultRows, m.droppedRefusals, m.waitingReads,
 		gauge("ecp_archive_lag_events", "Events not yet written to the archive.", func() float64 {
 			st := a.cluster.State()
 			return float64(st.Seq() - min(st.Seq(), st.ArchivedSeq()))

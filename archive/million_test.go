@@ -174,12 +174,6 @@ func reportCases() []reportCase {
 	}
 }
 
-func follower(_ *archive.Config, d *archive.Deps, _ *archive.Archive) {
-	if n, ok := d.Cluster.(*node); ok {
-		n.lead(false, 1)
-	}
-}
-
 // wantPlan compares the plan of a report with the one in testdata, which has plans for some major versions of Postgres.
 func wantPlan(t *testing.T, a *writer, major string, name, report, tenant string, q wire.ReportQuery) {
 	t.Helper()

@@ -80,3 +80,9 @@ func TestPgBouncer(t *testing.T) {
 		})
 	}
 }
+
+func TestIndexesAreBuiltThroughPgBouncer(t *testing.T) {
+	t.Parallel()
+	dsn := database{params: execMode}.create(t)
+	wantBackgroundBuild(t, dsn, startPgBouncer(t, dsn))
+}

@@ -73,16 +73,12 @@ type reading struct {
 	spans []span
 }
 
-// beginReading opens it. Postgres plans for the actual times, so that it opens only the
-// partitions that it needs. The output formats matter if the URL makes the driver read values as text.
+// beginReading opens it. The output formats matter if the URL makes the driver read values as text.
 const beginReading = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
 SET LOCAL statement_timeout = '10s';
 SET LOCAL idle_in_transaction_session_timeout = '30s';
-SET LOCAL plan_cache_mode = force_custom_plan;
 SET LOCAL bytea_output = hex;
-SET LOCAL extra_float_digits = 3;
-SET LOCAL jit = off;
-SET LOCAL max_parallel_workers_per_gather = 0`
+SET LOCAL extra_float_digits = 3;` + plannerSettings
 
 // read runs f in one transaction on the read URL, see onPool. The spans are those of a tenant's
 // own history.

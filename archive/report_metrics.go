@@ -60,6 +60,7 @@ func (a *Archive) Metrics(ctx context.Context, tenant string, query wire.ReportQ
 	}
 	out := newReport[wire.ReportedMetric](q)
 	err = a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
+		out.Items, out.Next = out.Items[:0], ""
 		q.skipFormerTenant(r.st)
 		m := &metricsReader{reading: r, query: q, labels: labels, length: length, last: last}
 		if err := m.findSources(ctx); err != nil {

@@ -98,12 +98,14 @@ func reportPresence[T any](ctx context.Context, a *Archive, q *reportQuery, by s
 	if day := dayOf(q.Until); day.Before(q.Until) {
 		q.Until = day.AddDate(0, 0, 1)
 	}
-	var last presenceCursor
-	if err := decodeCursor(q.Cursor, &last); err != nil {
+	var start presenceCursor
+	if err := decodeCursor(q.Cursor, &start); err != nil {
 		return nil, err
 	}
 	out := newReport[T](q)
 	err := a.read(ctx, q.tenant, func(ctx context.Context, r *reading) error {
+		out.Items, out.Next = out.Items[:0], ""
+		last := start
 		extents, err := r.extents(ctx)
 		if err != nil || len(extents) == 0 {
 			return err

@@ -33,13 +33,15 @@ func (a *Archive) Rejections(ctx context.Context, tenant string, query wire.Repo
 	if err := q.bound(defaultRange, maxRange); err != nil {
 		return nil, err
 	}
-	last := rejectionCursor{Since: q.Since, Until: q.Until}
-	if err := decodeCursor(q.Cursor, &last); err != nil {
+	start := rejectionCursor{Since: q.Since, Until: q.Until}
+	if err := decodeCursor(q.Cursor, &start); err != nil {
 		return nil, err
 	}
-	q.Since, q.Until = last.Since, last.Until // later rejections must not move rows between pages
+	q.Since, q.Until = start.Since, start.Until // later rejections must not move rows between pages
 	out := newReport[wire.ReportedRejections](q)
 	err := a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
+		out.Items, out.Next = out.Items[:0], ""
+		last := start
 		extents, err := r.extents(ctx)
 		if err != nil {
 			return err

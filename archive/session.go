@@ -108,13 +108,16 @@ func (a *Archive) open(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-// Migrate brings the schema of a database up to date.
+// Migrate brings the schema of a database up to date, and builds the indexes that it lacks.
 func Migrate(ctx context.Context, url string) error {
 	conn, err := postgres.Connect(ctx, url, program)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
 	_, err = migrations.Apply(ctx, conn)
+	if err == nil {
+		err = buildFilterIndexes(ctx, conn)
+	}
 	return errors.Join(err, conn.Close(context.WithoutCancel(ctx)))
 }
 
@@ -127,6 +130,9 @@ func (s *session) start(ctx context.Context, st *fsm.State) error {
 	}
 	if n > 0 {
 		s.log.Info("archive schema migrated", "steps", n)
+		if err := s.indexEmptyArchive(migrating); err != nil {
+			return err
+		}
 	}
 	claiming, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()

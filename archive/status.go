@@ -71,6 +71,7 @@ const MaxDefaultRows = 10_000
 func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) {
 	out := &wire.ArchiveDatabase{}
 	err := a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) (err error) {
+		out.Tables = nil
 		id := a.cluster.State().Identity()
 		here := timeline{id.GetClusterId(), id.GetEpoch()}
 		if out.Cursor, out.ReportsAsOf, err = readCursor(ctx, tx, here); err != nil {

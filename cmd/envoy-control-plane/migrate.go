@@ -17,7 +17,8 @@ func migrateCommand() *cobra.Command {
 		Short: "Migrate the archive's database schema to this version",
 		Long: `Migrate the archive's database schema to this version. A node does this
 automatically when it becomes leader. Use this command if the nodes' database user
-has no permission to alter tables.`,
+has no permission to alter tables. It also builds missing indexes, which can take
+minutes on a large archive. The nodes keep archiving in the meantime.`,
 		Example: `  envoy-control-plane migrate --database-url postgres://user@host/envoy_control`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
