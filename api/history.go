@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -96,12 +97,22 @@ func (s *Server) archivedHistory(c *call, st *fsm.State, q wire.HistoryQuery) (*
 // failures go to the log only.
 func (s *Server) archiveRefusal(c *call, err error) error { return s.archiveError(c.ctx, c.id, err) }
 
+// queryTimeout is the archive's error for a query that took too long.
+type queryTimeout interface {
+	error
+	// TimeoutDetail returns a message for the client, without details of the database.
+	TimeoutDetail() string
+}
+
 // archiveError is archiveRefusal for event streams, which outlive the context of their call.
 func (s *Server) archiveError(ctx context.Context, requestID string, err error) error {
 	if code := fsm.CodeOf(err); code != "" && code != fsm.CodeUnavailable || ctx.Err() != nil {
 		return err
 	}
 	s.log.Warn("archive query failed", "request_id", requestID, "error", err)
+	if timeout, ok := errors.AsType[queryTimeout](err); ok {
+		return refuse(wire.CodeArchiveUnavailable, "%s", timeout.TimeoutDetail())
+	}
 	return refuse(wire.CodeArchiveUnavailable, "the archive database is unavailable")
 }
 

@@ -54,3 +54,17 @@ func TestHistoryWhileTheArchiveIsDown(t *testing.T) {
 	l.archiveOn()
 	r.get(path).refused(wire.CodeArchiveUnavailable)
 }
+
+type slowQueryError struct{ error }
+
+func (slowQueryError) TimeoutDetail() string { return "the archive query timed out" }
+
+func TestArchiveTimeoutIsNamed(t *testing.T) {
+	t.Parallel()
+	a := &past{err: slowQueryError{errors.New("SQLSTATE 57014")}}
+	r := newRigOn(t, newNode(newLedger()), func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = a })
+	p := r.get("/api/v1/tenants/default/history?until=2000-01-01T00:00:00Z").refused(wire.CodeArchiveUnavailable)
+	if p.Detail != "the archive query timed out" {
+		t.Errorf("got %q", p.Detail)
+	}
+}

@@ -77,6 +77,12 @@ export interface Following<T> {
   busy?: (data: T) => boolean;
 }
 
+/** Returns the minimum pause after a failed read, in milliseconds. Repeating a query that timed out keeps the database busy. */
+function backoff(error: Problem, took: number): number {
+  const requestExpired = error.code === "unavailable" && took >= 10_000;
+  return error.code === "archive_unavailable" || requestExpired ? Math.max(5000, 5 * took) : 0;
+}
+
 /** Reads a URL, and again whenever it may have changed. "" reads nothing. */
 export function useData<T>(url: string, { fleet, kinds, when, every, once, busy, read: request = get }: Following<T> = {}): Data<T> {
   const [state, setState] = useState<{ url: string; data?: T; error?: Problem }>({ url });
@@ -86,8 +92,9 @@ export function useData<T>(url: string, { fleet, kinds, when, every, once, busy,
   useEffect(() => {
     if (!url) return;
     const abort = new AbortController();
-    let timer = 0, due = 0, began = 0, took = 0, reading = false, again = false, latest: T | undefined;
-    const soon = (pause: number) => {
+    let timer = 0, due = 0, began = 0, took = 0, notBefore = 0, reading = false, again = false, latest: T | undefined;
+    const soon = (wanted: number) => {
+      const pause = Math.max(wanted, notBefore - Date.now());
       if (timer && due <= Date.now() + pause) return;
       clearTimeout(timer);
       due = Date.now() + pause;
@@ -109,6 +116,7 @@ export function useData<T>(url: string, { fleet, kinds, when, every, once, busy,
         if (!(error instanceof Problem)) throw error;
         setState((old) => ({ url, data: old.url === url && (error.status === 0 || error.status >= 500) ? old.data : undefined, error }));
         if (error.status === 0 || error.status >= 500) pause = 1000;
+        notBefore = Date.now() + backoff(error, Date.now() - began);
       } finally {
         reading = false;
         took = Date.now() - began;
@@ -122,7 +130,10 @@ export function useData<T>(url: string, { fleet, kinds, when, every, once, busy,
       soon(Math.max(200, began + Math.max(1000, 5 * took) - Date.now()));
     };
     const visible = () => { if (!document.hidden && again) { again = false; soon(0); } };
-    setReload(() => () => soon(0));
+    setReload(() => () => {
+      notBefore = 0;
+      soon(0);
+    });
     if (!once) listeners.add(listener);
     document.addEventListener("visibilitychange", visible);
     read();

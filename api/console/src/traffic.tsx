@@ -1,7 +1,7 @@
 // What proxies have measured: requests, errors, latency and healthy endpoints of each cluster.
 import { useEffect, useMemo, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { path, query } from "./api";
+import { get, path, query } from "./api";
 import { useData, type Data } from "./live";
 import { backendName } from "./names";
 import { Command, Trouble, word } from "./parts";
@@ -22,15 +22,18 @@ export function Traffic({ tenant, fleet }: { tenant: string; fleet: string }) {
   const proxy = parameters.value.get("proxy") ?? "", wanted = parameters.value.get("interval") ?? "";
   const interval = wanted in spans ? wanted : "minute";
   const base = path("tenants", tenant, "reports", "metrics");
-  const today = useMeasured(query(base, { name: "cluster.upstream_rq_total", fleet, proxy, interval: "day", limit: 1000 }));
-  const clusters = useMemo(() => busiestFirst(today.data?.items ?? []), [today.data]);
+  const latest = useMeasured(query(base, { name: "cluster.upstream_rq_total", fleet, proxy, limit: 1000 }), readLatest);
+  const clusters = useMemo(() => busiestFirst(latest.data?.items ?? []), [latest.data]);
   const cluster = parameters.value.get("cluster") || clusters[0] || "";
   const about = (name: string, labels = "") => (
     cluster ? query(base, { name, fleet, proxy, interval, labels: `envoy.cluster_name=${cluster}${labels}`, limit: 100 }) : "");
-  const requests = useMeasured(about("cluster.upstream_rq_total")).data?.items;
-  const errors = useMeasured(about("cluster.upstream_rq_xx", ",envoy.response_code_class=5")).data?.items;
-  const latency = useMeasured(about("cluster.upstream_rq_time")).data?.items;
-  const healthy = useMeasured(about("cluster.membership_healthy")).data?.items;
+  const reports = [
+    useMeasured(about("cluster.upstream_rq_total")),
+    useMeasured(about("cluster.upstream_rq_xx", ",envoy.response_code_class=5")),
+    useMeasured(about("cluster.upstream_rq_time")),
+    useMeasured(about("cluster.membership_healthy")),
+  ];
+  const [requests, errors, latency, healthy] = reports.map((r) => r.data?.items);
 
   const times = useMemo(() => timesOf([requests, latency, healthy].flatMap((rows) => rows ?? [])), [requests, latency, healthy]);
   const line = (name: string, rows: ReportedMetric[] | undefined, value: (r: ReportedMetric) => number | undefined): Line => {
@@ -45,7 +48,7 @@ export function Traffic({ tenant, fleet }: { tenant: string; fleet: string }) {
     ["Latency (ms)", [line("p50", latency, (r) => r.p50), line("p99", latency, (r) => r.p99)]],
     ["Healthy endpoints", [line("average per proxy", healthy, (r) => r.value / r.proxies)]],
   ];
-  if (today.error?.code === "archive_disabled") return <p class="hint">Charts of past traffic need the Postgres archive.</p>;
+  if (latest.error?.code === "archive_disabled") return <p class="hint">Charts of past traffic need the Postgres archive.</p>;
   return (
     <section aria-label="Past traffic">
       <h2>Past traffic</h2>
@@ -58,9 +61,9 @@ export function Traffic({ tenant, fleet }: { tenant: string; fleet: string }) {
         </select>
         {proxy && <span>only {proxy} <button type="button" class="quiet" onClick={() => setParameter("proxy", "")}>show all proxies</button></span>}
       </div>
-      <Trouble error={today.error} />
-      {today.data && !clusters.length && (
-        <p>No metrics were archived today. To archive them, pass <code>--metrics-interval 10s</code> to <code>ecp-agent join</code> or <code>ecpctl bootstrap</code>.</p>
+      <Trouble error={latest.error ?? reports.find((r) => r.error)?.error} />
+      {latest.data && !clusters.length && (
+        <p>No metrics were archived in the last 60 days. To archive them, pass <code>--metrics-interval 10s</code> to <code>ecp-agent join</code> or <code>ecpctl bootstrap</code>.</p>
       )}
       {times.length > 0 && (
         <>
@@ -74,13 +77,20 @@ export function Traffic({ tenant, fleet }: { tenant: string; fleet: string }) {
 }
 
 /** Reads a report, and again every half minute: measurements are no events. */
-export function useMeasured(url: string): Data<MetricReport> {
-  const read = useData<MetricReport>(url, { once: true });
-  useEffect(() => {
-    const timer = setInterval(read.reload, 30_000);
-    return () => clearInterval(timer);
-  }, [read.reload]);
-  return read;
+export function useMeasured(url: string, read?: typeof readLatest): Data<MetricReport> {
+  return useData<MetricReport>(url, { once: true, every: 30_000, read });
+}
+
+/** Reads the last five minutes of a report, and longer periods only while it is empty: their cost grows with their length. */
+async function readLatest(url: string, signal: AbortSignal): Promise<MetricReport> {
+  const ago = (minutes: number) => new Date(Date.now() - minutes * 60_000).toISOString();
+  // With both ends, the period is valid even if the browser's clock is wrong.
+  let report = await get<MetricReport>(`${url}&interval=minute&since=${ago(5)}&until=${ago(0)}`, signal);
+  for (const interval of Object.keys(spans)) {
+    if (report.items.length) break;
+    report = await get<MetricReport>(`${url}&interval=${interval}`, signal);
+  }
+  return report;
 }
 
 /** Returns when the intervals begin, without the newest: that still grows, which would look like a drop. */
