@@ -403,6 +403,14 @@ postgresql:
   # If a replica falls more than 2 GB behind, delete its volume to rebuild it from the primary.
   readReplicas:
     replicaCount: 2
+    # Scales from replicaCount to maxReplicas (at most 5), and deletes the volumes of removed
+    # replicas. Requires prometheus-adapter; see autoscaling.adapterRules. The warning at
+    # autoscaling.enabled applies here too, but the deleted replicas are rebuilt automatically.
+    autoscaling:
+      enabled: false
+      maxReplicas: 5
+      # Target per replica for ecp_archive_waiting_reads, summed over the nodes.
+      waitingReads: 10
     persistence:
       size: 100Gi
       storageClass: ""

@@ -230,6 +230,11 @@ postgres://envoy_control@{{ include "ec.fullname" $root }}-{{ index . 1 }}.{{ $r
 {{- empty $root.Values.postgresql.tls.existingSecret | ternary "disable" "verify-full" }}
 {{- end }}
 
+{{/* Not empty if the bundled read replicas have an autoscaler. */}}
+{{- define "ec.scalesReadReplicas" -}}
+{{- if and .Values.postgresql.enabled (.Values.postgresql.readReplicas.autoscaling).enabled }}true{{ end -}}
+{{- end }}
+
 {{- define "ec.postgresSecret" -}}
 {{- .Values.postgresql.auth.existingSecret | default (printf "%s-postgresql" (include "ec.fullname" .)) -}}
 {{- end }}

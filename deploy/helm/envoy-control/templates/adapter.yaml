@@ -1,4 +1,4 @@
-{{- if and .Values.autoscaling.enabled .Values.autoscaling.adapterRules }}
+{{- if and (or .Values.autoscaling.enabled (include "ec.scalesReadReplicas" .)) .Values.autoscaling.adapterRules }}
 # prometheus-adapter rules for the autoscaler's metrics. Use this as the adapter's --config, or
 # merge the rules into its existing configuration.
 apiVersion: v1
@@ -11,4 +11,13 @@ metadata:
 data:
   config.yaml: |
     {{- .Files.Get "files/adapter-rules.yaml" | nindent 4 }}
+    {{- if include "ec.scalesReadReplicas" . }}
+      - seriesQuery: 'ecp_archive_waiting_reads{namespace!="",instance!=""}'
+        resources:
+          overrides:
+            namespace: {resource: namespace}
+        name:
+          as: ecp_archive_waiting_reads
+        metricsQuery: 'sum(avg_over_time(<<.Series>>{<<.LabelMatchers>>}[2m])) by (<<.GroupBy>>)'
+    {{- end }}
 {{- end }}

@@ -16,8 +16,13 @@ data:
     {{- .Files.Get "files/postgresql/roles.sh" | nindent 4 }}
   replica.sh: |
     {{- .Files.Get "files/postgresql/replica.sh" | nindent 4 }}
+  {{- if include "ec.scalesReadReplicas" . }}
+  ready.sh: |
+    {{- .Files.Get "files/postgresql/ready.sh" | nindent 4 }}
+  {{- end }}
 {{- range $component := list "postgresql" "postgresql-read" }}
 {{- $read := eq $component "postgresql-read" }}
+{{- $scaled := and $read (include "ec.scalesReadReplicas" $root) }}
 {{- $part := ternary $pg.readReplicas $pg.primary $read }}
 {{- $replicas := ternary (int $pg.readReplicas.replicaCount) 1 $read }}
 {{- if $replicas }}
@@ -47,7 +52,18 @@ metadata:
     {{- include "ec.labels" (list $root $component) | nindent 4 }}
 spec:
   serviceName: {{ include "ec.fullname" $root }}-{{ $component }}
+  {{- if $scaled }}
+  {{- /* Keep the current count: if an upgrade removed the field, Kubernetes would scale to 1. */}}
+  {{- with lookup "apps/v1" "StatefulSet" $root.Release.Namespace (printf "%s-read" $primary) }}
+  replicas: {{ max .spec.replicas $replicas }}
+  {{- end }}
+  # A replica that returned with its old volume could be too far behind to catch up.
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Delete
+  {{- else }}
   replicas: {{ $replicas }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "ec.selector" (list $root $component) | nindent 6 }}
@@ -135,11 +151,23 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 60
+          {{- if $scaled }}
+          readinessProbe:
+            exec:
+              command: [{{ if $pg.tls.existingSecret }}env, PGSSLMODE=verify-full, PGSSLROOTCERT=/tls/ca.crt, {{ end }}sh, /scripts/ready.sh]
+            periodSeconds: 5
+            timeoutSeconds: 10
+          # Keep serving until DNS caches have expired and the nodes have stopped sending reads.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 45}
+          {{- else }}
           readinessProbe:
             exec:
               command: [pg_isready, --host=127.0.0.1, --username=postgres, --dbname={{ $pg.auth.database }}]
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- end }}
           livenessProbe: *probe
           {{- if $read }}
           resources: *resources

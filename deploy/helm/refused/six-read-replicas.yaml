@@ -1,0 +1,2 @@
+# maxReplicas
+postgresql: {enabled: true, readReplicas: {autoscaling: {enabled: true, maxReplicas: 6}}}
