@@ -118,7 +118,7 @@ func (a *Archive) Audit(ctx context.Context, q wire.AuditQuery) (*wire.Audit, er
 		return nil, err
 	}
 	out := &wire.Audit{}
-	err = a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) error {
+	err = a.onPool(ctx, beginPage, func(ctx context.Context, tx pgx.Tx) error {
 		*out = wire.Audit{Items: []wire.AuditEntry{}}
 		clusters, until, err := clustersOf(ctx, tx, a.cluster.State().Identity())
 		if err != nil {

@@ -50,7 +50,7 @@ func (a *Archive) History(ctx context.Context, tenant string, q wire.HistoryQuer
 		return nil, err
 	}
 	out := &wire.History{Source: wire.SourceArchive}
-	err = a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) error {
+	err = a.onPool(ctx, beginPage, func(ctx context.Context, tx pgx.Tx) error {
 		r := &reader{tenant: tenant, query: q, tx: tx, st: a.cluster.State()}
 		events, next, err := r.page(ctx)
 		out.Items, out.Next = plainEvents(events), next

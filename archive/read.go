@@ -22,7 +22,11 @@ SET LOCAL max_parallel_workers_per_gather = 0`
 // beginLookup opens a transaction for reads that need no common snapshot. Without it they would use
 // the default isolation, and a standby refuses SERIALIZABLE.
 const beginLookup = `BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY;
-SET LOCAL idle_in_transaction_session_timeout = '30s';` + plannerSettings
+SET LOCAL idle_in_transaction_session_timeout = '30s'`
+
+// beginPage opens a transaction that reads a page in the order of an index. If Postgres expected
+// few matches, as it does while a filter's index is missing, it would read and sort them all.
+const beginPage = beginLookup + "; SET LOCAL enable_sort = off;" + plannerSettings
 
 // onPool runs f in a transaction on the read URL, within Timeout. Every error becomes a refusal.
 // If the connection is lost, f runs again, so it must discard the results of an earlier call.

@@ -94,15 +94,11 @@ func (q *reportQuery) changes(sp span, below eventCursor, limit int) (string, []
 		int64(sp.first), int64(sp.through), limit, q.Until,
 	}
 	sql := changes
-	for _, f := range []struct{ column, value string }{{"fleet", q.Fleet}, {"kind", q.Kind}} {
+	for _, f := range []struct{ column, value string }{{"fleet", q.Fleet}, {"by", q.By}, {"kind", q.Kind}} {
 		if f.value != "" {
 			args = append(args, f.value)
 			sql += " AND " + f.column + " = $" + strconv.Itoa(len(args))
 		}
-	}
-	if q.By != "" {
-		args = append(args, q.By)
-		sql += " AND " + matchText("by", len(args))
 	}
 	return sql + " ORDER BY at DESC, seq DESC LIMIT $9", args
 }
