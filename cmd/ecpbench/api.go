@@ -14,10 +14,14 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
 )
 
+// archivePhase needs no proxies, and runs on its own nodes.
+const archivePhase = "archive"
+
 // apiOptions are the flags of api.
 type apiOptions struct {
 	scaleOptions
 	sizes  []int
+	events []int
 	phases []string
 }
 
@@ -47,7 +51,11 @@ shows how busy the machine is.
 
 Each of these is reported as a violation, and makes the exit code 1: a p99 of 100 ms or more
 in the first three phases, a failed request that was not in flight on the killed node, an
-election that no stopped leader explains, a rollback, and a phase that does not converge.`,
+election that no stopped leader explains, a rollback, and a phase that does not converge.
+
+The last phase, archive, starts a single node for each number of --events, and times history,
+audit and reports on a year of generated events. A page of history or audit that takes more
+than twice as long as on the smallest archive is a violation.`,
 		Example: `  ecpbench api
   ecpbench api --proxies 10000 --phases rest,churn --metrics-interval 10s`,
 		Args: cobra.NoArgs,
@@ -55,6 +63,7 @@ election that no stopped leader explains, a rollback, and a phase that does not 
 	f := cmd.Flags()
 	o.addCluster(f, 1)
 	f.IntSliceVar(&o.sizes, "proxies", []int{1000, 10_000}, "numbers of proxies; each gets a new cluster")
+	f.IntSliceVar(&o.events, "events", []int{250_000, 2_500_000}, "numbers of events in the archive phase")
 	f.StringSliceVar(&o.phases, "phases", apiPhaseNames(), "phases to run")
 	f.IntVar(&o.load.fleets, "fleets", 1, "number of fleets")
 	f.IntVar(&o.load.clusters, "clusters", 20, "clusters per fleet")
@@ -76,6 +85,8 @@ func (o *apiOptions) check() error {
 	switch {
 	case len(o.sizes) == 0 || len(o.phases) == 0:
 		return misuse("--proxies and --phases must not be empty")
+	case len(o.events) == 0 || slices.Min(o.events) < minEvents:
+		return misuse("each number in --events must be at least %d", minEvents)
 	case o.rate < 1 || o.rate > 1000:
 		return misuse("--rate is %d; it must be 1 to 1000", o.rate)
 	case o.load.clusters > 50: // a report must fit the node's window; see http2Stream
@@ -90,7 +101,7 @@ func (o *apiOptions) check() error {
 			return misuse("--phases contains unknown phase %q; valid values are %s", name, strings.Join(apiPhaseNames(), ", "))
 		}
 	}
-	for _, proxies := range o.sizes {
+	for _, proxies := range o.proxySizes() {
 		if proxies < 1 || proxies%o.load.fleets != 0 {
 			return misuse("--proxies contains %d; each number must be a positive multiple of --fleets", proxies)
 		}
@@ -135,7 +146,7 @@ func (a *app) measureAPI(ctx context.Context, o *apiOptions) error {
 
 // measureVersion measures this version or the release at every size.
 func (o *apiOptions) measureVersion(ctx context.Context, run *clusterRun, kind string) (all scaleSample, err error) {
-	for _, proxies := range o.sizes {
+	for _, proxies := range o.proxySizes() {
 		s, err := o.measureProxies(ctx, run, kind, proxies)
 		if err != nil {
 			return all, err
@@ -148,5 +159,16 @@ func (o *apiOptions) measureVersion(ctx context.Context, run *clusterRun, kind s
 			all.violations = append(all.violations, s.violations...)
 		}
 	}
-	return all, nil
+	if slices.Contains(o.phases, archivePhase) {
+		err = o.measureArchives(ctx, run, kind, &all)
+	}
+	return all, err
+}
+
+// proxySizes returns --proxies, unless no selected phase needs proxies.
+func (o *apiOptions) proxySizes() []int {
+	if slices.Equal(o.phases, []string{archivePhase}) {
+		return nil
+	}
+	return o.sizes
 }

@@ -46,7 +46,7 @@ func apiPhaseNames() (names []string) {
 	for _, p := range apiPhases() {
 		names = append(names, p.name)
 	}
-	return names
+	return append(names, archivePhase)
 }
 
 // measureProxies starts a cluster and runs the selected phases.

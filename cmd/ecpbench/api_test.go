@@ -23,12 +23,17 @@ func TestAPI(t *testing.T) {
 	var out bytes.Buffer
 	code := run(t.Context(), []string{
 		"api", "--proxies", "20", "--clusters", "2", "--for", "1ms", "--metrics-interval", "1s",
+		"--events", "2000",
 		"--serve-args", "--drain-time=100ms,--proxy-grace=100ms",
 		"--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json",
 	}, strings.NewReader(""), &out, t.Output())
 	r := &result{}
 	if err := json.Unmarshal(out.Bytes(), r); err != nil || len(r.Servers) != 1 {
 		t.Fatalf("exit code %d, result %q: %v", code, &out, err)
+	}
+	archiveFailed := slices.ContainsFunc(r.Violations, func(v violation) bool { return strings.HasPrefix(v.Detail, "2000 events") })
+	if archiveFailed || r.Servers[0].figure("2000 events, history, p50") == nil {
+		t.Errorf("the archive was not measured: %v", r.Violations)
 	}
 	for _, phase := range apiPhases() {
 		if f := r.Servers[0].figure("20 proxies, " + phase.name + ": GET routes, p99"); f == nil || f.Value <= 0 {
