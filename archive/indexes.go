@@ -13,6 +13,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
+// insufficientPrivilege is the SQLSTATE for a user who may not create an index.
+const insufficientPrivilege = "42501"
+
 // filterIndexes serve the filters of the history and the audit log. Queries are correct without
 // them, so they are not a migration, for which the writer would have to wait. An index is
 // recognized by its name: a new definition needs a new one.
@@ -78,7 +81,7 @@ func (a *Archive) indexInBackground(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if ddl.RefusedWith(err, "42501") { // insufficient_privilege
+		if ddl.RefusedWith(err, insufficientPrivilege) {
 			a.log.Warn("archive: history and audit filters lack indexes; run envoy-control-plane migrate as the schema's owner")
 			return
 		}

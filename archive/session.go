@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/archive/postgres"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/ddl"
 	"github.com/org/envoy-control-plane/migrations"
 )
 
@@ -108,7 +109,8 @@ func (a *Archive) open(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-// Migrate brings the schema of a database up to date, and builds the indexes that it lacks.
+// Migrate brings the schema of a database up to date, and builds the indexes that it lacks if
+// the user owns the tables.
 func Migrate(ctx context.Context, url string) error {
 	conn, err := postgres.Connect(ctx, url, program)
 	if err != nil {
@@ -117,6 +119,9 @@ func Migrate(ctx context.Context, url string) error {
 	_, err = migrations.Apply(ctx, conn)
 	if err == nil {
 		err = buildFilterIndexes(ctx, conn)
+		if ddl.RefusedWith(err, insufficientPrivilege) {
+			err = nil // any user may check that the schema is current; the leader warns of missing indexes
+		}
 	}
 	return errors.Join(err, conn.Close(context.WithoutCancel(ctx)))
 }
