@@ -92,6 +92,7 @@ type Server struct {
 	translations *translation.Cache
 	sites        *sitelist.Cache
 	failingSites *failingSites
+	judgements   sitelist.Board
 	bundles      *lru.Cache[string, *fsmpb.Certificate] // see bundleValidities; by the hash of the document
 
 	// These ask the nodes once for requests that want the same.

@@ -233,6 +233,7 @@ func liveSites(st *fsm.State, answers []*trafficpb.Answer, now time.Time) func(*
 		return sitelist.Live{
 			Tenant: f.GetTenant(), Fleet: f.GetName(), State: st, Revision: rev, Now: now, StatName: revision.ClusterStatName,
 			Routes: statistics[f.GetName()], Log: logs[f.GetName()],
+			RollingOut: cmp.Or(f.GetProof().GetSpread(), f.GetRevision()) < f.GetRevision(),
 		}
 	}
 }
@@ -249,6 +250,9 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 	routes := countRoutes(fleets)
 	for _, f := range fleets {
 		q.Fleets = append(q.Fleets, f.GetName())
+		if _, current := s.judgements.Get(f.Fleet, now); !current && hasProxies(st, f.Fleet) {
+			q.WantsJudgements = true
+		}
 		for i := 0; !brief && routes <= maxNamedRoutes && i < len(f.sites); i++ {
 			q.Rows.Clusters = append(q.Rows.Clusters, f.sites[i].Statistics...)
 		}
@@ -265,6 +269,7 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		return nil, err
 	}
 	answers, absent := s.gatherTraffic(c.ctx, q)
+	s.keepJudgements(q.Tenant, answers, now)
 	live := liveSites(st, answers, now)
 	for _, f := range fleets {
 		f.live = live(f.Fleet)
@@ -272,13 +277,17 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		summary := summarizeTraffic(st, f.Fleet, &f.live.Routes.Fleet, absent)
 		f.live.NoMetrics, f.live.Connected = summary.Reason, summary.ConnectedProxies
 		f.live.Restart = nodeRestart(st, f.Fleet, answers, time.Now().Add(-window))
-		f.live.RollingOut = cmp.Or(f.GetProof().GetSpread(), f.GetRevision()) < f.GetRevision()
+		f.live.Judgement, _ = s.judgements.Get(f.Fleet, now)
+		f.live.ProxiesGone = describeGoneProxies(st, f.Fleet)
 		rollout, _ := st.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
 		f.live.Paused = rollout.GetState() == fsmpb.Rollout_PAUSED
 		for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
 			if len(p.GetStreams()) > 0 {
 				f.live.AddRejections(p.GetRejections())
 			}
+		}
+		if f.live.Rejecting > 0 {
+			f.live.Listeners = sitelist.RejectedListenersOf(st, f.Fleet)
 		}
 	}
 	return absent, nil
@@ -300,6 +309,7 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 	}
 	if out.Certificate != nil {
 		out.Certificate.RenewCommand = renewCommand(st, f.GetTenant(), out)
+		sitelist.AddReason(&out.Traffic, failingRenewal(st, f.Fleet, site.Secrets))
 	}
 	if !detailed && out.Spec != nil && out.Spec.Maintenance != "" {
 		out.Spec = new(*out.Spec) // the original is cached
@@ -346,4 +356,23 @@ func siteCertificate(st *fsm.State, f *fsmpb.Fleet, secrets []string) (out *wire
 		}
 	}
 	return out
+}
+
+// failingRenewal describes the first of some certificates whose orders fail, or returns "".
+func failingRenewal(st *fsm.State, f *fsmpb.Fleet, secrets []string) string {
+	for _, name := range secrets {
+		managed, found := st.Certificate(f.GetTenant(), name)
+		// A fleet's viewers must not learn about the certificates of others.
+		if !found || !fsm.Serves(&fsmpb.Secret{Fleets: st.CertificateFleets(f.GetTenant(), name)}, f.GetName()) {
+			continue
+		}
+		switch status := CertificateStatus(st, managed, time.Now()); {
+		case status.State != wire.CertificateFailing:
+		case status.Expires.IsZero():
+			return "the order of certificate " + name + " is failing: " + status.Detail
+		default:
+			return "the renewal of certificate " + name + " is failing: " + status.Detail
+		}
+	}
+	return ""
 }

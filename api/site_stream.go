@@ -21,6 +21,9 @@ const maxStreamHostnames = 20
 // rankedStream is a stream route with its place in the list.
 type rankedStream struct {
 	key string
+	// origin is that of a failure. pending is set if the route only waits for its first certificate.
+	origin  sitelist.Origin
+	pending bool
 	wire.StreamRoute
 }
 
@@ -64,7 +67,8 @@ func listStreamRoutes(s *Server, c *call, st *fsm.State) (any, error) {
 	live := traffic.Merge(q, answers)
 	var all []rankedStream
 	for _, f := range fleets {
-		all = append(all, rankStreams(c, st, f, live[f.GetName()], absent)...)
+		f.backend = f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
+		all = append(all, rankStreams(st, f, live[f.GetName()], absent, c.query.Get("search"))...)
 	}
 	slices.SortFunc(all, func(a, b rankedStream) int { return cmp.Compare(a.key, b.key) })
 	key := func(r rankedStream) string { return r.key }
@@ -79,39 +83,48 @@ func listStreamRoutes(s *Server, c *call, st *fsm.State) (any, error) {
 }
 
 // rankStreams describes the stream routes of a fleet that match the search.
-func rankStreams(c *call, st *fsm.State, f *siteFleet, live traffic.Fleet, absent []wire.MissingNode) (out []rankedStream) {
+func rankStreams(st *fsm.State, f *siteFleet, live traffic.Fleet, absent []wire.MissingNode, search string) (out []rankedStream) {
 	worstFirst := []string{wire.TrafficFailing, wire.TrafficDegraded, wire.TrafficNoData, wire.TrafficHealthy, wire.TrafficIdle}
 	nameClusters(st, f.Fleet, &live)
-	judge := sitelist.NewStreams(f.all.Streams, &live, summarizeTraffic(st, f.Fleet, &live, absent), len(absent) > 0)
-	backend := f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
+	summary := summarizeTraffic(st, f.Fleet, &live, absent)
+	summary.Reason = cmp.Or(describeGoneProxies(st, f.Fleet), summary.Reason)
+	judge := sitelist.NewStreams(f.all.Streams, &live, summary, len(absent) > 0)
+	listeners := sitelist.RejectedListenersOf(st, f.Fleet)
 	rejections := sitelist.RejectionsOf(st, f.GetTenant(), f.GetName())
-	search := strings.ToLower(c.query.Get("search"))
+	search = strings.ToLower(search)
 	for _, stream := range f.all.Streams {
 		if !streamMatches(stream, search) {
 			continue
 		}
-		r := stream.Route
+		r := rankedStream{StreamRoute: stream.Route}
 		r.Fleet = f.GetName()
 		r.Backends = []wire.SiteBackend{}
 		for _, cluster := range stream.Clusters {
-			r.Backends = append(r.Backends, backend(cluster))
+			r.Backends = append(r.Backends, f.backend(cluster))
 		}
 		r.Traffic = judge.Traffic(stream, r.Backends)
 		served := explain.Site{Host: r.Hostnames[0], Secrets: stream.Secrets}
-		if problem, _ := served.CertificateProblem(st, f.GetTenant(), f.GetName(), time.Now()); problem != "" {
+		if problem, pending := served.CertificateProblem(st, f.GetTenant(), f.GetName(), time.Now()); problem != "" {
 			r.Traffic.Health = wire.TrafficFailing
 			r.Traffic.Reason = problem
+			r.origin, r.pending = sitelist.FromCertificate, pending
 		}
 		for _, name := range stream.Secrets {
 			if reason, certain := rejections.Describe(fsm.TypeSecret, name); certain {
 				r.Traffic.Health = wire.TrafficFailing
 				r.Traffic.Reason = reason
+				r.origin = sitelist.FromRejection
 			}
+		}
+		if reason := listeners.Unbound(r.Listener); reason != "" {
+			r.Traffic.Health = wire.TrafficFailing
+			r.Traffic.Reason = reason
+			r.origin = sitelist.FromRejection
 		}
 		r.Backends, r.MoreBackends = firstOf(r.Backends, maxListedBackends)
 		r.Hostnames, r.MoreHostnames = firstOf(r.Hostnames, maxStreamHostnames)
-		key := fmt.Sprint(slices.Index(worstFirst, r.Traffic.Health), " ", r.Fleet, " ", r.Listener, " ", r.ID)
-		out = append(out, rankedStream{key, r})
+		r.key = fmt.Sprint(slices.Index(worstFirst, r.Traffic.Health), " ", r.Fleet, " ", r.Listener, " ", r.ID)
+		out = append(out, r)
 	}
 	return out
 }

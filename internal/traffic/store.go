@@ -32,7 +32,7 @@ const (
 	smallTenant = 1. / 32
 
 	// Approximate sizes, including map entries. A row's name is extra.
-	rowBytes, historyBytes, seriesBytes = 176, 2304, 480
+	rowBytes, historyBytes, seriesBytes = 192, 2304, 480
 
 	slots = int64(MaxWindow/MinWindow) + 1
 	// maxGap is the longest time between two reports of a stream. Envoy allows at most five minutes.
@@ -79,6 +79,8 @@ type row struct {
 	name            string
 	seen, lastError time.Time
 	history         *[slots]slot // nil until there is traffic
+	// lastSuccess and lastUnanswered are a route's, in nanoseconds since the Unix epoch, or 0.
+	lastSuccess, lastUnanswered int64
 	// hosts is the latest count from a proxy that sees no unhealthy host. Keeping it here means that
 	// an idle cluster costs no memory per proxy.
 	hosts      uint32

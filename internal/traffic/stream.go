@@ -121,12 +121,22 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 		if (x.Kind == Cluster || x.Kind == Route) && (x.Metric == Latency || x.Metric == Attempts && !s.batched) {
 			s.recoverRestarts(s.fleet.rows[x.Kind][string(x.Name)])
 		}
+		if x.Kind == Route && x.Metric == Attempts {
+			s.noteUnanswered(s.fleet.rows[Route][string(x.Name)])
+		}
 	}
 	s.journal.Report(journal.Message{
 		Interval: s.interval, Counts: s.responses, Continued: continued,
 		Incomplete: s.lossyRoutes || s.batched && s.reports <= 2,
 	}, now)
 	s.responses = nil
+}
+
+// noteUnanswered records whether the latest report has more requests than responses. r may be nil.
+func (s *Stream) noteUnanswered(r *row) {
+	if x := s.series[r]; x != nil && x.started() > x.responses() {
+		r.lastUnanswered = s.at.UnixNano()
+	}
 }
 
 // Close ends the stream. Its latest report stays current while the proxy reconnects.
@@ -332,6 +342,9 @@ func (s *Stream) count(r *row, x *series, m Metric, n float64) {
 	s.spread(r, func(a *amounts, share float64) { a.counters[m] += float32(n * share) })
 	if m == Responses5xx || m == ConnectFailures || m == NoHealthyUpstream || m == NoCluster || m == GRPCErrors {
 		r.lastError = s.at
+	}
+	if r.route && m <= Responses3xx {
+		r.lastSuccess = s.at.UnixNano()
 	}
 }
 

@@ -44,6 +44,22 @@ type Trend struct {
 	Unanswered float64
 }
 
+// LastReports has the arrival of the last report with each kind of request, in nanoseconds since the
+// Unix epoch, or 0.
+type LastReports struct{ Success, Error, Unanswered int64 }
+
+// LastReports covers the named routes. It lacks the proxies of nodes that are too old to send these times.
+func (r *Routes) LastReports(names []string) (out LastReports) {
+	for _, name := range names {
+		for _, t := range r.trends[name] {
+			out.Success = max(out.Success, t.GetLastSuccess())
+			out.Error = max(out.Error, t.GetLastError())
+			out.Unanswered = max(out.Unanswered, t.GetLastUnanswered())
+		}
+	}
+	return out
+}
+
 func (a *amounts) successes() float32 {
 	return float32(a.sum(Responses1xx, Responses2xx, Responses3xx))
 }
@@ -64,6 +80,11 @@ func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 		}
 		values := make([]float32, 2*slots)
 		encoded.Trend = &trafficpb.Trend{Successes: values[:slots], Errors: values[slots:]}
+		encoded.Trend.LastSuccess = r.lastSuccess
+		encoded.Trend.LastUnanswered = r.lastUnanswered
+		if !r.lastError.IsZero() {
+			encoded.Trend.LastError = r.lastError.UnixNano()
+		}
 		trends[r] = encoded.Trend
 		for i := range r.history {
 			x := &r.history[i]

@@ -1,11 +1,13 @@
 package sitelist
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
 const (
@@ -33,21 +35,58 @@ type alarm struct {
 	errors  float64
 	reports int
 	raised  bool
+	// rule had the most errors when the alarm was raised, and reason is their latest cause.
+	rule, reason string
+	// repaired is set once a probe has shown that the rule's backend is back.
+	repaired bool
+}
+
+// inherit takes over the raised alarms of another leader.
+func (a *Alarms) inherit(outages []*trafficpb.Outage) {
+	a.sites = map[string]*alarm{}
+	for _, o := range outages {
+		if o.Alarm != nil {
+			a.sites[o.Site] = &alarm{raised: true, succeeded: true, rule: o.Alarm.Rule, reason: o.Alarm.Reason}
+		}
+	}
+}
+
+// raised returns the alarm that a site's errors have raised, or nil.
+func (a *Alarms) raised(host string) *trafficpb.Alarm {
+	if x := a.sites[host]; x != nil && x.raised {
+		return &trafficpb.Alarm{Rule: x.rule, Reason: x.reason}
+	}
+	return nil
+}
+
+// noteRepair lets a site's alarm end without waiting for a visitor's success.
+func (a *Alarms) noteRepair(host, rule string) {
+	if x := a.sites[host]; x != nil && x.rule == rule {
+		x.repaired = true
+	}
 }
 
 // Update takes in the current traffic, and returns the hosts of the sites that are down.
 func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 	slot, next := traffic.TimelineSlot(l.Now), make(map[string]*alarm, len(a.sites))
 	for _, site := range sites {
+		shift := int(slot - a.slot)
 		var x alarm
 		if old := a.sites[site.Host]; old != nil {
 			x = *old
 		}
 		t := l.trend(site, site.Statistics)
+		if a.slot == 0 && x.raised { // the successes before an inherited alarm must not end it
+			last := l.Routes.LastReports(site.Statistics)
+			x.raised = last.Success <= last.Error
+			x.seen = t.Timeline
+			shift = 0
+		}
 		if a.slot == 0 && t.Succeeded && t.failing { // a new leader inherits the outage
 			x.overdue = l.Now
 		}
-		x.update(&t, int(slot-a.slot), l.Now)
+		x.update(&t, shift, l.Now)
+		x.updateCause(l, site, &t)
 		if len(site.Statistics) == 0 && !t.failing { // such as a maintenance page, which has no successes
 			x.raised = false
 		}
@@ -102,4 +141,23 @@ func (x *alarm) update(t *trend, shift int, now time.Time) {
 	stopped := !now.Before(x.overdue) && now.Sub(x.overdue) < traffic.MaxWindow
 	proven := stopped || unreachable && (t.Succeeded || x.succeeded)
 	x.raised = x.raised || proven && t.failing && x.errors >= alarmErrors && x.reports >= alarmReports
+}
+
+// updateCause describes a raised alarm, and ends it if its rule has been repaired or removed.
+func (x *alarm) updateCause(l *Live, site *explain.Site, t *trend) {
+	if x.raised {
+		x.reason = cmp.Or(t.log.Recent.Reason, x.reason, "5xx responses")
+		if x.rule == "" {
+			x.rule = l.worstRule(site)
+		}
+		removed := x.rule != "" && !hasRule(site, x.rule)
+		stillFails := t.Latest.Errors > 0 || t.log.Timeline[0].Errors+t.log.Timeline[1].Errors > 0
+		if stillFails || !x.repaired && !removed {
+			return
+		}
+		x.errors, x.reports = 0, 0
+		x.raised = false
+	}
+	x.rule, x.reason = "", ""
+	x.repaired = false
 }

@@ -4,6 +4,9 @@
 // The request log adds what they cannot see: responses of filters, gRPC errors, cut-off responses, slow
 // responses, and the causes of failures.
 //
+// The leader has a Judge for each fleet, which also decides when to probe. Its judgements reach the Board
+// of every node, from which the rows of sites and the list of problems read them.
+//
 // A Cache is safe for concurrent use. A Live belongs to one API request.
 package sitelist
 

@@ -19,13 +19,17 @@ type Objects map[string]bool
 
 // AddRejected adds the resources that may have caused a rejection.
 func (o Objects) AddRejected(rev *fsm.Revision, r *fsmpb.Rejection) {
-	names := blamedBy(rev, r)
-	if names == nil {
-		names = r.GetResources()
-	}
-	for _, name := range names {
+	for _, name := range suspectedBy(rev, r) {
 		o.add(r.GetTypeUrl() + "/" + name)
 	}
+}
+
+// suspectedBy returns the names of the resources that may have caused a rejection.
+func suspectedBy(rev *fsm.Revision, r *fsmpb.Rejection) []string {
+	if names := blamedBy(rev, r); names != nil {
+		return names
+	}
+	return r.GetResources()
 }
 
 // blamedBy returns the clusters or listeners that Envoy's error lists. The resources of such a rejection

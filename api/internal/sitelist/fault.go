@@ -16,6 +16,7 @@ type fault struct {
 	health, reason string
 	// backend is set if the backends are the cause, and pending if a certificate is yet to come.
 	backend, pending bool
+	origin           Origin
 }
 
 // worsen returns the worse of the fault's health and another.
@@ -50,12 +51,13 @@ func (l *Live) fault(site *explain.Site) fault {
 // servingFault returns the fault of a site on the proxies that have accepted its certificates.
 func (l *Live) servingFault(site *explain.Site) fault {
 	if problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, l.Now); problem != "" {
-		return fault{health: wire.TrafficFailing, reason: problem, pending: pending}
+		return fault{health: wire.TrafficFailing, reason: problem, pending: pending, origin: FromCertificate}
 	}
 	for _, name := range site.Credentials {
 		// The figures cannot tell these 401s from wrong passwords.
 		if secret, ok := l.State.Secret(l.Tenant, name); !ok || !fsm.Serves(secret, l.Fleet) {
-			return fault{health: wire.TrafficFailing, reason: fmt.Sprintf("the fleet has no secret %s, so its users cannot log in", name)}
+			reason := fmt.Sprintf("the fleet has no secret %s, so its users cannot log in", name)
+			return fault{health: wire.TrafficFailing, reason: reason, origin: FromSecret}
 		}
 	}
 	if site.Maintenance { // the backends are expected to be down
@@ -65,7 +67,7 @@ func (l *Live) servingFault(site *explain.Site) fault {
 	if site.RedirectLoop == "" || backends.health == wire.TrafficFailing {
 		return backends
 	}
-	loop := fault{health: wire.TrafficDegraded, reason: "redirect loop: " + site.RedirectLoop + " redirects to itself"}
+	loop := fault{health: wire.TrafficDegraded, reason: "redirect loop: " + site.RedirectLoop + " redirects to itself", origin: FromRedirectLoop}
 	if site.AllPathsLoop {
 		loop.health = wire.TrafficFailing
 	}
@@ -76,6 +78,7 @@ func (l *Live) servingFault(site *explain.Site) fault {
 // endpoint is unhealthy or rejected. A cluster whose unhealthy endpoints serve their requests is not down.
 func (l *Live) backendFault(clusters []string) fault {
 	down, reason := 0, ""
+	origin := FromRequests
 	var rejected fault
 	for _, name := range clusters {
 		name = l.servingCluster(name)
@@ -85,6 +88,7 @@ func (l *Live) backendFault(clusters []string) fault {
 		}
 		if service := l.emptyService(cluster); service != "" {
 			down, reason = down+1, "service "+service+" has no endpoints"
+			origin = FromEndpoints
 		} else if h := l.Routes.Unhealthy[l.StatName(name, cluster.GetBody())]; h != nil {
 			if h.Succeeded {
 				reason = cmp.Or(reason, "the health check of "+backendName(name)+" fails although requests succeed; check its path")
@@ -105,7 +109,7 @@ func (l *Live) backendFault(clusters []string) fault {
 	case reason == "":
 		return rejected
 	case down == len(clusters):
-		return rejected.join(fault{health: wire.TrafficFailing, reason: "no healthy backend: " + reason, backend: true})
+		return rejected.join(fault{health: wire.TrafficFailing, reason: "no healthy backend: " + reason, backend: true, origin: origin})
 	}
 	return rejected.join(fault{health: wire.TrafficDegraded, reason: reason, backend: true})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
 // Shares of requests at which health changes. The margin absorbs float32 error.
@@ -40,6 +41,12 @@ type Live struct {
 	Connected, Missing int
 	// Rejecting counts the connected proxies that have rejected some of their configuration.
 	Rejecting int
+	// Listeners has the rejections of listeners.
+	Listeners RejectedListeners
+	// ProxiesGone says that the fleet has lost all of its proxies, or is empty.
+	ProxiesGone string
+	// Judgement is the leader's last one, or nil.
+	Judgement *trafficpb.Judgement
 	// RollingOut is set while some proxies have an earlier revision than the one that the sites are from.
 	RollingOut bool
 	// Paused is set while the rollout of that revision is paused, as after a restore.
@@ -116,6 +123,7 @@ func (l *Live) Site(site *explain.Site) wire.SiteTraffic {
 		showMaintenance(&out)
 	}
 	l.fault(site).addTo(&out)
+	l.amendSite(site, &out)
 	return out
 }
 
@@ -136,6 +144,7 @@ func (l *Live) Rules(site *explain.Site) []wire.SiteRule {
 			showMaintenance(&rules[i].Traffic)
 		}
 		l.backendFault(r.Clusters).addTo(&rules[i].Traffic)
+		l.amendRule(site, &rules[i])
 	}
 	slices.SortStableFunc(rules, func(a, b wire.SiteRule) int { return rank(a.Traffic.Health) - rank(b.Traffic.Health) })
 	return rules
@@ -221,7 +230,7 @@ func (l *Live) whyNoData(site *explain.Site, statistics []string) string {
 	case len(statistics) == 0:
 		return "Envoy counts only the requests of routes with a stat_prefix"
 	case l.Routes.Reporting == 0:
-		return l.NoMetrics
+		return cmp.Or(l.ProxiesGone, l.NoMetrics)
 	case l.Routes.Truncated:
 		return truncated
 	}

@@ -32,7 +32,9 @@ func (l *Live) Order(sites []*explain.Site) *Order {
 		if site.Maintenance {
 			health = wire.SiteMaintenance
 		}
-		i := rank(l.fault(site).worsen(health))
+		row := wire.SiteTraffic{Health: l.fault(site).worsen(health)}
+		l.amendSite(site, &row)
+		i := rank(row.Health)
 		out[i] = append(out[i], site)
 	}
 	return &out

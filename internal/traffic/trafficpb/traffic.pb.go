@@ -38,9 +38,13 @@ type Query struct {
 	// Asks for the evidence of the site check in the first of the fleets.
 	Spans []*Span `protobuf:"bytes,6,rep,name=spans,proto3" json:"spans,omitempty"`
 	// If set, routes and request counts get timelines that end with this slot; see traffic.TimelineSlot.
-	TimelineSlot  int64 `protobuf:"varint,7,opt,name=timeline_slot,json=timelineSlot,proto3" json:"timeline_slot,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TimelineSlot int64 `protobuf:"varint,7,opt,name=timeline_slot,json=timelineSlot,proto3" json:"timeline_slot,omitempty"`
+	// The leader's judgements of some of the tenant's fleets, of which the node keeps a copy.
+	Judgements []*Judgement `protobuf:"bytes,8,rep,name=judgements,proto3" json:"judgements,omitempty"`
+	// Asks for the node's copies of the fleets' judgements.
+	WantsJudgements bool `protobuf:"varint,9,opt,name=wants_judgements,json=wantsJudgements,proto3" json:"wants_judgements,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Query) Reset() {
@@ -120,6 +124,20 @@ func (x *Query) GetTimelineSlot() int64 {
 		return x.TimelineSlot
 	}
 	return 0
+}
+
+func (x *Query) GetJudgements() []*Judgement {
+	if x != nil {
+		return x.Judgements
+	}
+	return nil
+}
+
+func (x *Query) GetWantsJudgements() bool {
+	if x != nil {
+		return x.WantsJudgements
+	}
+	return false
 }
 
 // Selection chooses the rows of each fleet.
@@ -203,7 +221,8 @@ type Answer struct {
 	// Set if the query asks for it, except by nodes that are too old to have a request log.
 	Requests *RequestAnswer `protobuf:"bytes,3,opt,name=requests,proto3" json:"requests,omitempty"`
 	// One for each of the query's spans, or none if the node knows nothing of the fleet.
-	Evidence      []*Evidence `protobuf:"bytes,4,rep,name=evidence,proto3" json:"evidence,omitempty"`
+	Evidence      []*Evidence      `protobuf:"bytes,4,rep,name=evidence,proto3" json:"evidence,omitempty"`
+	Judgements    []*JudgementCopy `protobuf:"bytes,5,rep,name=judgements,proto3" json:"judgements,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -266,6 +285,417 @@ func (x *Answer) GetEvidence() []*Evidence {
 	return nil
 }
 
+func (x *Answer) GetJudgements() []*JudgementCopy {
+	if x != nil {
+		return x.Judgements
+	}
+	return nil
+}
+
+// Judgement is what the leader has found out about a fleet's sites. All of its times are nanoseconds
+// since the Unix epoch.
+type Judgement struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fleet string                 `protobuf:"bytes,1,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	// Tells the fleet from an earlier one with the same name.
+	CreatedIndex uint64 `protobuf:"varint,2,opt,name=created_index,json=createdIndex,proto3" json:"created_index,omitempty"`
+	// The numbers of sites and of stream routes.
+	Sites   uint32 `protobuf:"varint,3,opt,name=sites,proto3" json:"sites,omitempty"`
+	Streams uint32 `protobuf:"varint,4,opt,name=streams,proto3" json:"streams,omitempty"`
+	// Both are sorted by site.
+	Outages  []*Outage  `protobuf:"bytes,5,rep,name=outages,proto3" json:"outages,omitempty"`
+	Suspects []*Suspect `protobuf:"bytes,6,rep,name=suspects,proto3" json:"suspects,omitempty"`
+	// When the last batch of probes began.
+	ProbedAt int64 `protobuf:"varint,7,opt,name=probed_at,json=probedAt,proto3" json:"probed_at,omitempty"`
+	// Why some sites could not be judged, or empty.
+	Unchecked     string `protobuf:"bytes,8,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Judgement) Reset() {
+	*x = Judgement{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Judgement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Judgement) ProtoMessage() {}
+
+func (x *Judgement) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
+func (*Judgement) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Judgement) GetFleet() string {
+	if x != nil {
+		return x.Fleet
+	}
+	return ""
+}
+
+func (x *Judgement) GetCreatedIndex() uint64 {
+	if x != nil {
+		return x.CreatedIndex
+	}
+	return 0
+}
+
+func (x *Judgement) GetSites() uint32 {
+	if x != nil {
+		return x.Sites
+	}
+	return 0
+}
+
+func (x *Judgement) GetStreams() uint32 {
+	if x != nil {
+		return x.Streams
+	}
+	return 0
+}
+
+func (x *Judgement) GetOutages() []*Outage {
+	if x != nil {
+		return x.Outages
+	}
+	return nil
+}
+
+func (x *Judgement) GetSuspects() []*Suspect {
+	if x != nil {
+		return x.Suspects
+	}
+	return nil
+}
+
+func (x *Judgement) GetProbedAt() int64 {
+	if x != nil {
+		return x.ProbedAt
+	}
+	return 0
+}
+
+func (x *Judgement) GetUnchecked() string {
+	if x != nil {
+		return x.Unchecked
+	}
+	return ""
+}
+
+type JudgementCopy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Judgement     *Judgement             `protobuf:"bytes,1,opt,name=judgement,proto3" json:"judgement,omitempty"`
+	AgeMs         int64                  `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JudgementCopy) Reset() {
+	*x = JudgementCopy{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JudgementCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JudgementCopy) ProtoMessage() {}
+
+func (x *JudgementCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JudgementCopy.ProtoReflect.Descriptor instead.
+func (*JudgementCopy) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *JudgementCopy) GetJudgement() *Judgement {
+	if x != nil {
+		return x.Judgement
+	}
+	return nil
+}
+
+func (x *JudgementCopy) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+// Outage is a site that is down.
+type Outage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Site  string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Cause string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	Since int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	// A sitelist.Origin.
+	Origin uint32 `protobuf:"varint,4,opt,name=origin,proto3" json:"origin,omitempty"`
+	// Set if the visitors' errors alone prove the outage.
+	Alarm         *Alarm `protobuf:"bytes,5,opt,name=alarm,proto3" json:"alarm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outage) Reset() {
+	*x = Outage{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outage) ProtoMessage() {}
+
+func (x *Outage) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outage.ProtoReflect.Descriptor instead.
+func (*Outage) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Outage) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *Outage) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Outage) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Outage) GetOrigin() uint32 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *Outage) GetAlarm() *Alarm {
+	if x != nil {
+		return x.Alarm
+	}
+	return nil
+}
+
+type Alarm struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The rule with the most errors, and their reason.
+	Rule          string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Alarm) Reset() {
+	*x = Alarm{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Alarm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Alarm) ProtoMessage() {}
+
+func (x *Alarm) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
+func (*Alarm) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Alarm) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Alarm) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// Suspect is a rule that has had a failed request, and no successful one since.
+type Suspect struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Site  string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Rule  string                 `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The first and the latest failed request. since is 0 after a successful probe.
+	Since    int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	FailedAt int64 `protobuf:"varint,4,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
+	// Visitors have had a 5xx response.
+	ServerError bool  `protobuf:"varint,5,opt,name=server_error,json=serverError,proto3" json:"server_error,omitempty"`
+	ProbedAt    int64 `protobuf:"varint,6,opt,name=probed_at,json=probedAt,proto3" json:"probed_at,omitempty"`
+	// The failed probes, and the probes without a result.
+	Failures     uint32 `protobuf:"varint,7,opt,name=failures,proto3" json:"failures,omitempty"`
+	Inconclusive uint32 `protobuf:"varint,8,opt,name=inconclusive,proto3" json:"inconclusive,omitempty"`
+	// The result of the last failed probe.
+	Cause         string `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Suspect) Reset() {
+	*x = Suspect{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Suspect) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Suspect) ProtoMessage() {}
+
+func (x *Suspect) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
+func (*Suspect) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Suspect) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *Suspect) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Suspect) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Suspect) GetFailedAt() int64 {
+	if x != nil {
+		return x.FailedAt
+	}
+	return 0
+}
+
+func (x *Suspect) GetServerError() bool {
+	if x != nil {
+		return x.ServerError
+	}
+	return false
+}
+
+func (x *Suspect) GetProbedAt() int64 {
+	if x != nil {
+		return x.ProbedAt
+	}
+	return 0
+}
+
+func (x *Suspect) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *Suspect) GetInconclusive() uint32 {
+	if x != nil {
+		return x.Inconclusive
+	}
+	return 0
+}
+
+func (x *Suspect) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 // Span selects the requests of a rule on the proxies that ran one of a range of revisions.
 type Span struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -281,7 +711,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -293,7 +723,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -306,7 +736,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{3}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Span) GetFirst() uint64 {
@@ -353,7 +783,7 @@ type Evidence struct {
 
 func (x *Evidence) Reset() {
 	*x = Evidence{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -365,7 +795,7 @@ func (x *Evidence) String() string {
 func (*Evidence) ProtoMessage() {}
 
 func (x *Evidence) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -378,7 +808,7 @@ func (x *Evidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evidence.ProtoReflect.Descriptor instead.
 func (*Evidence) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{4}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Evidence) GetPeriods() []*Period {
@@ -424,7 +854,7 @@ type Period struct {
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +866,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +879,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Period) GetStartAgeMs() int64 {
@@ -503,7 +933,7 @@ type Fleet struct {
 
 func (x *Fleet) Reset() {
 	*x = Fleet{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +945,7 @@ func (x *Fleet) String() string {
 func (*Fleet) ProtoMessage() {}
 
 func (x *Fleet) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +958,7 @@ func (x *Fleet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fleet.ProtoReflect.Descriptor instead.
 func (*Fleet) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{6}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Fleet) GetName() string {
@@ -611,7 +1041,7 @@ type Row struct {
 
 func (x *Row) Reset() {
 	*x = Row{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -623,7 +1053,7 @@ func (x *Row) String() string {
 func (*Row) ProtoMessage() {}
 
 func (x *Row) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -636,7 +1066,7 @@ func (x *Row) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Row.ProtoReflect.Descriptor instead.
 func (*Row) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{7}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Row) GetKind() uint32 {
@@ -715,13 +1145,17 @@ type Trend struct {
 	// Those of the successes that are redirects. The list is empty if there are none.
 	Redirects       []float32 `protobuf:"fixed32,7,rep,packed,name=redirects,proto3" json:"redirects,omitempty"`
 	LatestRedirects float32   `protobuf:"fixed32,8,opt,name=latest_redirects,json=latestRedirects,proto3" json:"latest_redirects,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// When the last report with such a request arrived, in nanoseconds since the Unix epoch, or 0.
+	LastSuccess    int64 `protobuf:"varint,9,opt,name=last_success,json=lastSuccess,proto3" json:"last_success,omitempty"`
+	LastError      int64 `protobuf:"varint,10,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	LastUnanswered int64 `protobuf:"varint,11,opt,name=last_unanswered,json=lastUnanswered,proto3" json:"last_unanswered,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Trend) Reset() {
 	*x = Trend{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +1167,7 @@ func (x *Trend) String() string {
 func (*Trend) ProtoMessage() {}
 
 func (x *Trend) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -746,7 +1180,7 @@ func (x *Trend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trend.ProtoReflect.Descriptor instead.
 func (*Trend) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Trend) GetSuccesses() []float32 {
@@ -805,6 +1239,27 @@ func (x *Trend) GetLatestRedirects() float32 {
 	return 0
 }
 
+func (x *Trend) GetLastSuccess() int64 {
+	if x != nil {
+		return x.LastSuccess
+	}
+	return 0
+}
+
+func (x *Trend) GetLastError() int64 {
+	if x != nil {
+		return x.LastError
+	}
+	return 0
+}
+
+func (x *Trend) GetLastUnanswered() int64 {
+	if x != nil {
+		return x.LastUnanswered
+	}
+	return 0
+}
+
 type Hosts struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Healthy uint32                 `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
@@ -821,7 +1276,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +1288,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +1301,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Hosts) GetHealthy() uint32 {
@@ -901,7 +1356,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1368,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1381,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Agent) GetFleet() string {
@@ -975,7 +1430,7 @@ type UnhealthyHost struct {
 
 func (x *UnhealthyHost) Reset() {
 	*x = UnhealthyHost{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1442,7 @@ func (x *UnhealthyHost) String() string {
 func (*UnhealthyHost) ProtoMessage() {}
 
 func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1455,7 @@ func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnhealthyHost.ProtoReflect.Descriptor instead.
 func (*UnhealthyHost) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UnhealthyHost) GetCluster() string {
@@ -1037,7 +1492,7 @@ type RequestQuery struct {
 
 func (x *RequestQuery) Reset() {
 	*x = RequestQuery{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1504,7 @@ func (x *RequestQuery) String() string {
 func (*RequestQuery) ProtoMessage() {}
 
 func (x *RequestQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1517,7 @@ func (x *RequestQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestQuery.ProtoReflect.Descriptor instead.
 func (*RequestQuery) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RequestQuery) GetWindowMs() int64 {
@@ -1102,7 +1557,7 @@ type RequestFilter struct {
 
 func (x *RequestFilter) Reset() {
 	*x = RequestFilter{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1569,7 @@ func (x *RequestFilter) String() string {
 func (*RequestFilter) ProtoMessage() {}
 
 func (x *RequestFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1582,7 @@ func (x *RequestFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestFilter.ProtoReflect.Descriptor instead.
 func (*RequestFilter) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RequestFilter) GetHost() string {
@@ -1205,7 +1660,7 @@ type RequestCursor struct {
 
 func (x *RequestCursor) Reset() {
 	*x = RequestCursor{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1672,7 @@ func (x *RequestCursor) String() string {
 func (*RequestCursor) ProtoMessage() {}
 
 func (x *RequestCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1685,7 @@ func (x *RequestCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCursor.ProtoReflect.Descriptor instead.
 func (*RequestCursor) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RequestCursor) GetNodes() map[string]int64 {
@@ -1261,7 +1716,7 @@ type RequestAnswer struct {
 
 func (x *RequestAnswer) Reset() {
 	*x = RequestAnswer{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1728,7 @@ func (x *RequestAnswer) String() string {
 func (*RequestAnswer) ProtoMessage() {}
 
 func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1741,7 @@ func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestAnswer.ProtoReflect.Descriptor instead.
 func (*RequestAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RequestAnswer) GetNode() string {
@@ -1337,7 +1792,7 @@ type FleetRequests struct {
 
 func (x *FleetRequests) Reset() {
 	*x = FleetRequests{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1804,7 @@ func (x *FleetRequests) String() string {
 func (*FleetRequests) ProtoMessage() {}
 
 func (x *FleetRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1817,7 @@ func (x *FleetRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetRequests.ProtoReflect.Descriptor instead.
 func (*FleetRequests) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FleetRequests) GetName() string {
@@ -1443,7 +1898,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1910,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1923,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Request) GetArrival() int64 {
@@ -1615,7 +2070,7 @@ type RequestCount struct {
 
 func (x *RequestCount) Reset() {
 	*x = RequestCount{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +2082,7 @@ func (x *RequestCount) String() string {
 func (*RequestCount) ProtoMessage() {}
 
 func (x *RequestCount) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +2095,7 @@ func (x *RequestCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCount.ProtoReflect.Descriptor instead.
 func (*RequestCount) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{18}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RequestCount) GetSite() string {
@@ -1696,7 +2151,7 @@ var File_internal_traffic_trafficpb_traffic_proto protoreflect.FileDescriptor
 
 const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
-	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\x94\x02\n" +
+	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\xfa\x02\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06fleets\x18\x02 \x03(\tR\x06fleets\x12-\n" +
@@ -1704,17 +2159,55 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\funhealthy_in\x18\x04 \x03(\tR\vunhealthyIn\x128\n" +
 	"\brequests\x18\x05 \x01(\v2\x1c.ecp.traffic.v1.RequestQueryR\brequests\x12*\n" +
 	"\x05spans\x18\x06 \x03(\v2\x14.ecp.traffic.v1.SpanR\x05spans\x12#\n" +
-	"\rtimeline_slot\x18\a \x01(\x03R\ftimelineSlot\"r\n" +
+	"\rtimeline_slot\x18\a \x01(\x03R\ftimelineSlot\x129\n" +
+	"\n" +
+	"judgements\x18\b \x03(\v2\x19.ecp.traffic.v1.JudgementR\n" +
+	"judgements\x12)\n" +
+	"\x10wants_judgements\x18\t \x01(\bR\x0fwantsJudgements\"r\n" +
 	"\tSelection\x12\x1b\n" +
 	"\twindow_ms\x18\x01 \x01(\x03R\bwindowMs\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x1a\n" +
 	"\bclusters\x18\x03 \x03(\tR\bclusters\x12\x16\n" +
-	"\x06routes\x18\x04 \x01(\bR\x06routes\"\xd7\x01\n" +
+	"\x06routes\x18\x04 \x01(\bR\x06routes\"\x96\x02\n" +
 	"\x06Answer\x12-\n" +
 	"\x06fleets\x18\x01 \x03(\v2\x15.ecp.traffic.v1.FleetR\x06fleets\x12-\n" +
 	"\x06agents\x18\x02 \x03(\v2\x15.ecp.traffic.v1.AgentR\x06agents\x129\n" +
 	"\brequests\x18\x03 \x01(\v2\x1d.ecp.traffic.v1.RequestAnswerR\brequests\x124\n" +
-	"\bevidence\x18\x04 \x03(\v2\x18.ecp.traffic.v1.EvidenceR\bevidence\"d\n" +
+	"\bevidence\x18\x04 \x03(\v2\x18.ecp.traffic.v1.EvidenceR\bevidence\x12=\n" +
+	"\n" +
+	"judgements\x18\x05 \x03(\v2\x1d.ecp.traffic.v1.JudgementCopyR\n" +
+	"judgements\"\x98\x02\n" +
+	"\tJudgement\x12\x14\n" +
+	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12#\n" +
+	"\rcreated_index\x18\x02 \x01(\x04R\fcreatedIndex\x12\x14\n" +
+	"\x05sites\x18\x03 \x01(\rR\x05sites\x12\x18\n" +
+	"\astreams\x18\x04 \x01(\rR\astreams\x120\n" +
+	"\aoutages\x18\x05 \x03(\v2\x16.ecp.traffic.v1.OutageR\aoutages\x123\n" +
+	"\bsuspects\x18\x06 \x03(\v2\x17.ecp.traffic.v1.SuspectR\bsuspects\x12\x1b\n" +
+	"\tprobed_at\x18\a \x01(\x03R\bprobedAt\x12\x1c\n" +
+	"\tunchecked\x18\b \x01(\tR\tunchecked\"_\n" +
+	"\rJudgementCopy\x127\n" +
+	"\tjudgement\x18\x01 \x01(\v2\x19.ecp.traffic.v1.JudgementR\tjudgement\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x8d\x01\n" +
+	"\x06Outage\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x16\n" +
+	"\x06origin\x18\x04 \x01(\rR\x06origin\x12+\n" +
+	"\x05alarm\x18\x05 \x01(\v2\x15.ecp.traffic.v1.AlarmR\x05alarm\"3\n" +
+	"\x05Alarm\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xfa\x01\n" +
+	"\aSuspect\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x1b\n" +
+	"\tfailed_at\x18\x04 \x01(\x03R\bfailedAt\x12!\n" +
+	"\fserver_error\x18\x05 \x01(\bR\vserverError\x12\x1b\n" +
+	"\tprobed_at\x18\x06 \x01(\x03R\bprobedAt\x12\x1a\n" +
+	"\bfailures\x18\a \x01(\rR\bfailures\x12\"\n" +
+	"\finconclusive\x18\b \x01(\rR\finconclusive\x12\x14\n" +
+	"\x05cause\x18\t \x01(\tR\x05cause\"d\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x14\n" +
@@ -1755,7 +2248,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"last_error\x18\x06 \x01(\x03R\tlastError\x12'\n" +
 	"\x0ffailing_proxies\x18\a \x01(\rR\x0efailingProxies\x12#\n" +
 	"\rfailing_proxy\x18\b \x01(\tR\ffailingProxy\x12+\n" +
-	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\xa1\x02\n" +
+	"\x05trend\x18\t \x01(\v2\x15.ecp.traffic.v1.TrendR\x05trend\"\x8c\x03\n" +
 	"\x05Trend\x12\x1c\n" +
 	"\tsuccesses\x18\x01 \x03(\x02R\tsuccesses\x12\x16\n" +
 	"\x06errors\x18\x02 \x03(\x02R\x06errors\x12)\n" +
@@ -1764,7 +2257,12 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\tsucceeded\x18\x05 \x01(\bR\tsucceeded\x12+\n" +
 	"\x11latest_unanswered\x18\x06 \x01(\x02R\x10latestUnanswered\x12\x1c\n" +
 	"\tredirects\x18\a \x03(\x02R\tredirects\x12)\n" +
-	"\x10latest_redirects\x18\b \x01(\x02R\x0flatestRedirects\"\x9c\x01\n" +
+	"\x10latest_redirects\x18\b \x01(\x02R\x0flatestRedirects\x12!\n" +
+	"\flast_success\x18\t \x01(\x03R\vlastSuccess\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\n" +
+	" \x01(\x03R\tlastError\x12'\n" +
+	"\x0flast_unanswered\x18\v \x01(\x03R\x0elastUnanswered\"\x9c\x01\n" +
 	"\x05Hosts\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\rR\ahealthy\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\rR\x05total\x12*\n" +
@@ -1864,56 +2362,67 @@ func file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP() []byte {
 	return file_internal_traffic_trafficpb_traffic_proto_rawDescData
 }
 
-var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_internal_traffic_trafficpb_traffic_proto_goTypes = []any{
 	(*Query)(nil),         // 0: ecp.traffic.v1.Query
 	(*Selection)(nil),     // 1: ecp.traffic.v1.Selection
 	(*Answer)(nil),        // 2: ecp.traffic.v1.Answer
-	(*Span)(nil),          // 3: ecp.traffic.v1.Span
-	(*Evidence)(nil),      // 4: ecp.traffic.v1.Evidence
-	(*Period)(nil),        // 5: ecp.traffic.v1.Period
-	(*Fleet)(nil),         // 6: ecp.traffic.v1.Fleet
-	(*Row)(nil),           // 7: ecp.traffic.v1.Row
-	(*Trend)(nil),         // 8: ecp.traffic.v1.Trend
-	(*Hosts)(nil),         // 9: ecp.traffic.v1.Hosts
-	(*Agent)(nil),         // 10: ecp.traffic.v1.Agent
-	(*UnhealthyHost)(nil), // 11: ecp.traffic.v1.UnhealthyHost
-	(*RequestQuery)(nil),  // 12: ecp.traffic.v1.RequestQuery
-	(*RequestFilter)(nil), // 13: ecp.traffic.v1.RequestFilter
-	(*RequestCursor)(nil), // 14: ecp.traffic.v1.RequestCursor
-	(*RequestAnswer)(nil), // 15: ecp.traffic.v1.RequestAnswer
-	(*FleetRequests)(nil), // 16: ecp.traffic.v1.FleetRequests
-	(*Request)(nil),       // 17: ecp.traffic.v1.Request
-	(*RequestCount)(nil),  // 18: ecp.traffic.v1.RequestCount
-	nil,                   // 19: ecp.traffic.v1.Fleet.UnhealthyEntry
-	nil,                   // 20: ecp.traffic.v1.RequestCursor.NodesEntry
+	(*Judgement)(nil),     // 3: ecp.traffic.v1.Judgement
+	(*JudgementCopy)(nil), // 4: ecp.traffic.v1.JudgementCopy
+	(*Outage)(nil),        // 5: ecp.traffic.v1.Outage
+	(*Alarm)(nil),         // 6: ecp.traffic.v1.Alarm
+	(*Suspect)(nil),       // 7: ecp.traffic.v1.Suspect
+	(*Span)(nil),          // 8: ecp.traffic.v1.Span
+	(*Evidence)(nil),      // 9: ecp.traffic.v1.Evidence
+	(*Period)(nil),        // 10: ecp.traffic.v1.Period
+	(*Fleet)(nil),         // 11: ecp.traffic.v1.Fleet
+	(*Row)(nil),           // 12: ecp.traffic.v1.Row
+	(*Trend)(nil),         // 13: ecp.traffic.v1.Trend
+	(*Hosts)(nil),         // 14: ecp.traffic.v1.Hosts
+	(*Agent)(nil),         // 15: ecp.traffic.v1.Agent
+	(*UnhealthyHost)(nil), // 16: ecp.traffic.v1.UnhealthyHost
+	(*RequestQuery)(nil),  // 17: ecp.traffic.v1.RequestQuery
+	(*RequestFilter)(nil), // 18: ecp.traffic.v1.RequestFilter
+	(*RequestCursor)(nil), // 19: ecp.traffic.v1.RequestCursor
+	(*RequestAnswer)(nil), // 20: ecp.traffic.v1.RequestAnswer
+	(*FleetRequests)(nil), // 21: ecp.traffic.v1.FleetRequests
+	(*Request)(nil),       // 22: ecp.traffic.v1.Request
+	(*RequestCount)(nil),  // 23: ecp.traffic.v1.RequestCount
+	nil,                   // 24: ecp.traffic.v1.Fleet.UnhealthyEntry
+	nil,                   // 25: ecp.traffic.v1.RequestCursor.NodesEntry
 }
 var file_internal_traffic_trafficpb_traffic_proto_depIdxs = []int32{
 	1,  // 0: ecp.traffic.v1.Query.rows:type_name -> ecp.traffic.v1.Selection
-	12, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
-	3,  // 2: ecp.traffic.v1.Query.spans:type_name -> ecp.traffic.v1.Span
-	6,  // 3: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
-	10, // 4: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
-	15, // 5: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
-	4,  // 6: ecp.traffic.v1.Answer.evidence:type_name -> ecp.traffic.v1.Evidence
-	5,  // 7: ecp.traffic.v1.Evidence.periods:type_name -> ecp.traffic.v1.Period
-	7,  // 8: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
-	19, // 9: ecp.traffic.v1.Fleet.unhealthy:type_name -> ecp.traffic.v1.Fleet.UnhealthyEntry
-	9,  // 10: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
-	8,  // 11: ecp.traffic.v1.Row.trend:type_name -> ecp.traffic.v1.Trend
-	11, // 12: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
-	13, // 13: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
-	14, // 14: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
-	20, // 15: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
-	16, // 16: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
-	17, // 17: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
-	18, // 18: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
-	9,  // 19: ecp.traffic.v1.Fleet.UnhealthyEntry.value:type_name -> ecp.traffic.v1.Hosts
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	17, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
+	8,  // 2: ecp.traffic.v1.Query.spans:type_name -> ecp.traffic.v1.Span
+	3,  // 3: ecp.traffic.v1.Query.judgements:type_name -> ecp.traffic.v1.Judgement
+	11, // 4: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
+	15, // 5: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
+	20, // 6: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
+	9,  // 7: ecp.traffic.v1.Answer.evidence:type_name -> ecp.traffic.v1.Evidence
+	4,  // 8: ecp.traffic.v1.Answer.judgements:type_name -> ecp.traffic.v1.JudgementCopy
+	5,  // 9: ecp.traffic.v1.Judgement.outages:type_name -> ecp.traffic.v1.Outage
+	7,  // 10: ecp.traffic.v1.Judgement.suspects:type_name -> ecp.traffic.v1.Suspect
+	3,  // 11: ecp.traffic.v1.JudgementCopy.judgement:type_name -> ecp.traffic.v1.Judgement
+	6,  // 12: ecp.traffic.v1.Outage.alarm:type_name -> ecp.traffic.v1.Alarm
+	10, // 13: ecp.traffic.v1.Evidence.periods:type_name -> ecp.traffic.v1.Period
+	12, // 14: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
+	24, // 15: ecp.traffic.v1.Fleet.unhealthy:type_name -> ecp.traffic.v1.Fleet.UnhealthyEntry
+	14, // 16: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
+	13, // 17: ecp.traffic.v1.Row.trend:type_name -> ecp.traffic.v1.Trend
+	16, // 18: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
+	18, // 19: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
+	19, // 20: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
+	25, // 21: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
+	21, // 22: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
+	22, // 23: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
+	23, // 24: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
+	14, // 25: ecp.traffic.v1.Fleet.UnhealthyEntry.value:type_name -> ecp.traffic.v1.Hosts
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_internal_traffic_trafficpb_traffic_proto_init() }
@@ -1927,7 +2436,7 @@ func file_internal_traffic_trafficpb_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_traffic_trafficpb_traffic_proto_rawDesc), len(file_internal_traffic_trafficpb_traffic_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

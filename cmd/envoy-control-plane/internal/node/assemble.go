@@ -186,7 +186,7 @@ func (s *server) answerTraffic(q *trafficpb.Query) *trafficpb.Answer {
 	now := time.Now()
 	return &trafficpb.Answer{
 		Fleets: s.traffic.Answer(q, now), Agents: s.agents.UnhealthyHosts(q, now), Requests: s.requests.Answer(q, now),
-		Evidence: s.traffic.Journal.Answer(q, now),
+		Evidence: s.traffic.Journal.Answer(q, now), Judgements: s.api.ExchangeJudgements(q),
 	}
 }
 

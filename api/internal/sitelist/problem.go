@@ -1,0 +1,108 @@
+package sitelist
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/org/envoy-control-plane/internal/probe/preflight"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+)
+
+// Report has the problems of some fleets, and the numbers of sites and stream routes that were checked.
+type Report struct {
+	Problems       []Problem
+	Sites, Streams int
+}
+
+// Problem is something that an operator must be told about.
+type Problem struct {
+	Kind  ProblemKind
+	Fleet string
+	// Subject is a site's host, the name of a stream route, or the fleet.
+	Subject string
+	Cause   string
+	// Since is zero if it is unknown.
+	Since  time.Time
+	Origin Origin
+}
+
+// ProblemKind says what is wrong with the subject of a problem.
+type ProblemKind uint32
+
+// The kinds of problems.
+const (
+	SiteFailing ProblemKind = iota
+	StreamFailing
+	// ProxiesGone replaces all other problems of its fleet.
+	ProxiesGone
+	// Unchecked means that the subject may or may not work.
+	Unchecked
+)
+
+// Origin is the kind of a problem's cause. Nodes exchange these numbers, so only append.
+type Origin uint32
+
+// The origins of problems.
+const (
+	// FromRequests covers those of visitors, probes and health checks.
+	FromRequests Origin = iota
+	FromRejection
+	FromCertificate
+	// FromSecret is a missing secret with passwords or API keys.
+	FromSecret
+	// FromEndpoints is a service with an empty list of endpoints.
+	FromEndpoints
+	FromRedirectLoop
+)
+
+// Add adds a fleet's judgement.
+func (r *Report) Add(j *trafficpb.Judgement) {
+	r.Sites += int(j.Sites)
+	r.Streams += int(j.Streams)
+	for _, o := range j.Outages {
+		r.Problems = append(r.Problems, Problem{
+			Kind: SiteFailing, Fleet: j.Fleet, Subject: o.Site, Cause: o.Cause, Since: time.Unix(0, o.Since).UTC(),
+			Origin: Origin(o.Origin),
+		})
+	}
+	previous := ""
+	for _, s := range j.Suspects {
+		if isUnverifiable(s) && s.Site != previous && outageOf(j, s.Site) == nil {
+			r.AddUnchecked(j.Fleet, s.Site, unverifiable)
+			previous = s.Site
+		}
+	}
+	if j.Unchecked != "" {
+		r.AddUnchecked(j.Fleet, j.Fleet, j.Unchecked)
+	}
+}
+
+// AddUnchecked records why a fleet or one of its sites could not be checked.
+func (r *Report) AddUnchecked(fleet, subject, cause string) {
+	r.Problems = append(r.Problems, Problem{Kind: Unchecked, Fleet: fleet, Subject: subject, Cause: cause})
+}
+
+// AddProbes adds the results of the probes that an operator has asked for. The targets are sorted by
+// site, and the last ones may have no results.
+func (r *Report) AddProbes(fleet string, targets []preflight.Target, results []preflight.TargetResult) {
+	var unchecked []string
+	lastFailing := ""
+	for i, target := range targets {
+		switch {
+		case target.Site == lastFailing:
+		case i >= len(results), results[i].Condition == preflight.Inconclusive, results[i].Condition == preflight.Unsupported:
+			unchecked = append(unchecked, target.Site)
+		case results[i].Condition != preflight.Responding:
+			r.Problems = append(r.Problems, Problem{Kind: SiteFailing, Fleet: fleet, Subject: target.Site, Cause: results[i].Detail})
+			lastFailing = target.Site
+		}
+	}
+	switch unchecked = slices.Compact(unchecked); len(unchecked) {
+	case 0:
+	case 1:
+		r.AddUnchecked(fleet, unchecked[0], "no proxy could probe its backends")
+	default:
+		r.AddUnchecked(fleet, fleet, fmt.Sprintf("no proxy could probe the backends of %d sites, such as %s", len(unchecked), unchecked[0]))
+	}
+}
