@@ -18,6 +18,8 @@ func (s *Store) Answer(q *trafficpb.Query, now time.Time) *trafficpb.RequestAnsw
 	}
 	st, out := s.deps.State(), &trafficpb.RequestAnswer{Node: s.deps.Node, Started: s.started.UnixNano()}
 	for _, name := range q.GetFleets() {
+		key, _ := keyOf(st, q.GetTenant(), name)
+		s.applyMoves(key, now)
 		reporting, connected := s.deps.Proxies(q.GetTenant(), name)
 		out.Fleets = append(out.Fleets, &trafficpb.FleetRequests{
 			Name: name, Reporting: uint32(reporting), Connected: uint32(connected),

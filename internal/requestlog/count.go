@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/traffic"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -55,11 +56,44 @@ func (s *Store) count(f *fleet, key countKey, now time.Time) {
 func (s *Store) sweepCounts(f *fleet, now time.Time) {
 	for key, c := range f.counts {
 		if c.newest <= slotAt(now)-slots {
-			delete(f.counts, key)
-			f.tenant.countBytes -= key.size()
-			s.countBytes -= key.size()
+			s.dropCount(f, key)
 		}
 	}
+}
+
+func (s *Store) dropCount(f *fleet, key countKey) {
+	delete(f.counts, key)
+	f.tenant.countBytes -= key.size()
+	s.countBytes -= key.size()
+}
+
+// applyMoves drops the counts of the routes whose names have lost their rule. Their entries stay.
+func (s *Store) applyMoves(key fleetKey, now time.Time) {
+	s.mu.Lock()
+	f := s.fleets[key]
+	s.mu.Unlock()
+	if f == nil {
+		return
+	}
+	moves := s.deps.Journal.Moves(key.tenant, key.fleet, now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	vacated := f.moves.Advance(moves)
+	if len(vacated) == 0 {
+		return
+	}
+	for key := range f.counts {
+		if vacated[journal.LogName(key.site, key.route)] {
+			s.dropCount(f, key)
+		}
+	}
+}
+
+// predates reports whether a request began while its route's name denoted another rule. revision is
+// the proxy's. s.mu is held.
+func (f *fleet) predates(e *trafficpb.Request, revision uint64) bool {
+	move := f.moves.Of(journal.LogName(e.Site, e.Route))
+	return move.Revision > 0 && (move.Follows(revision) || e.Time < move.At)
 }
 
 // countsSince sums the slots from start on. The slot of start counts in proportion.

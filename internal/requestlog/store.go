@@ -76,6 +76,7 @@ type fleet struct {
 	streams map[string]int // by proxy
 	queues  map[queueKey]*queue
 	counts  map[countKey]*count
+	moves   journal.Moves
 	// oldest and newest are the ends of a list of all entries, so that a page costs the same however
 	// many sites there are.
 	oldest, newest *entry

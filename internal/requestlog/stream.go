@@ -138,6 +138,9 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 	if known == nil {
 		return fmt.Errorf("fleet %q has been deleted", st.key.fleet)
 	}
+	s.applyMoves(st.key, now)
+	source := journal.Source{Journal: s.deps.Journal, Tenant: st.key.tenant, Fleet: st.key.fleet, Proxy: st.proxy}
+	revision := source.CurrentRevision()
 	var r reader
 	var evidence []journal.Count
 	r.each(message, func(b []byte) {
@@ -155,13 +158,12 @@ func (st *Stream) Add(message []byte, now time.Time) error {
 		evidence = appendEvidence(evidence, e, o)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if e.Site != "" {
+		if e.Site != "" && !st.fleet.predates(e, revision) {
 			s.count(st.fleet, countKey{e.Site, e.Route, o}, now)
 		}
 		e.Arrival = s.advance(now)
 		s.push(st.fleet, e)
 	}, httpLogs, logEntry)
-	source := journal.Source{Journal: s.deps.Journal, Tenant: st.key.tenant, Fleet: st.key.fleet, Proxy: st.proxy}
 	source.Log(evidence, now)
 	st.debt, st.idleSince = max(0, entries*minEntryCost-len(message)), time.Now()
 	s.metrics.received.Add(float64(entries))

@@ -17,6 +17,7 @@ func (s *Store) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.Flee
 		if f := s.find(q.GetTenant(), name); f != nil {
 			read := f.answer
 			if q.GetRows().GetRoutes() {
+				f.applyMoves(q.GetTenant(), name, now)
 				read = f.answerRoutes
 			}
 			answer := read(q.GetRows(), now)

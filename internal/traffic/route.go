@@ -122,6 +122,9 @@ func MergeRoutes(answers []*trafficpb.Answer) map[string]Routes {
 	return out
 }
 
+// Has reports whether a route has had requests.
+func (r *Routes) Has(name string) bool { return r.rows[name] != nil }
+
 // Responses counts the responses of some routes.
 type Responses struct {
 	All, ClientErrors, ServerErrors float64

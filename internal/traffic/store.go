@@ -68,6 +68,7 @@ type fleet struct {
 	mu      sync.Mutex // also guards the streams and rows
 	streams map[*Stream]struct{}
 	rows    [kinds]map[string]*row
+	moves   journal.Moves
 	bytes   int64
 	since   time.Time // start of the history
 	// truncatedUntil is when the last report that exceeded a limit stops being current.
@@ -87,6 +88,7 @@ type row struct {
 	hostsUntil time.Time
 	http       bool // a cluster has had HTTP connections
 	route      bool
+	reused     bool // the proxies' totals include the requests of another rule
 	// pending pairs up the host gauges during Stream.Add.
 	pending hostView
 	// total saves a map lookup for each series during fleet.sumStreams, and is nil otherwise.

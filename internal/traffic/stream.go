@@ -22,6 +22,8 @@ type Stream struct {
 	summed []*series
 
 	journal journal.Source
+	// revision is the proxy's at the start of the latest report's interval, or 0.
+	revision uint64
 	// responses collects the counts for the journal during Add.
 	responses []journal.Count
 
@@ -86,6 +88,7 @@ func (v *hostView) anyUnhealthy() bool { return v.hasHealthy && v.hasTotal && v.
 // same timestamp are parts of one report.
 func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 	s.fleet.store.sweep(now)
+	s.fleet.applyMoves(s.journal.Tenant, s.journal.Fleet, now)
 	s.fleet.mu.Lock()
 	defer s.fleet.mu.Unlock()
 	continued := s.reports > 0 && (stamp != 0 && stamp == s.stamp || stamp == 0 && !now.After(s.at))
@@ -134,7 +137,7 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 
 // noteUnanswered records whether the latest report has more requests than responses. r may be nil.
 func (s *Stream) noteUnanswered(r *row) {
-	if x := s.series[r]; x != nil && x.started() > x.responses() {
+	if x := s.series[r]; x != nil && x.started() > x.responses() && !s.predates(r) {
 		r.lastUnanswered = s.at.UnixNano()
 	}
 }
@@ -191,6 +194,7 @@ func (s *Stream) beginReport(stamp int64, now time.Time) {
 	}
 	s.summed = slices.DeleteFunc(s.summed, func(x *series) bool { return x.report != s.reports })
 	s.reports, s.at, s.stamp = s.reports+1, now, stamp
+	s.revision = s.journal.ReportedRevision()
 	if f, start := s.fleet, now.Add(-s.interval); s.interval > 0 && (f.since.IsZero() || start.Before(f.since)) {
 		f.since = start
 	}
@@ -322,7 +326,9 @@ func (s *Stream) addTraffic(sample *Sample) {
 				x.used.latency |= 1 << i
 			}
 		}
-		s.spread(r, func(a *amounts, share float64) { addScaled(a.latency[:], sample.Latency[:], share) })
+		if !s.predates(r) {
+			s.spread(r, func(a *amounts, share float64) { addScaled(a.latency[:], sample.Latency[:], share) })
+		}
 		return
 	}
 	s.count(r, x, m, float64(s.increase(r, x, m, uint32(uint64(sample.Value)&math.MaxUint32))))
@@ -338,6 +344,9 @@ func (s *Stream) count(r *row, x *series, m Metric, n float64) {
 	if r.route && m <= Responses5xx {
 		outcomes := [...]journal.Outcome{Responses4xx: journal.ClientError, Responses5xx: journal.ServerError}
 		s.responses = append(s.responses, journal.Count{Name: r.name, Outcome: outcomes[m], N: float32(n)})
+	}
+	if s.predates(r) {
+		return
 	}
 	s.spread(r, func(a *amounts, share float64) { a.counters[m] += float32(n * share) })
 	if m == Responses5xx || m == ConnectFailures || m == NoHealthyUpstream || m == NoCluster || m == GRPCErrors {

@@ -108,11 +108,14 @@ func (f *fleet) addTrends(out *trafficpb.Fleet, slot int64, now time.Time) {
 		}
 		out.IntervalSeconds = max(out.IntervalSeconds, s.interval.Seconds())
 		for r, x := range s.series {
-			if t := trends[r]; t != nil {
+			if t := trends[r]; t != nil && !s.predates(r) {
 				t.LatestSuccesses, t.LatestErrors = t.LatestSuccesses+x.successes(), t.LatestErrors+x.counters[Responses5xx]
 				t.LatestRedirects += x.redirects()
 				t.LatestUnanswered += float32(max(0, x.started()-x.responses()))
 				t.Succeeded = t.Succeeded || x.totals[Responses2xx] > 0 || x.totals[Responses3xx] > 0
+				if r.reused {
+					t.Succeeded = r.lastSuccess != 0
+				}
 			} else if x.report == s.reports && x.hosts.anyUnhealthy() {
 				view := &trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected(), ProxiesWithNone: 1 - min(x.hosts.healthy, 1)}
 				if tried := x.panicModeAt(s.at); now.UnixNano()-tried.at < int64(MaxWindow) {

@@ -43,14 +43,18 @@ func (j *Journal) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.Ev
 		if counted[s] == nil && slices.ContainsFunc(d.Revisions(), s.has) {
 			counted[s] = countProxies(st, key, s, j.reporters(f, s, now))
 		}
-		e := j.evidence(f, s, span.GetNames(), now)
+		var moves Moves
+		if s.first == 0 && len(span.GetNames()) > 0 { // the span means today's rules, however old they are
+			moves = j.Moves(key.tenant, key.fleet, now)
+		}
+		e := j.evidence(f, s, span.GetNames(), moves, now)
 		e.Proxies, e.Waiting = counted[s].GetProxies(), counted[s].GetWaiting()
 		out = append(out, e)
 	}
 	return out
 }
 
-func (j *Journal) evidence(f *fleet, s selection, names []string, now time.Time) *trafficpb.Evidence {
+func (j *Journal) evidence(f *fleet, s selection, names []string, moves Moves, now time.Time) *trafficpb.Evidence {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	out, most := &trafficpb.Evidence{}, float32(0)
@@ -61,7 +65,7 @@ func (j *Journal) evidence(f *fleet, s selection, names []string, now time.Time)
 		var counts []float32
 		for _, name := range names {
 			e, ok := p.routes[name]
-			if !ok {
+			if !ok || moves.Of(name).Follows(p.first) {
 				continue
 			}
 			if counts == nil {

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -80,13 +81,18 @@ func LogName(site, route string) string { return site + " " + route }
 
 // Journal is safe for concurrent use. A nil Journal records nothing.
 type Journal struct {
-	state func() *fsm.State
-	limit int
+	// Vacated, if set before the first use, returns the names that lose their rule between two revisions.
+	Vacated func(before, after *fsm.Revision) []string
 
-	mu      sync.Mutex // also guards the fleets
-	fleets  map[fleetKey]*fleet
-	entries int
-	swept   time.Time
+	state        func() *fsm.State
+	limit        int
+	moveSequence atomic.Uint64
+
+	mu       sync.Mutex // also guards the fleets
+	fleets   map[fleetKey]*fleet
+	trackers map[fleetKey]*tracker
+	entries  int
+	swept    time.Time
 }
 
 // fleetKey includes the index at which the fleet was created, because its revisions start again.
@@ -133,7 +139,7 @@ type entry struct {
 
 // New returns an empty journal and registers its metric. state returns this node's newest state.
 func New(state func() *fsm.State, registry prometheus.Registerer) *Journal {
-	j := &Journal{state: state, limit: maxEntries, fleets: map[fleetKey]*fleet{}}
+	j := &Journal{state: state, limit: maxEntries, fleets: map[fleetKey]*fleet{}, trackers: map[fleetKey]*tracker{}}
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ecp_site_check_entries",
 		Help: "Request counts kept for the site check. Above 250,000, large fleets keep less than five minutes.",
@@ -317,6 +323,7 @@ func (j *Journal) sweep(now time.Time) {
 		return
 	}
 	j.swept, j.entries = now, 0
+	maps.DeleteFunc(j.trackers, func(_ fleetKey, t *tracker) bool { return now.Sub(t.used) > 2*Retention })
 	for key, f := range j.fleets {
 		idle := now.Sub(f.active) > Retention
 		for len(f.periods) > 0 && (idle || now.Sub(f.periods[0].end) > Retention) {

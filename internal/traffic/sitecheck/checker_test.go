@@ -105,6 +105,11 @@ func TestFurtherChanges(t *testing.T) {
 	scenario(t, "second error", func(w *world) {
 		w.want(after(w, shop("closed too"), wiki("old")), fsmpb.SiteCheck_BROKEN, 1, "cluster old -> cluster closed;")
 	})
+	scenario(t, "idle rule in the position of a busy one", func(w *world) {
+		w.apply(route{"shop", "/idle", "old"}, shop("old"), wiki("old"))
+		w.run(30 * time.Second)
+		w.want(w.apply(route{"shop", "/idle", "closed"}, shop("old"), wiki("old")), fsmpb.SiteCheck_UNKNOWN, 0, "no rule")
+	})
 	scenario(t, "fix", func(w *world) { w.want(after(w, shop("new"), wiki("old")), fsmpb.SiteCheck_PASSED, 0, "") })
 	scenario(t, "deletion", func(w *world) {
 		after(w, shop("closed"))

@@ -45,6 +45,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	}
 	s.traffic = traffic.NewStore(s.registry)
 	s.traffic.Journal = journal.New(lateCluster{s}.State, s.registry)
+	s.traffic.Journal.Vacated = sitecheck.VacatedNames
 	s.requests = requestlog.NewStore(requestlog.Deps{
 		Node: c.NodeID, Registry: s.registry, State: lateCluster{s}.State, Journal: s.traffic.Journal,
 		Proxies: func(tenant, fleet string) (int, int) { return s.xds.RequestLogProxies(tenant, fleet) },
