@@ -148,7 +148,7 @@ flakes: build envoy ## Repeat the quick tests beside a CPU load and list the fai
 # compare with other programs, or cover rare operations, and their load starves the tests beside them.
 # The only test of a rule about access or data loss never belongs here.
 RARE_TESTS := BusyFleet ChartChangesVoters ConsoleOfLargeFleet ConsoleOfManyFleets EventsOutOfTheArchive \
-  GrowToTwentyAndShrinkBack IngressAgainstNginx NoisyNeighbour ReportsOnAMillionRows SimulationFinds \
+  GrowToTwentyAndShrinkBack IngressAgainstNginx NoisyNeighbour OutagesWithoutAChange ReportsOnAMillionRows SimulationFinds \
   SlowFollowersElectNobody WhatEnvoyTakes
 RARE_NAMES := ^Test($(subst $() ,|,$(RARE_TESTS)))$$
 

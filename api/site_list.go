@@ -368,7 +368,7 @@ func failingRenewal(st *fsm.State, f *fsmpb.Fleet, secrets []string) string {
 		}
 		switch status := CertificateStatus(st, managed, time.Now()); {
 		case status.State != wire.CertificateFailing:
-		case status.Expires.IsZero():
+		case status.Expires == nil:
 			return "the order of certificate " + name + " is failing: " + status.Detail
 		default:
 			return "the renewal of certificate " + name + " is failing: " + status.Detail

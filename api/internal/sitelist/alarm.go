@@ -70,6 +70,12 @@ func (a *Alarms) noteRepair(host, rule string) {
 func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 	slot, next := traffic.TimelineSlot(l.Now), make(map[string]*alarm, len(a.sites))
 	for _, site := range sites {
+		if a.sites[site.Host] == nil && l.isIdle(site) {
+			if f := l.fault(site); f.health == wire.TrafficFailing && !f.pending {
+				down = append(down, site.Host)
+			}
+			continue
+		}
 		shift := int(slot - a.slot)
 		var x alarm
 		if old := a.sites[site.Host]; old != nil {

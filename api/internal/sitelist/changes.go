@@ -89,6 +89,10 @@ func (l *Live) blame(site *explain.Site, changes []change, gather Gather) *wire.
 	if f.health == wire.TrafficFailing {
 		began, lastError = l.Now, l.Now
 	}
+	isDown := outageOf(l.Judgement, site.Host) != nil || l.listenerFault(site).health != ""
+	if isDown && lastError.IsZero() { // no request links the outage to a change
+		return nil
+	}
 	lastWorked := l.lastWorked(site, gather)
 	for _, c := range changes {
 		switch {

@@ -79,7 +79,7 @@ func (l *Live) updateSuspect(site *explain.Site, r *rule, s *suspect) *suspect {
 	}
 	// Within one report, the order is unknown, so the failure may have been last.
 	if failed := max(last.Error, last.Unanswered); failed >= last.Success && failed > s.FailedAt {
-		s.Since = cmp.Or(s.Since, failed)
+		s.Since = cmp.Or(s.Since, l.Now.UnixNano())
 		s.ServerError = s.ServerError || last.Error >= last.Success && last.Error > s.FailedAt
 		s.FailedAt = failed
 	}

@@ -97,3 +97,8 @@ func (l *Live) Timeline(site *explain.Site) (out []wire.SiteInterval) {
 	}
 	return out
 }
+
+// isIdle reports whether the window has no request of a site. It costs far less than a trend.
+func (l *Live) isIdle(site *explain.Site) bool {
+	return l.Log.Sites[site.Host] == nil && !slices.ContainsFunc(site.Statistics, l.Routes.Has)
+}

@@ -30,7 +30,7 @@ func (p *sitesPage) repair(httpsPort int) {
 	down := func(want float64) {
 		testkit.Until(p.t, fmt.Sprint(want, " sites are down"), func() bool {
 			return c.metric(0, `ecp_fleet_failing_sites{fleet="edge",tenant="default"}`) == want &&
-				c.metric(0, `ecp_site_failing{fleet="edge",site="store.example.com",tenant="default"}`) == min(want, 1)
+				c.metric(0, `ecp_site_failing{fleet="edge",site="store.example.com",tenant="default"}`) == 1
 		})
 	}
 	servesValid := func() bool {
@@ -49,7 +49,7 @@ func (p *sitesPage) repair(httpsPort int) {
 	c.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:1")
 	c.ecpctl(0, "", "expose", "shop.example.com", "127.0.0.1:1", "--no-tls", "--strategy", "now")
 	testkit.Until(p.t, "Envoy serves the expired certificate", func() bool { return !servesValid() })
-	down(3) // not api.example.com, which has never worked
+	down(4) // with api.example.com, whose probes fail
 	p.sees("Last change before the failure: endpoints web", "ecpctl endpoints rollback web --to 1", "Successes and errors")
 	p.accessible()
 	p.fitsPhone()
@@ -65,5 +65,5 @@ func (p *sitesPage) repair(httpsPort int) {
 	shows("blog", `Health: +idle`)
 	shows("shop", `(?i)Health: +degraded`)
 	shows("store", `(?is)Health: +degraded.*Last change: +revision`) // /checkout still fails, but not because of the repair
-	down(0)
+	down(2)                                                          // api.example.com, and /checkout of store.example.com
 }

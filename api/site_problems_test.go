@@ -1,0 +1,94 @@
+package api_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/probe"
+)
+
+// refusingHosts is a proxy whose probes fail for some sites.
+type refusingHosts []string
+
+func (hosts refusingHosts) Send(_ context.Context, p probe.Probe) (*probe.Report, error) {
+	report := &probe.Report{}
+	for _, r := range p.Requests {
+		result := probe.Result{Outcome: probe.Responded, Status: 404}
+		if slices.Contains(hosts, r.Host) {
+			result = probe.Result{Outcome: probe.Unreachable, Reason: "refused the connection"}
+		}
+		report.Results = append(report.Results, result)
+	}
+	return report, nil
+}
+
+func TestProbesOfIdleSites(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
+		d.Traffic = siteTraffic(map[string][2]float64{"busy.route.rest": {1, 0}, "busy.route.cart": {1, 0}}, nil)
+		d.Probes = refusingHosts{"busy.test", "wiki.test"}
+	}).withFleet()
+	names := []string{"busy", "wiki"}
+	for i := range 60 { // more than one batch
+		names = append(names, strings.Repeat("s", i+1))
+	}
+	r.putWebEndpoint()
+	r.change(web, rawSites(names...))
+	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+	known, probed := r.server.SiteReports(t.Context())
+	want := []sitelist.Problem{{Fleet: "edge", Subject: "wiki.test", Cause: "10.0.0.5:80 refused the connection"}}
+	if known.Sites != 63 || len(known.Problems) > 0 || !slices.Equal(probed.Problems, want) {
+		t.Errorf("known: %+v, probed: %+v", known, probed)
+	}
+
+	// Without a leader's judgement, the node makes its own.
+	r.put("/api/v1/tenants/default/endpoints/web", `{"endpoints": []}`).is(200)
+	r.put(fleetPath, `{"settings": {"probe": "off"}}`).is(200)
+	known, probed = r.server.SiteReports(t.Context())
+	if len(known.Problems) != 62 || known.Problems[0].Origin != sitelist.FromEndpoints || len(probed.Problems) > 0 {
+		t.Errorf("known: %+v, probed: %+v", known, probed)
+	}
+}
+
+func TestProxiesAreGoneUnlessTheyReconnect(t *testing.T) {
+	t.Parallel()
+	r := newRig(t).withFleet()
+	isGoneIn := func(d time.Duration) bool {
+		return !sitelist.ProxiesGoneSince(r.ledger.state(), "default", "edge", time.Now().Add(d)).IsZero()
+	}
+	if isGoneIn(time.Hour) {
+		t.Error("the fleet has never had a proxy")
+	}
+	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+	left := time.Now()
+	report(t, r.ledger, 2, &fsmpb.ProxyReport{
+		Tenant: "default", Id: "p", Stream: 1, Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}},
+	})
+	if isGoneIn(time.Until(left)+10*time.Second) || !isGoneIn(time.Minute) {
+		t.Error("the proxy must be gone after a minute, but not after ten seconds")
+	}
+	connect(t, r.ledger, "default", "edge", "q", "10.0.0.2:1", 3)
+	if isGoneIn(time.Hour) {
+		t.Error("another proxy is connected")
+	}
+}
+
+func TestSiteShowsFailingCertificate(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, withSealer, withDirectory)
+	r.patchSite("?create=true", secureSite).is(200)
+	row, _ := r.ledger.state().Certificate("default", "app.example.com")
+	r.ledger.apply(&fsmpb.Command{By: "certificates", Op: &fsmpb.Command_RecordCertificate{RecordCertificate: &fsmpb.RecordCertificate{
+		Tenant: "default", Name: row.Name, Index: row.Index, Progress: &fsmpb.CertificateProgress{Detail: "the CA refuses", Failures: 1},
+	}}})
+	if x := decoded[wire.Site](r.get(exposedPath), 200).Traffic; !strings.HasSuffix(x.Reason, "is failing: the CA refuses") {
+		t.Errorf("%+v", x)
+	}
+}
