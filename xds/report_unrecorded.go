@@ -30,6 +30,9 @@ func (r *reporter) repeatIgnored() {
 	if state == nil || state.Index() < r.appliedIndex {
 		return // the reports may only seem ignored
 	}
+	if last, _ := state.NodeStart(r.config.NodeID); last.GetStart() != r.nodeStart() {
+		return // the state ignores all reports of this process
+	}
 	hasRoom := map[string]bool{}
 	for st, kept := range r.unrecorded {
 		if len(r.queue) >= maxBatchReports {
