@@ -26,8 +26,8 @@ import (
 // maxAttempt is the time limit of one attempt. The next attempt resumes the order.
 const maxAttempt = 5 * time.Minute
 
-// maxMissingDownloads is the number of attempts that may fail to find an issued certificate before
-// another one is ordered.
+// maxMissingDownloads is the number of failures from which a certificate is ordered again if the CA
+// issued it in an earlier attempt, and still cannot find it.
 const maxMissingDownloads = 3
 
 // job is one attempt at a certificate. Its steps are in the log, so that another leader can resume.
@@ -74,7 +74,8 @@ func (j *job) fail(ctx context.Context, err error) error {
 	retryAfter := j.client.retryAfter()
 	paused, isPaused := errors.AsType[*pausedError](err)
 	// Waiting for the CA counts as failing, but does not lengthen the backoff.
-	if waits := isPaused || retryAfter > 0; !waits || p.Failures == 0 {
+	waits := isPaused || retryAfter > 0 || j.exceedsAccountLimit(err)
+	if !waits || p.Failures == 0 {
 		p.Failures++
 	}
 	p.Detail = detailOf(err)
@@ -155,11 +156,12 @@ func (j *job) step(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	lastDownload := order.Status == acme.StatusValid && j.progress.Failures >= maxMissingDownloads
 	if order, err = j.finalize(ctx, order, key); err == nil {
 		err = j.download(ctx, order, key)
 	}
 	mayHaveBeenIssued := order.Status == acme.StatusValid || order.Status == acme.StatusProcessing
-	mayAppear := mayHaveBeenIssued && isNotFound(err) && j.progress.Failures < maxMissingDownloads
+	mayAppear := mayHaveBeenIssued && isNotFound(err) && !lastDownload
 	if isRejection(err) && !mayAppear {
 		dropOrder(j.progress)
 	}

@@ -33,14 +33,15 @@ type purpose int
 const (
 	firstOrder purpose = iota
 	renewal
-	// retry follows a failed attempt, unless a user has asked for it.
+	// renewalRetry and retry follow a failed attempt, unless a user has asked for them.
+	renewalRetry
 	retry
 	// question is a request for renewal information. A new leader has one for every certificate.
 	question
 )
 
 // isUrgent reports whether somebody may be waiting for the attempt.
-func (p purpose) isUrgent() bool { return p == firstOrder || p == renewal }
+func (p purpose) isUrgent() bool { return p < retry }
 
 // task is an attempt that waits or runs.
 type task struct {
@@ -60,6 +61,9 @@ func taskOf(st *fsm.State, in inputs, now time.Time) task {
 		return t
 	case progress.GetFailures() > 0 && progress.GetNext() != 0:
 		t.purpose = retry
+		if in.isRenewal() {
+			t.purpose = renewalRetry
+		}
 	case in.isRenewal():
 		t.purpose = renewal
 	}
@@ -77,17 +81,10 @@ type laneKey struct {
 }
 
 // compareTasks puts urgent tasks first, and of those the newest. A site that is added behind a
-// thousand others thus gets its certificate as quickly as it would alone. Among retries, renewals
-// come first.
+// thousand others thus gets its certificate as quickly as it would alone.
 func compareTasks(a, b task) int {
 	if a.purpose.isUrgent() && b.purpose.isUrgent() {
 		return b.since.Compare(a.since)
-	}
-	if a.purpose == b.purpose && a.isRenewal() != b.isRenewal() {
-		if a.isRenewal() {
-			return -1
-		}
-		return 1
 	}
 	fewerFailures := cmp.Compare(a.of.GetProgress().GetFailures(), b.of.GetProgress().GetFailures())
 	return cmp.Or(cmp.Compare(a.purpose, b.purpose), fewerFailures, a.since.Compare(b.since))
