@@ -90,3 +90,19 @@ func TestMerge(t *testing.T) {
 		t.Errorf("it changes each time:\n%s", twice)
 	}
 }
+
+func TestFilterChainsDrainImmediately(t *testing.T) {
+	const flag = "envoy.reloadable_features.filter_chain_drain_uses_configured_strategy: "
+	ourLayer := func(flags string) string {
+		return "layered_runtime: {layers: [{name: envoy_control_plane, static_layer: {" + flags + "}}]}"
+	}
+	for merged, want := range map[string]string{"": "false", own: "false", ourLayer("a: 1"): "false", ourLayer(flag + "true"): "true"} {
+		o := bootstrap.Options{Proxy: "edge-1", Fleet: "edge", XDS: []string{"10.0.0.1:18000"}}
+		if err := yaml.Unmarshal([]byte(merged), &o.Own); err != nil {
+			t.Fatal(err)
+		}
+		if text, err := bootstrap.Envoy(o); err != nil || !strings.Contains(string(text), flag+want) {
+			t.Errorf("with %q, the flag is not %s: %v\n%s", merged, want, err, text)
+		}
+	}
+}

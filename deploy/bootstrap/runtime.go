@@ -1,16 +1,24 @@
 package bootstrap
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
+// gradualDrainFlag makes Envoy 1.40 drain a replaced filter chain over ten minutes, during which its
+// connections cannot serve the routes that need new filters. Earlier versions drain it immediately.
+const gradualDrainFlag = "envoy.reloadable_features.filter_chain_drain_uses_configured_strategy"
+
 // addRuntime makes Envoy's OAuth2 filter encrypt cookies with AES-GCM and refuse AES-CBC, which is
-// still its default (CVE-2026-47775). The layer comes first, so that the user's own layers win.
+// still its default (CVE-2026-47775), and turns [gradualDrainFlag] off. The layer comes first, so
+// that the user's own layers win.
 func addRuntime(bootstrap object) {
 	layers := rows(inside(bootstrap["layered_runtime"])["layers"])
-	if slices.ContainsFunc(layers, func(layer object) bool { return layer["name"] == xdscluster.Name }) {
+	if i := slices.IndexFunc(layers, func(layer object) bool { return layer["name"] == xdscluster.Name }); i >= 0 {
+		layers[i] = withImmediateDrain(layers[i])
+		bootstrap["layered_runtime"] = object{"layers": layers}
 		return
 	}
 	if len(layers) == 0 { // Envoy adds an admin layer only if there are no others
@@ -20,5 +28,16 @@ func addRuntime(bootstrap object) {
 		"envoy.reloadable_features.oauth2_use_gcm_encryption":        true,
 		"envoy.reloadable_features.oauth2_legacy_cbc_decrypt_compat": false,
 	}}
-	bootstrap["layered_runtime"] = object{"layers": slices.Insert(layers, 0, flags)}
+	bootstrap["layered_runtime"] = object{"layers": slices.Insert(layers, 0, withImmediateDrain(flags))}
+}
+
+// withImmediateDrain adds [gradualDrainFlag] to a static layer that lacks it.
+func withImmediateDrain(layer object) object {
+	out := snake(layer)
+	if own := inside(out["static_layer"]); own != nil {
+		flags := object{gradualDrainFlag: false}
+		maps.Copy(flags, own)
+		out["static_layer"] = flags
+	}
+	return out
 }

@@ -32,6 +32,8 @@ layered_runtime:
       static_layer:
         envoy.reloadable_features.oauth2_use_gcm_encryption: true
         envoy.reloadable_features.oauth2_legacy_cbc_decrypt_compat: false
+        # Close the connections of a replaced filter chain after their next response.
+        envoy.reloadable_features.filter_chain_drain_uses_configured_strategy: false
     - name: envoy_control_plane_admin
       admin_layer: {}
 # Envoy opens no listener until every DNS lookup has succeeded or timed out.

@@ -40,6 +40,8 @@ spec:
             - --concurrency
             - "2"
             - --disable-hot-restart
+            - --drain-strategy
+            - immediate
             # Envoy merges this into the chart's bootstrap.
             - --config-yaml
             - |

@@ -129,7 +129,8 @@ func envoyContainer(in Input, s envoyproxy.Spec) (corev1.Container, error) {
 	return corev1.Container{
 		Name: "envoy", Image: cmp.Or(s.Deployment.Image, s.Deployment.ImageRepository+":"+envoyTag), Command: []string{"envoy"},
 		Args: []string{
-			"--concurrency", strconv.Itoa(int(*s.Concurrency)), "--log-level", s.LogLevel, "--disable-hot-restart", "--config-yaml", bootstrap,
+			"--concurrency", strconv.Itoa(int(*s.Concurrency)), "--log-level", s.LogLevel, "--disable-hot-restart",
+			"--drain-strategy", "immediate", "--config-yaml", bootstrap,
 		},
 		Env: []corev1.EnvVar{
 			{Name: "POD_NAME", ValueFrom: field("metadata.name")},
