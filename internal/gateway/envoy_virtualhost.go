@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"maps"
-	"net/http"
 	"slices"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -137,9 +136,7 @@ func (g *generator) addHTTPSRoutes(name string, nested map[string][]string, list
 	slices.Sort(others)
 	others = slices.DeleteFunc(slices.Compact(others), func(hostname string) bool { return own[hostname] })
 	if len(others) > 0 {
-		misdirected := &routev3.VirtualHost{Name: generated.MisdirectedHost, Domains: others, Routes: []*routev3.Route{{
-			Name: generated.MisdirectedRoute, Match: prefixMatch("/"), Action: respond(http.StatusMisdirectedRequest),
-		}}}
+		misdirected := &routev3.VirtualHost{Name: generated.MisdirectedHost, Domains: others, Routes: []*routev3.Route{g.misdirectedRoute(t)}}
 		t.body = appendField(t.body, fieldVirtualHosts, g.marshal(misdirected))
 		g.chargeMessage(misdirected)
 	}

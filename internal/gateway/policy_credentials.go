@@ -60,6 +60,10 @@ func (g *generator) addCredentials(t *routeTable) {
 			return
 		}
 	}
+	if t.closesMisdirected() { // even before a route needs it, so that it arrives first
+		entries[closeEntry] = g.executeFilter(closeEntry, closeFilter())
+		g.chargeMessage(entries[closeEntry])
+	}
 	// A route can arrive before its entry.
 	matcher := &xdsmatcherv3.Matcher{OnNoMatch: g.executeFilter("unavailable", unavailableFilter())}
 	if len(entries) > 0 {
