@@ -20,7 +20,7 @@ import (
 // A connection keeps the filters that its chain had when it was opened, but always gets the latest
 // routes, and Envoy ignores a route's configuration for a filter that is missing. So each chain records
 // its filters in the filter state of its connections. A route that relies on a filter matches only
-// with that state, and is followed by a twin that answers 503, lest a less specific route match.
+// with that state, and is followed by a twin that refuses requests, lest a less specific route match.
 const (
 	policyFiltersState = policyapi.PolicyFiltersState
 	// policyFiltersVersion must change when policyFilters gains a filter that keeps clients out.
@@ -64,8 +64,16 @@ func (g *generator) guardFilters(t *routeTable) []*listenerv3.Filter {
 	return []*listenerv3.Filter{{Name: generated.GuardFilter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: g.pack(config)}}}
 }
 
+// twinStatus returns the status that makes the clients of a rule repeat a request on a new connection.
+func (x *rule) twinStatus() uint32 {
+	if x.route.kind == "GRPCRoute" {
+		return http.StatusServiceUnavailable // the gRPC status UNAVAILABLE; 421 would become UNKNOWN
+	}
+	return http.StatusMisdirectedRequest
+}
+
 // guard restricts routes to the connections that have their filters, and adds the twins. rp may be nil.
-func guard(routes []*routev3.Route, rp *routePolicies, raw []string) (out []*routev3.Route) {
+func (x *rule) guard(routes []*routev3.Route, rp *routePolicies, raw []string) (out []*routev3.Route) {
 	var states []*matcherv3.FilterStateMatcher
 	require := func(key string, value *matcherv3.StringMatcher) {
 		states = append(states, &matcherv3.FilterStateMatcher{Key: key, Matcher: &matcherv3.FilterStateMatcher_StringMatch{StringMatch: value}})
@@ -85,7 +93,7 @@ func guard(routes []*routev3.Route, rp *routePolicies, raw []string) (out []*rou
 	}
 	metadata := policyMetadata(&structpb.Struct{Fields: fields})
 	for _, e := range routes {
-		twin := &routev3.Route{Name: e.Name, Match: e.Match, Metadata: metadata, Action: respond(http.StatusServiceUnavailable)}
+		twin := &routev3.Route{Name: e.Name, Match: e.Match, Metadata: metadata, Action: respond(x.twinStatus())}
 		e.Match = proto.CloneOf(e.Match)
 		e.Match.FilterState = states
 		out = append(out, e, twin)

@@ -228,7 +228,7 @@ func policyMetadata(fields *structpb.Struct) *corev3.Metadata {
 func (g *generator) policyRoutes(l *listener, x *rule, br branch, e *routev3.Route) []*routev3.Route {
 	routes, rp := g.envoyRoutes(l, x, br, e), br.policies
 	if rp == nil {
-		return guard(routes, nil, br.filters.raw)
+		return x.guard(routes, nil, br.filters.raw)
 	}
 	for i, e := range routes {
 		e.Metadata = policyMetadata(rp.metadata)
@@ -253,7 +253,7 @@ func (g *generator) policyRoutes(l *listener, x *rule, br branch, e *routev3.Rou
 			routes = s.split(g, routes)
 		}
 	}
-	return guard(rp.hidePasswords(routes), rp, br.filters.raw)
+	return x.guard(rp.hidePasswords(routes), rp, br.filters.raw)
 }
 
 // editsClusters cannot rely on clusterSuffix, which is empty for the cluster of an authentication URL.

@@ -18,8 +18,14 @@ type routeKey struct{ site, route string }
 type routePolicies struct {
 	generated.RoutePolicies
 
-	// respond503 is set if the route itself responds with 503, as a maintenance page does.
-	respond503 bool
+	// ownStatus is that of the route's own direct response, such as a maintenance page, or 0.
+	ownStatus uint32
+}
+
+// isGuardStatus reports whether a direct response comes from the route's guard. The proxy may have
+// another revision than the latest, so either status counts.
+func (p routePolicies) isGuardStatus(status uint32) bool {
+	return p.Unavailable && generated.IsUnavailableStatus(status) && status != p.ownStatus
 }
 
 // readPolicies reads the policies of all routes that have any.
@@ -54,7 +60,10 @@ func readPolicies(hosts []revision.Host) map[routeKey]routePolicies {
 func addPolicies(all map[routeKey]routePolicies, key routeKey, d generated.RoutePolicies, status uint32) {
 	p, seen := all[key]
 	if !seen || len(d.Features) > len(p.Features) {
-		p = routePolicies{RoutePolicies: d, respond503: status == http.StatusServiceUnavailable && !d.Unavailable}
+		p = routePolicies{RoutePolicies: d}
+		if !d.Unavailable {
+			p.ownStatus = status
+		}
 	}
 	p.Unavailable = p.Unavailable || d.Unavailable
 	all[key] = p
@@ -96,7 +105,7 @@ func (s *sites) blamePolicy(e *trafficpb.Request) {
 	switch direct := e.Details == "direct_response"; {
 	case direct && p.Invalid != "":
 		unavailable(`the route's access policy is invalid; "ecpctl get documents" says why`)
-	case direct && p.Unavailable && !p.respond503 && e.Status == http.StatusServiceUnavailable:
+	case direct && p.isGuardStatus(e.Status):
 		unavailable("the connection is older than the route's filters; a new connection will work")
 	case p.Unavailable && e.Cause == wire.CauseOther && hasPrefix(e.Details, "fault_filter_abort", "filter_chain_not_found"):
 		unavailable("the proxy does not have the configuration of the route's policy yet")

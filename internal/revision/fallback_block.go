@@ -85,6 +85,9 @@ func isBlock(route []byte) bool {
 	if status < http.StatusBadRequest || generated.IsRuleFailure(status, hasBody) {
 		return false
 	}
+	if isUnavailable(route, status) {
+		return false
+	}
 	name := encoded.Text(route, encoded.RouteName)
 	if kinds.IsIngressID(name) {
 		// The translator adds these for malformed and unknown paths.

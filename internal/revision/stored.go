@@ -83,13 +83,19 @@ func (h Host) Summaries() iter.Seq[RouteSummary] {
 			if response := encoded.Last(route, encoded.RouteResponse); response != nil {
 				s.Status = uint32(encoded.Uint(response, encoded.ResponseStatus))
 				hasBody := encoded.Last(response, encoded.ResponseBody) != nil
-				s.Fixed = responseKind(s.Status, hasBody, h.Generated) == FixedResponse
+				s.Fixed = responseKind(s.Status, hasBody, h.Generated) == FixedResponse && !isUnavailable(route, s.Status)
 			}
 			if !yield(s) {
 				return
 			}
 		}
 	}
+}
+
+// isUnavailable reports whether an encoded route, whose direct response has the given status, only
+// refuses the connections that lack its rule's filters.
+func isUnavailable(route []byte, status uint32) bool {
+	return generated.IsUnavailableStatus(status) && PoliciesIn(encoded.Last(route, encoded.RouteMetadata)).Unavailable
 }
 
 // PoliciesIn decodes the Metadata of a [RouteSummary].

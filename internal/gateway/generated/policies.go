@@ -4,6 +4,7 @@
 package generated
 
 import (
+	"net/http"
 	"slices"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -20,7 +21,7 @@ type RoutePolicies struct {
 	Features map[string]Feature
 	// Secrets have the passwords and API keys that the route accepts.
 	Secrets []string
-	// Unavailable marks a route that answers 503 on connections that lack its filters.
+	// Unavailable marks a route that refuses requests on connections that lack its filters.
 	Unavailable bool
 	// Invalid is the error for which the route answers 500. It begins with the policy's ID.
 	Invalid string
@@ -36,6 +37,12 @@ type Feature struct {
 // IsUnavailable is a cheaper way to get [RoutePolicies.Unavailable].
 func IsUnavailable(metadata *corev3.Metadata) bool {
 	return metadata.GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()[policyapi.MetadataUnavailable].GetBoolValue()
+}
+
+// IsUnavailableStatus reports whether a route with [RoutePolicies.Unavailable] can have a status. It is
+// 503 for GRPCRoutes and in the stored revisions of earlier versions, and otherwise 421.
+func IsUnavailableStatus(status uint32) bool {
+	return status == http.StatusMisdirectedRequest || status == http.StatusServiceUnavailable
 }
 
 // IsUpgradeCopy reports whether a route repeats the next one in order to exempt upgrades from a body limit,

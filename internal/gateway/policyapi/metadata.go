@@ -10,7 +10,7 @@ const (
 	// MetadataFeatures maps the name of each effective feature to an object with the keys
 	// [MetadataPolicy] and [MetadataSummary].
 	MetadataFeatures = "features"
-	// MetadataUnavailable is true on the route that answers 503 on connections without the filters.
+	// MetadataUnavailable is true on the route that refuses requests on connections without the filters.
 	MetadataUnavailable = "unavailable"
 	// MetadataInvalid is the error message on the route that answers 500 for an invalid policy.
 	MetadataInvalid = "invalid"

@@ -187,7 +187,7 @@ func checkFailsClosed(t *testing.T, seed uint64) {
 		})
 		for n, c := range origins {
 			status := statusOn(idle[n], c.url+"/vault")
-			if idle[n].CloseIdleConnections(); status == http.StatusServiceUnavailable {
+			if idle[n].CloseIdleConnections(); status == http.StatusMisdirectedRequest {
 				guarded++
 			} else if status != 0 && status < 400 && status != http.StatusFound {
 				t.Errorf("change %d: %s answers %d on an open connection:%s", i, c.url, status, documents)
