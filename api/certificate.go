@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -148,23 +149,30 @@ func (s *Server) putCertificate(c *call) (*answer, error) {
 	if err := s.prepareSecret(c, st, command); err != nil {
 		return nil, err
 	}
-	return s.writeCertificate(c, raw, command)
+	var findings []wire.FieldError
+	if old, _ := st.Secret(tenant, name); c.asksFor(wire.HeaderReview) && s.mustWithdrawCopy(st, old, spec.Fleets) {
+		findings = review.PendingCertificates(name)
+		findings[0].Finding = true
+	}
+	return s.writeCertificate(c, raw, command, findings...)
 }
 
 // prepareSecret writes a certificate's secret before the certificate is put, if necessary. A
-// missing secret gets a placeholder, because a listener never starts without its secret. An
-// existing one gets the certificate's fleets, unless Apply does that.
+// missing secret gets a placeholder, because a listener never starts without its secret. So does a
+// copy whose key would spread. Any other secret gets the certificate's fleets, unless Apply does that.
 func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertificate) error {
 	tenant, name := command.Tenant, command.Name
 	x, exists := st.Secret(tenant, name)
-	if exists && (st.FeatureLevel() >= fsm.LevelPreconditions || slices.Equal(x.Fleets, command.Spec.Fleets)) {
+	withdraw := !command.KeepFleets && s.mustWithdrawCopy(st, x, command.Spec.Fleets)
+	keep := exists && !withdraw
+	if keep && (st.FeatureLevel() >= fsm.LevelPreconditions || slices.Equal(x.Fleets, command.Spec.Fleets)) {
 		return nil
 	}
 	if _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
 		return err
 	}
 	secret := &fsmpb.PutSecret{Tenant: tenant, Name: name, Sealed: x.GetSealed(), KeyId: x.GetKeyId(), Hash: x.GetHash(), Info: x.GetInfo()}
-	if !exists {
+	if !keep {
 		chain, key, err := standIn(command.Spec.Names, time.Now())
 		if err != nil {
 			return err
@@ -173,18 +181,22 @@ func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertifi
 			return err
 		}
 	}
+	if withdraw {
+		secret.ExpectVersion = x.Version // the certificate may just have been issued
+		command.Renew = true
+	}
 	secret.Fleets = command.Spec.Fleets
 	_, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
 	return err
 }
 
-func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertificate) (*answer, error) {
+func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertificate, findings ...wire.FieldError) (*answer, error) {
 	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
 	if err != nil {
 		return nil, err
 	}
 	out := wire.ManagedCertificateWritten{Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
-	notices := wildcardWarnings(command.Spec)
+	notices := append(wildcardWarnings(command.Spec), findings...)
 	if fleets := command.Spec.Fleets; len(fleets) > 0 {
 		secret := &fsmpb.PutSecret{Tenant: command.Tenant, Name: command.Name, Fleets: fleets}
 		barred, _ := c.barredBy(s.since(c, r), secret)

@@ -67,6 +67,7 @@ func (p *pipeline) scope() review.Scope {
 	if ch := p.change; ch != nil {
 		scope.Fleet = ch.command.GetFleet()
 		scope.Awaited = ch.request.With.Secrets
+		scope.Placeholders = ch.placeholders
 		scope.WritesTLS = slices.ContainsFunc(ch.command.GetUpsert(), isListenerWithSecrets)
 		if p.kind == review.Edit { // the caller of a revert has never seen its change set
 			scope.Named = ch.namedRemovals()

@@ -169,6 +169,13 @@ func harms(t *testing.T) []harm {
 			{"applyResources", "", bundled(misnamed), alwaysRefused},
 			{"rollbackSecret", "", "{}", reportedOnRequest},
 		}},
+		{"placeholder", wire.CodeCertificatePending, func(r *rig) {
+			r.exposeWildcard("edge")
+			r.exposeInOtherFleet("").findsNothing()
+		}, []harmfulWrite{
+			{"patchSite", "", automaticSite, reportedOnRequest},
+			{"putSites", "", setOf(`{"host":"app.example.com","service":"web"}`), reportedOnRequest},
+		}},
 		{"password as certificate", wire.CodeUnusableSecret, secretAfter(password), []harmfulWrite{
 			{"putSecret", "", password, reportedOnRequest},
 			{"rollbackSecret", "", "{}", reportedOnRequest},

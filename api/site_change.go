@@ -26,6 +26,8 @@ type siteChange struct {
 	storesSecret bool
 	// users is nil unless the change sets the users of basic authentication.
 	users []string
+	// copies has the planned [handover] for each of the ordered secrets.
+	copies map[string]secretCopy
 }
 
 // errNoSite ends the deletion of a site that does not exist.
@@ -213,8 +215,9 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*outcome, error) {
 	if x.Patch == nil {
 		kind = review.Deletion
 	}
+	x.planHandover(st)
 	plan := x.plan // a translation may replace it
-	o, err := x.submit(raw, kind, plan.OrderedSecrets(), func() error { return x.orderCertificate(st, plan) })
+	o, err := x.submit(raw, kind, plan.OrderedSecrets(), func() error { return x.orderCertificate(plan) })
 	if err == nil && !c.replayed { // a concurrent attempt has stored other passwords
 		recordCredentials()
 	}

@@ -146,6 +146,7 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
 		}
 		record, err := y.addCredentials(st)
 		records = append(records, record)
+		y.planHandover(st)
 		ordered = append(ordered, y.plan.OrderedSecrets()...)
 		return err
 	})
@@ -153,7 +154,7 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
 		return nil, err
 	}
 	x.needs = neededSecrets(x.plan)
-	o, err := x.submit(raw, review.Edit, ordered, func() error { return x.orderCertificates(st) })
+	o, err := x.submit(raw, review.Edit, ordered, x.orderCertificates)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +165,7 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
 }
 
 // orderCertificates orders nothing unless a dry run of all orders succeeds.
-func (x *siteSet) orderCertificates(st *fsm.State) error {
+func (x *siteSet) orderCertificates() error {
 	if x.c.route.Role == viewer && !x.c.asWriter().has("") {
 		return nil // only the tenant's operators may learn about its issuers
 	}
@@ -172,7 +173,7 @@ func (x *siteSet) orderCertificates(st *fsm.State) error {
 		if !y.plan.OrdersCertificate() {
 			return nil
 		}
-		return y.orderCertificate(st, y.plan)
+		return y.orderCertificate(y.plan)
 	}
 	if !x.dryRun {
 		err := x.forEachSite(func(y *siteChange) error {

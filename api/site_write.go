@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/certguard"
 	"github.com/org/envoy-control-plane/api/internal/decode"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
@@ -25,12 +26,15 @@ type siteWrite struct {
 	bundle *bundle
 	// planned is the revision that the plan was made for.
 	planned *fsm.Revision
+	// served is shared by the sites of a set.
+	served *certguard.Served
 }
 
 // newSiteWrite reads the query of a request. It also returns a change that lacks only its host and patch.
 func (s *Server) newSiteWrite(c *call, dry bool) (w siteWrite, change site.Change, err error) {
 	tenant, fleet := c.param("tenant"), c.param("fleet")
 	w = siteWrite{s: s, c: c, tenant: siteTenant{s, c}, dryRun: dry, bundle: &bundle{tenant: tenant, fleet: fleet}}
+	w.served = &certguard.Served{}
 	change = site.Change{Fleet: fleet, DryRun: dry, Result: wire.SiteChanged{Tenant: tenant, Fleet: fleet}}
 	content := false
 	for name, to := range map[string]*bool{

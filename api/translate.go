@@ -59,6 +59,8 @@ type changeRequest struct {
 	create bool
 	// named has the removals that a request for sites names.
 	named review.Named
+	// placeholders is [review.Scope.Placeholders].
+	placeholders []string
 	// plan is the latest translation. It is nil if the change needs none.
 	plan *translation.Plan
 	// excused means that [changeRequest.excuseGrowth] has forced the command, and not the client.

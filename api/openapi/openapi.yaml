@@ -2884,6 +2884,7 @@ components:
         - old_translation
         - retranslated
         - paths_changed
+        - certificate_pending
         - no_probe
         - revert_conflict
         - proxy_connected

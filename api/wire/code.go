@@ -118,6 +118,7 @@ const (
 	CodeOldTranslation     Code = "old_translation"     // a rollback restores resources that another version has generated
 	CodeRetranslated       Code = "retranslated"        // a change also updates resources that another version has generated
 	CodePathsChanged       Code = "paths_changed"       // converted Ingresses match other requests than before
+	CodeCertificatePending Code = "certificate_pending" // a name loses its valid certificate until its own is issued, because other fleets must not get the key
 )
 
 // The cluster cannot handle the request at the moment.
@@ -168,7 +169,7 @@ func (c Code) Status() int {
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
 		CodeUnusableEndpoints, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
-		CodeProxiesUnrecorded,
+		CodeProxiesUnrecorded, CodeCertificatePending,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

@@ -71,3 +71,17 @@ func (r *Review) isAwaited(secret, host string) bool {
 	ordered, _ := r.after.Certificate(r.change.Tenant, secret)
 	return slices.Contains(r.change.Awaited, secret) || names.CertificateCovers(ordered.GetSpec().GetNames(), host)
 }
+
+func (r *Review) pendingCertificates(context.Context) ([]wire.FieldError, error) {
+	return PendingCertificates(r.change.Placeholders...), nil
+}
+
+// PendingCertificates returns the findings for [Scope.Placeholders].
+func PendingCertificates(hosts ...string) []wire.FieldError {
+	var details []string
+	for _, host := range hosts {
+		details = append(details, fmt.Sprintf("clients will reject %s until its own certificate is issued, because its secret is "+
+			"shared with a fleet that may not have the key of the previous certificate", host))
+	}
+	return list(wire.CodeCertificatePending, details, "further names wait for their certificates")
+}

@@ -50,6 +50,8 @@ type Scope struct {
 	Bundled []string
 	// Awaited has the secrets that the caller is about to store.
 	Awaited []string
+	// Placeholders has the hostnames that lose a valid certificate until their order succeeds.
+	Placeholders []string
 	// WritesTLS means that the write has a listener with secrets.
 	WritesTLS bool
 	Named     Named

@@ -43,6 +43,7 @@ var checks = [...]check{
 	{find: (*Review).bypasses, policy: onRequest},
 	{find: (*Review).convertedPaths, policy: onRequest},
 	{find: (*Review).exposedCredentials, policy: onRequest},
+	{find: (*Review).pendingCertificates, policy: onRequest},
 	{find: (*Review).unusableSecrets, policy: onRequest},
 	{find: (*Review).replacedSecrets, policy: onRequest},
 	{find: (*Review).unusableEndpoints, policy: onRequest},
