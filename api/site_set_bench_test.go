@@ -59,3 +59,44 @@ func BenchmarkSiteSet(b *testing.B) {
 		b.ReportMetric(float64(large)/float64(small), "ratio-"+step.name)
 	}
 }
+
+// BenchmarkSitePreview previews a file of new HTTPS sites with five options each, as ecpctl asks for it.
+func BenchmarkSitePreview(b *testing.B) {
+	const entry = `{"host":"site-%d.example.com","targets":["10.0.0.5:80"],"header":["X-Frame-Options: DENY"],
+		"path":["/api=10.0.0.6:80"],"rate_limit":"10/s","allow":["10.0.0.0/8"],"compress":true}`
+	for _, n := range []int{100, 1000} {
+		entries := make([]string, n)
+		for i := range entries {
+			entries[i] = fmt.Sprintf(entry, i)
+		}
+		b.Run(fmt.Sprint(n, "-sites"), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				previewSites(b, setOf(entries...))
+			}
+			b.ReportMetric(float64(b.Elapsed().Milliseconds())/float64(b.N*n), "ms/site")
+		})
+	}
+}
+
+// previewSites uses a new node, whose caches are empty.
+func previewSites(b *testing.B, set string) {
+	b.Helper()
+	server, err := api.New(api.Config{RequestLimit: time.Hour}, api.Deps{
+		Log: slog.New(slog.DiscardHandler), Cluster: newNode(newLedger()), Resources: resource.New(),
+		Secrets: openSealer{}, Directories: []string{"https://ca.example/acme"},
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	req := httptest.NewRequest(http.MethodPut, "http://localhost"+siteSetPath+"?create=true&dry_run=true", strings.NewReader(set))
+	req.Header.Set("Content-Type", wire.MediaJSON)
+	for i := 0; i < len(withReview); i += 2 {
+		req.Header.Set(withReview[i], withReview[i+1])
+	}
+	w := httptest.NewRecorder()
+	server.Handler().ServeHTTP(w, req)
+	if w.Code != http.StatusOK {
+		b.Fatal(w.Body)
+	}
+}

@@ -37,11 +37,12 @@ type schemaFile struct {
 	Experimental []string `json:"x-experimental-fields"`
 }
 
-// schema applies the steps of the Kubernetes API server to objects of one kind. It is immutable.
+// schema applies the steps of the Kubernetes API server to objects of one kind. It is safe for
+// concurrent use.
 type schema struct {
 	structural   *structuralschema.Structural
 	openAPI      openAPIValidator
-	rules        *cel.Validator // nil if there are none
+	rules        *ruleTree // nil if there are none
 	experimental []string
 	extension    *extensionFields // nil unless the kind is one of Envoy Gateway's
 }
@@ -85,7 +86,7 @@ func compileSchema(kind string) (*schema, error) {
 	s := &schema{
 		structural:   structural,
 		openAPI:      openAPIValidator{structural.ToKubeOpenAPI()},
-		rules:        cel.NewValidator(structural, false, celconfig.PerCallLimit),
+		rules:        newRuleTree(cel.NewValidator(structural, false, celconfig.PerCallLimit)),
 		experimental: file.Experimental,
 	}
 	if IsExtension(kind) {
@@ -118,7 +119,7 @@ func (s *schema) validate(ctx context.Context, object map[string]any, withRules 
 		errs = listtype.ValidateListSetsAndMaps(nil, s.structural, object)
 	}
 	if len(errs) == 0 && withRules {
-		errs, _ = s.rules.Validate(ctx, nil, s.structural, object, nil, celconfig.RuntimeCELCostBudget)
+		errs, _ = s.rules.validate(ctx, nil, object, celconfig.RuntimeCELCostBudget)
 	}
 	return fieldErrors(errs)
 }
