@@ -40,6 +40,8 @@ spec:
         - --log-level
         - warn
         - --disable-hot-restart
+        - --drain-strategy
+        - immediate
         - --config-yaml
         - |-
           {
@@ -87,6 +89,7 @@ spec:
              {
               "name": "envoy_control_plane",
               "static_layer": {
+               "envoy.reloadable_features.filter_chain_drain_uses_configured_strategy": false,
                "envoy.reloadable_features.oauth2_legacy_cbc_decrypt_compat": false,
                "envoy.reloadable_features.oauth2_use_gcm_encryption": true
               }
