@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -172,6 +173,8 @@ type Deps struct {
 	Signer fsm.Signer
 	// Archive reports on the archive's writer, nil without one.
 	Archive func() *fsmpb.ArchiveReport
+	// Findings returns the problems of the node's other parts. It is called every second.
+	Findings func() []diagnosis.Finding
 	// PeerTLS is how nodes prove who they are; nil: connections are plain, and anyone who can reach the
 	// Raft port is believed.
 	PeerTLS *transport.TLS

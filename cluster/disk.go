@@ -65,6 +65,7 @@ const checkFilesEvery = time.Second
 func (n *Node) watchFiles(ctx context.Context) error {
 	rt := n.rt.Load()
 	for pause(ctx, checkFilesEvery) {
+		n.sampleFindings(rt)
 		rt.stores.Watch.CheckFiles()
 		if err := checkIdentity(n.cfg.DataDir, n.ident.ServerID()); err != nil {
 			rt.identityLost <- err

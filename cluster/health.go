@@ -124,6 +124,7 @@ func (n *Node) info() *clusterpb.NodeInfo {
 		Warnings: slices.Concat(n.cfg.Warnings, n.formerMemberWarnings(), n.timekeeper.warnings()),
 	}
 	out.RecoveryNotices = n.recoveryNotices()
+	out.Condition = n.condition.message()
 	out.Fenced = n.fenced()
 	out.IgnoredRecoveries = n.fence.ignoredIDs()
 	out.QuorumSpan = n.currentQuorumSpan()
@@ -150,6 +151,12 @@ func (n *Node) info() *clusterpb.NodeInfo {
 
 // Report describes the cluster as this node sees it. It asks every member.
 func (n *Node) Report(ctx context.Context) (*fsmpb.ClusterReport, error) {
+	report, _ := n.report(ctx)
+	return report, nil
+}
+
+// report also returns the members' responses, by server ID.
+func (n *Node) report(ctx context.Context) (*fsmpb.ClusterReport, map[string]*clusterpb.NodeInfo) {
 	id := n.State().Identity()
 	report := &fsmpb.ClusterReport{
 		ClusterId: id.GetClusterId(), Epoch: id.GetEpoch(), Leader: n.LeaderID(), Index: n.State().Index(),
@@ -181,7 +188,7 @@ func (n *Node) Report(ctx context.Context) (*fsmpb.ClusterReport, error) {
 	}
 	n.timekeeper.reportClocks(report.Nodes, infos)
 	slices.SortFunc(report.Nodes, func(a, b *fsmpb.NodeReport) int { return strings.Compare(a.Id, b.Id) })
-	return report, nil
+	return report, infos
 }
 
 func nodeReport(s raft.Server, info *clusterpb.NodeInfo, leader string) *fsmpb.NodeReport {

@@ -94,6 +94,7 @@ func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessT
 	commit := rt.raft.CommitIndex()
 	servers := rt.servers()
 	infos := m.n.probeAll(ctx, rt, servers)
+	m.n.condition.observe(servers, infos)
 	m.n.watchDiskSpace(ctx, rt, servers, infos)
 	m.handOverIfBlocked(ctx, servers, infos)
 	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))

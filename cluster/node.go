@@ -34,6 +34,7 @@ type Node struct {
 	bootstrap  *bootstrapper
 	membership *membership
 	timekeeper *timekeeper
+	condition  condition
 	backups    *backups
 	// restoreFrom is the checksum of Config.Restore, "" for none.
 	restoreFrom string

@@ -1116,7 +1116,9 @@ type NodeInfo struct {
 	// See RecoveryRecords.ignored.
 	IgnoredRecoveries []string `protobuf:"bytes,72,rep,name=ignored_recoveries,json=ignoredRecoveries,proto3" json:"ignored_recoveries,omitempty"`
 	// Absent if its cluster has no quorum, as far as it knows.
-	QuorumSpan    *QuorumSpan `protobuf:"bytes,73,opt,name=quorum_span,json=quorumSpan,proto3" json:"quorum_span,omitempty"`
+	QuorumSpan *QuorumSpan `protobuf:"bytes,73,opt,name=quorum_span,json=quorumSpan,proto3" json:"quorum_span,omitempty"`
+	// Absent in older versions.
+	Condition     *Condition `protobuf:"bytes,80,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1424,6 +1426,121 @@ func (x *NodeInfo) GetQuorumSpan() *QuorumSpan {
 	return nil
 }
 
+func (x *NodeInfo) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
+}
+
+// Condition is a node's contribution to the list of problems.
+type Condition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's own problems.
+	Findings []*Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The nodes that have been unavailable for longer than a restart takes. Only the leader knows.
+	DownNodes     []string `protobuf:"bytes,2,rep,name=down_nodes,json=downNodes,proto3" json:"down_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Condition) Reset() {
+	*x = Condition{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Condition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Condition) ProtoMessage() {}
+
+func (x *Condition) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Condition.ProtoReflect.Descriptor instead.
+func (*Condition) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Condition) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *Condition) GetDownNodes() []string {
+	if x != nil {
+		return x.DownNodes
+	}
+	return nil
+}
+
+type Finding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A code of internal/diagnosis.
+	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Cause         string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Finding) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Finding) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 type PromiseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Promise       *Promise               `protobuf:"bytes,1,opt,name=promise,proto3" json:"promise,omitempty"`
@@ -1433,7 +1550,7 @@ type PromiseRequest struct {
 
 func (x *PromiseRequest) Reset() {
 	*x = PromiseRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1562,7 @@ func (x *PromiseRequest) String() string {
 func (*PromiseRequest) ProtoMessage() {}
 
 func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1575,7 @@ func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseRequest.ProtoReflect.Descriptor instead.
 func (*PromiseRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PromiseRequest) GetPromise() *Promise {
@@ -1479,7 +1596,7 @@ type PromiseReply struct {
 
 func (x *PromiseReply) Reset() {
 	*x = PromiseReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1608,7 @@ func (x *PromiseReply) String() string {
 func (*PromiseReply) ProtoMessage() {}
 
 func (x *PromiseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1621,7 @@ func (x *PromiseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseReply.ProtoReflect.Descriptor instead.
 func (*PromiseReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PromiseReply) GetGranted() bool {
@@ -1542,7 +1659,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1671,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1684,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JoinRequest) GetServerId() string {
@@ -1607,7 +1724,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1736,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1749,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveRequest) GetNodeId() string {
@@ -1652,7 +1769,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1781,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1794,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TransferRequest) GetNodeId() string {
@@ -1698,7 +1815,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1827,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1840,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DrainRequest) GetOn() bool {
@@ -1749,7 +1866,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1878,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1891,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *VoteRequest) GetWilling() bool {
@@ -1794,7 +1911,7 @@ type FinalizeRequest struct {
 
 func (x *FinalizeRequest) Reset() {
 	*x = FinalizeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +1923,7 @@ func (x *FinalizeRequest) String() string {
 func (*FinalizeRequest) ProtoMessage() {}
 
 func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +1936,7 @@ func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FinalizeRequest) GetBy() string {
@@ -1840,7 +1957,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +1969,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +1982,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Outcome) GetCode() string {
@@ -1892,7 +2009,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1904,7 +2021,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1917,7 +2034,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ProposeRequest) GetCommand() []byte {
@@ -1937,7 +2054,7 @@ type ProposeReply struct {
 
 func (x *ProposeReply) Reset() {
 	*x = ProposeReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2066,7 @@ func (x *ProposeReply) String() string {
 func (*ProposeReply) ProtoMessage() {}
 
 func (x *ProposeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2079,7 @@ func (x *ProposeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeReply.ProtoReflect.Descriptor instead.
 func (*ProposeReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ProposeReply) GetResult() *fsmpb.Result {
@@ -1989,7 +2106,7 @@ type ProposeManyRequest struct {
 
 func (x *ProposeManyRequest) Reset() {
 	*x = ProposeManyRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2118,7 @@ func (x *ProposeManyRequest) String() string {
 func (*ProposeManyRequest) ProtoMessage() {}
 
 func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2131,7 @@ func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeManyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ProposeManyRequest) GetCommands() [][]byte {
@@ -2034,7 +2151,7 @@ type ProposeManyReply struct {
 
 func (x *ProposeManyReply) Reset() {
 	*x = ProposeManyReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2163,7 @@ func (x *ProposeManyReply) String() string {
 func (*ProposeManyReply) ProtoMessage() {}
 
 func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2176,7 @@ func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyReply.ProtoReflect.Descriptor instead.
 func (*ProposeManyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ProposeManyReply) GetReplies() []*ProposeReply {
@@ -2077,7 +2194,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2206,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2219,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type ReadIndexReply struct {
@@ -2115,7 +2232,7 @@ type ReadIndexReply struct {
 
 func (x *ReadIndexReply) Reset() {
 	*x = ReadIndexReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2244,7 @@ func (x *ReadIndexReply) String() string {
 func (*ReadIndexReply) ProtoMessage() {}
 
 func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2257,7 @@ func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexReply.ProtoReflect.Descriptor instead.
 func (*ReadIndexReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadIndexReply) GetIndex() uint64 {
@@ -2165,7 +2282,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2294,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2307,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type ConfirmReply struct {
@@ -2203,7 +2320,7 @@ type ConfirmReply struct {
 
 func (x *ConfirmReply) Reset() {
 	*x = ConfirmReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2332,7 @@ func (x *ConfirmReply) String() string {
 func (*ConfirmReply) ProtoMessage() {}
 
 func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2345,7 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
 func (*ConfirmReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConfirmReply) GetServerId() string {
@@ -2256,7 +2373,7 @@ type QueryRequest struct {
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2385,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2398,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QueryRequest) GetQuery() *fsmpb.Query {
@@ -2309,7 +2426,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2438,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2451,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueryReply) GetAnswer() *fsmpb.Answer {
@@ -2371,7 +2488,7 @@ type RecoveryRecords_Performed struct {
 
 func (x *RecoveryRecords_Performed) Reset() {
 	*x = RecoveryRecords_Performed{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2500,7 @@ func (x *RecoveryRecords_Performed) String() string {
 func (*RecoveryRecords_Performed) ProtoMessage() {}
 
 func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2639,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tPerformed\x126\n" +
 	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
-	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xef\t\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xa8\n" +
+	"\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2571,7 +2689,15 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x06fenced\x18G \x01(\bR\x06fenced\x12-\n" +
 	"\x12ignored_recoveries\x18H \x03(\tR\x11ignoredRecoveries\x12;\n" +
 	"\vquorum_span\x18I \x01(\v2\x1a.ecp.cluster.v1.QuorumSpanR\n" +
-	"quorumSpan\"C\n" +
+	"quorumSpan\x127\n" +
+	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\"_\n" +
+	"\tCondition\x123\n" +
+	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
+	"\n" +
+	"down_nodes\x18\x02 \x03(\tR\tdownNodes\"3\n" +
+	"\aFinding\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\"C\n" +
 	"\x0ePromiseRequest\x121\n" +
 	"\apromise\x18\x01 \x01(\v2\x17.ecp.cluster.v1.PromiseR\apromise\"p\n" +
 	"\fPromiseReply\x12\x18\n" +
@@ -2652,7 +2778,7 @@ func file_cluster_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(Hello_Kind)(0),                   // 0: ecp.cluster.v1.Hello.Kind
 	(*Hello)(nil),                     // 1: ecp.cluster.v1.Hello
@@ -2669,93 +2795,97 @@ var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(*QuorumSpan)(nil),                // 12: ecp.cluster.v1.QuorumSpan
 	(*RecoveryRecords)(nil),           // 13: ecp.cluster.v1.RecoveryRecords
 	(*NodeInfo)(nil),                  // 14: ecp.cluster.v1.NodeInfo
-	(*PromiseRequest)(nil),            // 15: ecp.cluster.v1.PromiseRequest
-	(*PromiseReply)(nil),              // 16: ecp.cluster.v1.PromiseReply
-	(*JoinRequest)(nil),               // 17: ecp.cluster.v1.JoinRequest
-	(*RemoveRequest)(nil),             // 18: ecp.cluster.v1.RemoveRequest
-	(*TransferRequest)(nil),           // 19: ecp.cluster.v1.TransferRequest
-	(*DrainRequest)(nil),              // 20: ecp.cluster.v1.DrainRequest
-	(*VoteRequest)(nil),               // 21: ecp.cluster.v1.VoteRequest
-	(*FinalizeRequest)(nil),           // 22: ecp.cluster.v1.FinalizeRequest
-	(*Outcome)(nil),                   // 23: ecp.cluster.v1.Outcome
-	(*ProposeRequest)(nil),            // 24: ecp.cluster.v1.ProposeRequest
-	(*ProposeReply)(nil),              // 25: ecp.cluster.v1.ProposeReply
-	(*ProposeManyRequest)(nil),        // 26: ecp.cluster.v1.ProposeManyRequest
-	(*ProposeManyReply)(nil),          // 27: ecp.cluster.v1.ProposeManyReply
-	(*ReadIndexRequest)(nil),          // 28: ecp.cluster.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),            // 29: ecp.cluster.v1.ReadIndexReply
-	(*ConfirmRequest)(nil),            // 30: ecp.cluster.v1.ConfirmRequest
-	(*ConfirmReply)(nil),              // 31: ecp.cluster.v1.ConfirmReply
-	(*QueryRequest)(nil),              // 32: ecp.cluster.v1.QueryRequest
-	(*QueryReply)(nil),                // 33: ecp.cluster.v1.QueryReply
-	(*RecoveryRecords_Performed)(nil), // 34: ecp.cluster.v1.RecoveryRecords.Performed
-	(*fsmpb.BackupReport)(nil),        // 35: ecp.fsm.v1.BackupReport
-	(*fsmpb.ArchiveReport)(nil),       // 36: ecp.fsm.v1.ArchiveReport
-	(*fsmpb.Result)(nil),              // 37: ecp.fsm.v1.Result
-	(*fsmpb.Query)(nil),               // 38: ecp.fsm.v1.Query
-	(*trafficpb.Query)(nil),           // 39: ecp.traffic.v1.Query
-	(*fsmpb.Answer)(nil),              // 40: ecp.fsm.v1.Answer
-	(*trafficpb.Answer)(nil),          // 41: ecp.traffic.v1.Answer
+	(*Condition)(nil),                 // 15: ecp.cluster.v1.Condition
+	(*Finding)(nil),                   // 16: ecp.cluster.v1.Finding
+	(*PromiseRequest)(nil),            // 17: ecp.cluster.v1.PromiseRequest
+	(*PromiseReply)(nil),              // 18: ecp.cluster.v1.PromiseReply
+	(*JoinRequest)(nil),               // 19: ecp.cluster.v1.JoinRequest
+	(*RemoveRequest)(nil),             // 20: ecp.cluster.v1.RemoveRequest
+	(*TransferRequest)(nil),           // 21: ecp.cluster.v1.TransferRequest
+	(*DrainRequest)(nil),              // 22: ecp.cluster.v1.DrainRequest
+	(*VoteRequest)(nil),               // 23: ecp.cluster.v1.VoteRequest
+	(*FinalizeRequest)(nil),           // 24: ecp.cluster.v1.FinalizeRequest
+	(*Outcome)(nil),                   // 25: ecp.cluster.v1.Outcome
+	(*ProposeRequest)(nil),            // 26: ecp.cluster.v1.ProposeRequest
+	(*ProposeReply)(nil),              // 27: ecp.cluster.v1.ProposeReply
+	(*ProposeManyRequest)(nil),        // 28: ecp.cluster.v1.ProposeManyRequest
+	(*ProposeManyReply)(nil),          // 29: ecp.cluster.v1.ProposeManyReply
+	(*ReadIndexRequest)(nil),          // 30: ecp.cluster.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),            // 31: ecp.cluster.v1.ReadIndexReply
+	(*ConfirmRequest)(nil),            // 32: ecp.cluster.v1.ConfirmRequest
+	(*ConfirmReply)(nil),              // 33: ecp.cluster.v1.ConfirmReply
+	(*QueryRequest)(nil),              // 34: ecp.cluster.v1.QueryRequest
+	(*QueryReply)(nil),                // 35: ecp.cluster.v1.QueryReply
+	(*RecoveryRecords_Performed)(nil), // 36: ecp.cluster.v1.RecoveryRecords.Performed
+	(*fsmpb.BackupReport)(nil),        // 37: ecp.fsm.v1.BackupReport
+	(*fsmpb.ArchiveReport)(nil),       // 38: ecp.fsm.v1.ArchiveReport
+	(*fsmpb.Result)(nil),              // 39: ecp.fsm.v1.Result
+	(*fsmpb.Query)(nil),               // 40: ecp.fsm.v1.Query
+	(*trafficpb.Query)(nil),           // 41: ecp.traffic.v1.Query
+	(*fsmpb.Answer)(nil),              // 42: ecp.fsm.v1.Answer
+	(*trafficpb.Answer)(nil),          // 43: ecp.traffic.v1.Answer
 }
 var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	0,  // 0: ecp.cluster.v1.Hello.kind:type_name -> ecp.cluster.v1.Hello.Kind
 	5,  // 1: ecp.cluster.v1.Identity.promise:type_name -> ecp.cluster.v1.Promise
 	6,  // 2: ecp.cluster.v1.Promise.members:type_name -> ecp.cluster.v1.Seed
 	11, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
-	34, // 4: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
+	36, // 4: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
 	11, // 5: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
 	5,  // 6: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
-	35, // 7: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
-	36, // 8: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	37, // 7: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
+	38, // 8: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
 	11, // 9: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	12, // 10: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
-	5,  // 11: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
-	14, // 12: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
-	37, // 13: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
-	23, // 14: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	25, // 15: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
-	23, // 16: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	38, // 17: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	39, // 18: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	40, // 19: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
-	23, // 20: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	41, // 21: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	11, // 22: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
-	10, // 23: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
-	15, // 24: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
-	17, // 25: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
-	18, // 26: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
-	19, // 27: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
-	24, // 28: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
-	26, // 29: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
-	28, // 30: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	30, // 31: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	32, // 32: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	22, // 33: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	20, // 34: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	21, // 35: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 36: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 37: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	14, // 38: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	16, // 39: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	23, // 40: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	23, // 41: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	23, // 42: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	25, // 43: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	27, // 44: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	29, // 45: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	31, // 46: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	33, // 47: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	25, // 48: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	23, // 49: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	23, // 50: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	23, // 51: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 52: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	38, // [38:53] is the sub-list for method output_type
-	23, // [23:38] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	15, // 11: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
+	16, // 12: ecp.cluster.v1.Condition.findings:type_name -> ecp.cluster.v1.Finding
+	5,  // 13: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
+	14, // 14: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
+	39, // 15: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	25, // 16: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	27, // 17: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
+	25, // 18: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	40, // 19: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	41, // 20: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	42, // 21: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	25, // 22: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	43, // 23: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	11, // 24: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
+	10, // 25: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
+	17, // 26: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
+	19, // 27: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
+	20, // 28: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
+	21, // 29: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
+	26, // 30: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
+	28, // 31: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
+	30, // 32: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
+	32, // 33: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	34, // 34: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	24, // 35: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	22, // 36: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	23, // 37: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 38: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 39: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	14, // 40: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	18, // 41: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	25, // 42: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	25, // 43: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	25, // 44: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	27, // 45: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	29, // 46: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	31, // 47: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	33, // 48: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	35, // 49: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	27, // 50: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	25, // 51: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	25, // 52: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	25, // 53: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 54: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	40, // [40:55] is the sub-list for method output_type
+	25, // [25:40] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_cluster_proto_init() }
@@ -2770,7 +2900,7 @@ func file_cluster_clusterpb_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_cluster_proto_rawDesc), len(file_cluster_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/diskusage"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+)
+
+const (
+	// restartGrace is how long a node may be unavailable before that is a problem.
+	restartGrace = 40 * time.Second
+	// nearlyFullPercent is the disk usage from which a node reports DiskSpaceLow.
+	nearlyFullPercent = 90
+)
+
+// condition is the node's contribution to the list of problems.
+type condition struct {
+	mu       sync.Mutex
+	findings []*clusterpb.Finding
+	// unavailableSince is indexed by node ID. It is current only on the leader, which probes regularly.
+	unavailableSince map[string]time.Time
+	observedAt       time.Time
+}
+
+func isAvailable(info *clusterpb.NodeInfo) bool { return info.GetReady() && info.GetReason() == "" }
+
+// observe records the responses to a probe of all servers.
+func (c *condition) observe(servers []raft.Server, infos map[string]*clusterpb.NodeInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	before := c.unavailableSince
+	if now.Sub(c.observedAt) > restartGrace { // the nodes may have recovered in between
+		before = nil
+	}
+	c.observedAt = now
+	c.unavailableSince = map[string]time.Time{}
+	for _, s := range servers {
+		if isAvailable(infos[string(s.ID)]) {
+			continue
+		}
+		node := nodeOf(string(s.ID))
+		since, known := before[node]
+		if !known {
+			since = now
+		}
+		c.unavailableSince[node] = since
+	}
+}
+
+func (c *condition) message() *clusterpb.Condition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	out := &clusterpb.Condition{Findings: c.findings}
+	for node, since := range c.unavailableSince {
+		if c.observedAt.Sub(since) > restartGrace {
+			out.DownNodes = append(out.DownNodes, node)
+		}
+	}
+	return out
+}
+
+// sampleFindings updates the node's own findings. Probes must not do that, because a disk can hang.
+func (n *Node) sampleFindings(rt *runtime) {
+	var all []*clusterpb.Finding
+	add := func(code diagnosis.Code, causes ...string) {
+		for _, cause := range causes {
+			all = append(all, &clusterpb.Finding{Code: string(code), Cause: cause})
+		}
+	}
+	if rt.stores.Short() {
+		add(diagnosis.StorageFull, fmt.Sprintf("the disk of %s is full", n.cfg.DataDir))
+	} else if percent := diskusage.Percent(n.cfg.DataDir); percent >= nearlyFullPercent {
+		add(diagnosis.DiskSpaceLow, fmt.Sprintf("the disk of %s is %d%% full", n.cfg.DataDir, percent))
+	}
+	add(diagnosis.UnsafeSetting, n.cfg.Warnings...)
+	add(diagnosis.FormerMemberRunning, n.formerMemberWarnings()...)
+	add(diagnosis.ClockSkew, n.timekeeper.warnings()...)
+	if n.deps.Findings != nil {
+		for _, f := range n.deps.Findings() {
+			add(f.Code, f.Cause)
+		}
+	}
+	n.condition.mu.Lock()
+	defer n.condition.mu.Unlock()
+	n.condition.findings = all
+}
+
+// Diagnose is like Report, and also returns the details for the list of problems, by node ID.
+func (n *Node) Diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node) {
+	report, byServer := n.report(ctx)
+	infos := map[string]*clusterpb.NodeInfo{}
+	for id, info := range byServer {
+		infos[nodeOf(id)] = info
+	}
+	leader := infos[report.Leader].GetCondition()
+	nodes := map[string]diagnosis.Node{}
+	for _, r := range report.Nodes {
+		info := infos[r.Id]
+		withinGrace := leader != nil && !slices.Contains(leader.DownNodes, r.Id)
+		node := diagnosis.Node{
+			Restarting: withinGrace && !isAvailable(info) && !info.GetOutOfRaft(),
+			Older:      info != nil && info.Condition == nil,
+		}
+		for _, f := range info.GetCondition().GetFindings() {
+			node.Findings = append(node.Findings, diagnosis.Finding{Code: diagnosis.Code(f.Code), Cause: f.Cause})
+		}
+		for _, warning := range r.Warnings {
+			if !slices.Contains(info.GetWarnings(), warning) { // reportClocks has added it
+				node.Findings = append(node.Findings, diagnosis.Finding{Code: diagnosis.ClockSkew, Cause: warning})
+			}
+		}
+		nodes[r.Id] = node
+	}
+	return report, nodes
+}

@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+)
+
+func TestDiagnoseExcusesOnlyShortOutages(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		finding := diagnosis.Finding{Code: diagnosis.SecretsUnreadable, Cause: "no key"}
+		sites := newSites(t, 3, func(_ int, _ *Config, d *Deps) {
+			d.Findings = func() []diagnosis.Finding { return []diagnosis.Finding{finding} }
+		})
+		upAll(sites)
+		awaitReady(t, sites...)
+		followers := others(sites, leader(t, sites))
+		asked, stopped := followers[0], followers[1]
+		id := stopped.node.NodeID()
+		want := func(when string, restarting, reports bool) {
+			t.Helper()
+			_, nodes := asked.node.Diagnose(t.Context())
+			if got := nodes[id]; got.Restarting != restarting || slices.Contains(got.Findings, finding) != reports {
+				t.Errorf("%s: %+v", when, got)
+			}
+		}
+		for range 2 { // each outage has its own grace period
+			time.Sleep(5 * time.Second)
+			want("while the node runs", false, true)
+			stopped.kill()
+			want("right after its stop", true, false)
+			time.Sleep(restartGrace + 5*time.Second)
+			want("after the grace period", false, false)
+			stopped.up()
+			awaitReady(t, stopped)
+		}
+	})
+}

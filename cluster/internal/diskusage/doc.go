@@ -1,0 +1,2 @@
+// Package diskusage measures how full a file system is.
+package diskusage

@@ -1,0 +1,14 @@
+package diskusage
+
+import "golang.org/x/sys/unix"
+
+// Percent returns the usage of the file system that holds a directory, or 0 if it is unknown. Like df,
+// it excludes the blocks that are reserved for root.
+func Percent(dir string) int {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil {
+		return 0
+	}
+	used := fs.Blocks - fs.Bfree
+	return int(100 * used / max(used+fs.Bavail, 1))
+}
