@@ -39,6 +39,7 @@ type Archive struct {
 	// lastError is the newest failure, even if the writer has recovered.
 	lastError   error
 	lastErrorAt time.Time
+	baseError   error // see BaseError
 }
 
 // New returns an archive that has not started. The database need not be up.

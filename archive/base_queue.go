@@ -25,7 +25,9 @@ type baseQueue struct {
 	// rejected has the fleets of which Postgres rejected a revision, with the last revision that a
 	// task tried, if any. They are checked again when they have a newer one.
 	rejected map[fleetKey]*fsmpb.Revision
-	retryAt  time.Time
+	// failed has the last error of each fleet whose base could not be stored.
+	failed  map[fleetKey]error
+	retryAt time.Time
 }
 
 // baseTask checks one fleet, and stores its base if necessary.
@@ -108,12 +110,39 @@ func (s *session) storeBases(ctx context.Context) (more bool) {
 	}
 	if t.last != t.current {
 		q.rejected[t.fleetKey] = t.current.Info
+	} else {
+		delete(q.failed, t.fleetKey)
 	}
 	return true
 }
 
+// publishBaseError updates the result of BaseError.
+func (s *session) publishBaseError(st *fsm.State) {
+	var example error
+	for k, err := range s.bases.failed {
+		if _, exists := st.Revision(k.tenant, k.fleet, 0); exists {
+			example = err
+		} else {
+			delete(s.bases.failed, k)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.baseError = example
+}
+
+// BaseError returns an error while the base of some fleet cannot be stored. Events are still archived,
+// but that fleet's revisions are unavailable once they leave memory. Only the leader's result is current.
+func (a *Archive) BaseError() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.baseError
+}
+
 func (s *session) baseFailed(t *baseTask, err error) {
-	s.noteError(fmt.Errorf("store a base of fleet %s/%s: %w", t.tenant, t.fleet, err))
+	failure := fmt.Errorf("store a base of fleet %s/%s: %w", t.tenant, t.fleet, err)
+	s.bases.failed[t.fleetKey] = failure
+	s.noteError(failure)
 	s.log.Error("archive: cannot store a fleet's base; its revisions may be unavailable once they leave memory",
 		"tenant", t.tenant, "fleet", t.fleet, "error", err)
 }

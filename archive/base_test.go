@@ -211,6 +211,18 @@ func TestRevisionsWithoutBaseTables(t *testing.T) {
 	f.wantRevisions(f.start(f.url, 2), 1, 2)
 }
 
+func TestBaseError(t *testing.T) {
+	t.Parallel()
+	f := newBaseFixture(t)
+	f.revise(1)
+	f.change("edge", []*fsmpb.Resource{cluster("poison", "1")})
+	f.dropEvents()
+	w := f.start(f.url, 1)
+	testkit.Until(t, "the failure is reported", func() bool { return w.BaseError() != nil })
+	f.change("edge", nil, &fsmpb.ResourceKey{TypeUrl: fsm.TypeCluster, Name: "poison"})
+	testkit.Until(t, "the failure has ended", func() bool { return w.BaseError() == nil })
+}
+
 // A new leader completes what its predecessor left. Older releases leave a gap without any base.
 func TestBaseIsResumed(t *testing.T) {
 	t.Parallel()

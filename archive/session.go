@@ -100,7 +100,7 @@ func (a *Archive) open(ctx context.Context) (*session, error) {
 	s := &session{
 		Archive: a, conn: conn, term: term,
 		timeline: timeline{st.Identity().GetClusterId(), st.Identity().GetEpoch()},
-		bases:    baseQueue{rejected: map[fleetKey]*fsmpb.Revision{}},
+		bases:    baseQueue{rejected: map[fleetKey]*fsmpb.Revision{}, failed: map[fleetKey]error{}},
 	}
 	if err := s.start(ctx, st); err != nil {
 		s.close()
@@ -185,6 +185,7 @@ func (s *session) writeOnce(ctx context.Context) (more bool, err error) {
 		return b.full, err
 	}
 	moreBases := s.storeBases(ctx)
+	s.publishBaseError(st)
 	return s.digestSome(ctx) || moreBases, nil
 }
 
