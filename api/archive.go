@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
 
 // archiveState returns the archive's state. The leader writes, so its failure counts
@@ -33,7 +34,15 @@ func getArchive(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	now, leader := time.Now(), r.GetArchive()
+	out := s.archiveJSON(c, st, r.GetArchive(), true)
+	for _, alarm := range alarms(out, time.Now()) {
+		out.Alarms = append(out.Alarms, alarm.Cause)
+	}
+	return out, nil
+}
+
+// archiveJSON describes the archive without its alarms. It queries the database only for the inventory.
+func (s *Server) archiveJSON(c *call, st *fsm.State, leader *fsmpb.ArchiveReport, inventory bool) *wire.Archive {
 	out := &wire.Archive{
 		LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), Outbox: outboxJSON(st),
 		RetentionSeconds: uint64(leader.GetRetentionMs() / 1000), MonthsAhead: leader.GetMonthsAhead(), Alarms: []string{},
@@ -41,17 +50,18 @@ func getArchive(s *Server, c *call, st *fsm.State) (any, error) {
 	out.State, out.Reason = s.archiveState(leader)
 	out.Reason = detailFor(c.principal, out.Reason)
 	if at, waits := st.Unarchived(); waits && st.Archive().GetEnabled() {
-		out.LagSeconds = max(0, now.Sub(time.Unix(0, at)).Seconds())
+		out.LagSeconds = max(0, time.Since(time.Unix(0, at)).Seconds())
 	}
 	if leader.GetLastErrorAt() != 0 {
 		out.LastError = &wire.ArchiveError{At: time.Unix(0, leader.GetLastErrorAt()).UTC(), Error: detailFor(c.principal, leader.GetLastError())}
 	}
-	out.Database, out.DatabaseError = s.inventory(c)
+	if inventory {
+		out.Database, out.DatabaseError = s.inventory(c)
+	}
 	if out.Database != nil && leader != nil {
 		out.NextMade, out.NextDropped = nextMonths(out)
 	}
-	out.Alarms = append(out.Alarms, alarms(out, now)...)
-	return out, nil
+	return out
 }
 
 // maxInventory is the timeout for the inventory query to the database.
@@ -130,41 +140,43 @@ const freshGap = 7 * 24 * time.Hour
 const lateMonths = 2 * time.Hour
 
 // alarms lists problems that need somebody's attention.
-func alarms(a *wire.Archive, now time.Time) (out []string) {
-	alarm := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+func alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
+	alarm := func(code diagnosis.Code, format string, args ...any) {
+		out = append(out, diagnosis.Finding{Code: code, Cause: fmt.Sprintf(format, args...)})
+	}
 	if a.State == wire.ArchiveDown {
-		alarm("events are not being archived: %s", a.Reason)
+		alarm(diagnosis.ArchiveDown, "events are not being archived: %s", a.Reason)
 	} else if a.Reason != "" {
-		alarm("changes may have been lost: %s", a.Reason)
+		alarm(diagnosis.ArchiveGap, "changes may have been lost: %s", a.Reason)
 	}
 	if o := a.Outbox; o.MaxBytes > 0 && o.Bytes > o.MaxBytes/2 {
-		alarm("the outbox is more than half full: %d of %d bytes", o.Bytes, o.MaxBytes)
+		alarm(diagnosis.OutboxNearBound, "the outbox is more than half full: %d of %d bytes", o.Bytes, o.MaxBytes)
 	}
 	if n := a.Outbox.CollapsedProxies; n > 0 {
-		alarm("status changes of %d proxies did not fit into the outbox", n)
+		alarm(diagnosis.OutboxNearBound, "status changes of %d proxies did not fit into the outbox", n)
 	}
 	if a.DatabaseError != "" && a.State != wire.ArchiveOff {
-		alarm("the database is not responding: %s", a.DatabaseError)
+		alarm(diagnosis.ArchiveDown, "the database is not responding: %s", a.DatabaseError)
 	}
 	if a.Database == nil {
 		return out
 	}
 	if at := a.Database.LastGapAt; at != nil && now.Sub(*at) < freshGap {
-		alarm("events were lost before they could be archived (detected at %s)", at.Format(time.RFC3339))
+		alarm(diagnosis.ArchiveGap, "events were lost before they could be archived (detected at %s)", at.Format(time.RFC3339))
 	}
 	if n := a.Database.Quarantined; n > 0 {
-		alarm("Postgres rejected %d of the events; see the table archive_quarantine", n)
+		alarm(diagnosis.EventsSetAside, "Postgres rejected %d of the events; see the table archive_quarantine", n)
 	}
 	for _, t := range a.Database.Tables {
 		if t.DefaultRows > 0 {
-			alarm("%d rows of %s are in the default partition because no other partition covers them", t.DefaultRows, t.Name)
+			alarm(diagnosis.DefaultPartitionHasRows, "%d rows of %s are in the default partition because no other partition covers them", t.DefaultRows, t.Name)
 		}
 	}
 	if m := a.NextMade; m != nil && now.After(m.At.Add(lateMonths)) {
-		alarm("the partitions for %s should have been created at %s", m.Month, m.At.Format(time.RFC3339))
+		alarm(diagnosis.PartitionsOverdue, "the partitions for %s should have been created at %s", m.Month, m.At.Format(time.RFC3339))
 	}
 	if m := a.NextDropped; m != nil && now.After(m.At.Add(lateMonths)) {
-		alarm("the partitions for %s should have been dropped at %s", m.Month, m.At.Format(time.RFC3339))
+		alarm(diagnosis.PartitionsOverdue, "the partitions for %s should have been dropped at %s", m.Month, m.At.Format(time.RFC3339))
 	}
 	return out
 }

@@ -102,7 +102,7 @@ func TestPermissions(t *testing.T) {
 		"listBindings": "admin", "getBinding": "admin", "putBinding": "admin", "deleteBinding": "admin",
 		"listTokens": "admin", "putToken": "admin", "revokeToken": "admin", "listRevocations": "admin", "listRevokedTokens": "admin", "revokeSignedToken": "admin", "revokeCertificate": "admin",
 		"listTenantJoinTokens": "admin", "listJoinTokens": "admin", "putJoinToken": "admin", "revokeJoinToken": "admin", "removeAgent": "admin",
-		"drainAgent": "operator", "undrainAgent": "operator",
+		"probeStatus": "operator", "drainAgent": "operator", "undrainAgent": "operator",
 		"startUpgrade": "operator", "cancelUpgrade": "operator", "revertUpgrade": "operator",
 		"auditTenant": "admin", "auditCluster": "admin",
 		"putEndpoints": "operator", "deleteEndpoints": "operator", "deleteProxy": "operator", "retryProxy": "operator",

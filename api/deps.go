@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -50,6 +51,8 @@ type Deps struct {
 	Probes probe.Sender
 	// Stale reports whether the node is cut off from the leader or behind it. It may be nil.
 	Stale func() bool
+	// Diagnose is like Cluster.Report, with details about each node for the list of problems. It may be nil.
+	Diagnose func(context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node)
 	// Ready lists the parts of the node. The node is ready when all of them are OK.
 	Ready func() []wire.Part
 	// Auth finds out who sends a request. When it is nil, Config.Signed says how; without a

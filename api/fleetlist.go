@@ -31,6 +31,9 @@ func waitsFor(last *fsmpb.Rollout, n headcount) string {
 	}
 }
 
+// urgencyPaused is the highest urgency value at which a fleet needs somebody.
+const urgencyPaused = 2
+
 // urgency tells how much a fleet needs somebody; less is more urgent. A fleet without proxies needs nobody.
 func urgency(last *fsmpb.Rollout, n headcount) int {
 	switch state := last.GetState(); {
@@ -41,7 +44,7 @@ func urgency(last *fsmpb.Rollout, n headcount) int {
 	case state == fsmpb.Rollout_DEGRADED, last.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN:
 		return 1
 	case state == fsmpb.Rollout_PAUSED:
-		return 2
+		return urgencyPaused
 	case state == fsmpb.Rollout_PROGRESSING && n.all > 0:
 		return 3
 	default:

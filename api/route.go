@@ -91,6 +91,7 @@ const (
 	certificatePath  = certificatesPath + "/{certificate}"
 
 	clusterPath = wire.Prefix + "/cluster"
+	statusPath  = wire.Prefix + "/status"
 	socketPath  = wire.Prefix + "/ws"
 
 	bindingsPath    = wire.Prefix + "/bindings"
@@ -101,7 +102,7 @@ const (
 
 // repeats reports whether a query parameter may be given several times.
 func (r *Route) repeats(parameter string) bool {
-	return r.Kind == KindStream && parameter == "kind" || parameter == "first" || parameter == "cluster"
+	return r.Kind == KindStream && parameter == "kind" || slices.Contains([]string{"first", "cluster", "ignore"}, parameter)
 }
 
 // routes returns the table of all routes.
@@ -381,6 +382,8 @@ func clusterRoutes() []Route {
 	const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
 	reading := readingState()
 	return []Route{
+		{get, statusPath, "getStatus", viewer, ScopeAny, KindPlain, with(reading, "tenant", "ignore", "only"), read(getStatus)},
+		{post, statusPath, "probeStatus", operator, ScopeAny, KindPlain, with(reading, "tenant", "ignore"), read(getStatus)},
 		{get, clusterPath, "getCluster", viewer, ScopeAny, KindPlain, reading, read(getCluster)},
 		{get, clusterPath + "/snapshot", "getSnapshot", admin, ScopeCluster, KindLong, reading, (*Server).getSnapshot},
 		{

@@ -27,6 +27,7 @@ import (
 	"github.com/org/envoy-control-plane/api/openapi"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
@@ -106,6 +107,8 @@ type Server struct {
 	// profiles holds one element for each profile that is being recorded.
 	profiles chan struct{}
 
+	problems *diagnosis.Reporter
+
 	hub     *feed.Hub
 	streams *stream.Server
 
@@ -144,8 +147,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		profiles: make(chan struct{}, maxProfiles), turns: newTurns(cfg), bundles: bundles, sites: sitelist.NewCache(),
 	}
 	s.failingSites = newFailingSites()
+	s.problems = diagnosis.NewReporter(s.log)
 	if deps.Registry != nil {
-		if err := deps.Registry.Register(s.failingSites); err != nil {
+		if err := errors.Join(deps.Registry.Register(s.failingSites), deps.Registry.Register(s.problems)); err != nil {
 			return nil, fmt.Errorf("register metrics: %w", err)
 		}
 	}

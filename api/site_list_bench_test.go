@@ -21,6 +21,13 @@ import (
 // exposedSites returns the URL of the list of sites of a fleet with exposed sites that have all been busy for five minutes.
 func exposedSites(b *testing.B, n int) string {
 	b.Helper()
+	listening := httptest.NewServer(serverWithSites(b, newLedger(), n).Handler())
+	b.Cleanup(listening.Close)
+	return listening.URL + siteListPath
+}
+
+func serverWithSites(b *testing.B, l *ledger, n int) *api.Server {
+	b.Helper()
 	change := site.Change{Host: "site-0.test", Fleet: "edge", Patch: &wire.SitePatch{
 		SiteSpec: wire.SiteSpec{Targets: []string{"10.0.0.5:8080"}, TLS: &wire.SiteTLS{Mode: wire.TLSNone}},
 	}}
@@ -38,8 +45,8 @@ func exposedSites(b *testing.B, n int) string {
 		responses[fmt.Sprintf("%s_test.route.HTTPRoute/default/%[1]s_test/0", name)] = [2]float64{100, 0}
 	}
 	slices.Sort(objects)
-	server, err := api.New(api.Config{}, api.Deps{
-		Log: slog.New(slog.DiscardHandler), Cluster: newNode(newLedger()), Resources: resource.New(), Traffic: siteTraffic(responses, nil),
+	server, err := api.New(api.Config{RequestLimit: time.Hour}, api.Deps{
+		Log: slog.New(slog.DiscardHandler), Cluster: newNode(l), Resources: resource.New(), Traffic: siteTraffic(responses, nil),
 	})
 	if err != nil {
 		b.Fatal(err)
@@ -50,9 +57,7 @@ func exposedSites(b *testing.B, n int) string {
 	if server.Handler().ServeHTTP(w, req); w.Code != http.StatusOK {
 		b.Fatal(w.Body)
 	}
-	listening := httptest.NewServer(server.Handler())
-	b.Cleanup(listening.Close)
-	return listening.URL + siteListPath
+	return server
 }
 
 // BenchmarkSiteList compares the first page of 10 sites with that of 1,000, which has 100 items by

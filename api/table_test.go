@@ -103,6 +103,7 @@ func shapes() map[string]any {
 		"ManagedCertificate": wire.ManagedCertificate{}, "ManagedCertificateList": wire.List[wire.ManagedCertificate]{}, "ManagedCertificatePut": wire.ManagedCertificatePut{},
 		"ManagedCertificateWritten": wire.ManagedCertificateWritten{}, "CertificateStatus": wire.CertificateStatus{},
 		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": partialList[wire.Expiry]{}, "ProxyList": partialList[wire.Proxy]{}, "Locality": wire.Locality{},
+		"Status": wire.Status{}, "StatusProblem": wire.StatusProblem{}, "StatusChecked": wire.StatusChecked{},
 		"Stream": wire.Stream{}, "TypeStatus": wire.TypeStatus{}, "Rejected": wire.Rejected{},
 		"FleetStatus": wire.FleetStatus{}, "ProxyCounts": wire.ProxyCounts{}, "Rejection": wire.Rejection{},
 		"RejectionGroup": wire.RejectionGroup{}, "RejectionGroupList": wire.List[wire.RejectionGroup]{}, "FleetChange": wire.FleetChange{}, "PendingProxy": wire.PendingProxy{}, "MissingNode": wire.MissingNode{}, "History": wire.History{},

@@ -47,6 +47,8 @@ type request struct {
 	once bool
 	// rejectStale makes an attempt fail with errStale instead of reading a stale response.
 	rejectStale bool
+	// acceptStale makes a read take a stale response instead of looking for a current node.
+	acceptStale bool
 	// omitGenerated sets [wire.HeaderOmitGenerated].
 	omitGenerated bool
 }

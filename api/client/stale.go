@@ -25,7 +25,7 @@ func (s *session) checksStale(r *request) bool {
 func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out any) error {
 	count := int64(len(s.servers))
 	// Repeating a long poll would multiply the caller's wait, and repeating a stream its events.
-	if !s.checksStale(r) || r.wait > 0 || r.endless ||
+	if !s.checksStale(r) || r.wait > 0 || r.endless || r.acceptStale ||
 		time.Since(time.Unix(0, s.allStaleAt.Load())) < staleSearchPause {
 		return s.try(ctx, s.servers[place], r, out)
 	}

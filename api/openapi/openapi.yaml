@@ -2205,6 +2205,39 @@ paths:
         '200': *stream
         '410': *gone
         default: *problem
+  /api/v1/status:
+    get:
+      operationId: getStatus
+      tags: [cluster]
+      summary: List everything that is wrong
+      description: |
+        Does what `ecpctl status` does. It covers the cluster, and the tenants and fleets that the caller may see. It needs no quorum.
+      parameters:
+        - *min_index
+        - *epoch
+        - *consistency
+        - &status_tenant {name: tenant, in: query, description: Omit the other tenants, schema: {type: string}}
+        - &status_ignore
+          name: ignore
+          in: query
+          description: Omit the problems that match `CODE` or `CODE=SUBJECT`
+          schema: {type: array, items: {type: string}}
+        - {name: only, in: query, description: Check only for an unfinished upgrade, schema: {type: string, enum: [upgrade]}}
+      responses: &status_responses
+        '200':
+          description: The problems, if there are any
+          headers: *headers
+          content: {application/json: {schema: {$ref: '#/components/schemas/Status'}}}
+        default: *problem
+    post:
+      operationId: probeStatus
+      tags: [cluster]
+      summary: Probe idle sites, and list everything that is wrong
+      description: |
+        Like `getStatus`, but also probes the backends of idle sites in the fleets for which the caller has the operator role.
+        It writes nothing.
+      parameters: [*min_index, *epoch, *consistency, *status_tenant, *status_ignore]
+      responses: *status_responses
   /api/v1/cluster/archive:
     get:
       operationId: getArchive
@@ -5163,6 +5196,36 @@ components:
       properties:
         detail: {type: string}
         next: {type: string, description: Suggested next step}
+    Status:
+      type: object
+      additionalProperties: false
+      required: [problems, notes, checked]
+      properties:
+        problems: {type: array, items: {$ref: '#/components/schemas/StatusProblem'}, description: 'Critical problems first; empty if nothing is wrong'}
+        omitted: {type: integer, description: The number of problems that did not fit into the list}
+        ignored: {type: integer, description: The number of problems that the request has excluded}
+        notes: {type: array, items: {$ref: '#/components/schemas/StatusProblem'}, description: Entries that need no action}
+        checked: {$ref: '#/components/schemas/StatusChecked'}
+    StatusProblem:
+      type: object
+      additionalProperties: false
+      required: [code, severity, subject, cause, next]
+      properties:
+        code: {type: string, description: 'A stable name, which is that of the runbook if there is one. New versions may add codes'}
+        severity: {type: string, enum: [critical, warning, note]}
+        tenant: {type: string}
+        fleet: {type: string}
+        subject: {type: string, description: 'The name of the affected object, or `cluster`'}
+        cause: {type: string}
+        next: {type: string, description: The command to run next}
+    StatusChecked:
+      type: object
+      additionalProperties: false
+      required: [nodes, proxies, sites]
+      properties:
+        nodes: {type: integer}
+        proxies: {type: integer}
+        sites: {type: integer}
     Expiry:
       type: object
       additionalProperties: false

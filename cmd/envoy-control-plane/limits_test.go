@@ -69,6 +69,7 @@ var limitSections = []struct {
 	{"Sites", []string{
 		"api/internal/revert.maxSearchedRevisions",
 		"api.maxSiteRules", "api.maxListedBackends", "api.maxStreamHostnames",
+		"api.maxListedProblems", "internal/diagnosis.maxNamed",
 		"api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes",
 		"api/internal/sitelist.maxComparisonBytes",
 		"internal/gateway/policyapi.MaxBufferedSiteBytes",

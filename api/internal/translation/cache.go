@@ -4,14 +4,18 @@ import (
 	"context"
 	"crypto/sha256"
 	"math"
+	"slices"
 	"sync"
 	"time"
 	"weak"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
@@ -51,6 +55,10 @@ type fleetKey struct{ tenant, name string }
 type verdict struct {
 	revision weak.Pointer[fsm.Revision]
 	outdated bool
+	// translated is set if the remaining fields are known.
+	translated      bool
+	servesIngresses bool
+	features        []string
 }
 
 // fleet holds the cached work for one fleet.
@@ -201,20 +209,45 @@ func (c *Cache) snapshot(ctx context.Context, st *fsm.State, rev *fsm.Revision) 
 // NeedsRetranslation reports whether this node would generate other resources for a fleet than its
 // latest revision has. It returns false if the context ends first.
 func (c *Cache) NeedsRetranslation(ctx context.Context, st *fsm.State, tenant, name string) bool {
-	rev, _ := st.Revision(tenant, name, 0)
+	return c.verdictOn(ctx, st, fleetKey{tenant, name}).outdated
+}
+
+// MissingFeatures returns the optional features that a fleet lacks, but would get if it were new.
+func (c *Cache) MissingFeatures(ctx context.Context, st *fsm.State, tenant, name string) []string {
+	v := c.verdictOn(ctx, st, fleetKey{tenant, name})
+	if !v.translated {
+		return nil
+	}
+	wanted := initialFeatures(st)
+	if v.servesIngresses && st.FeatureLevel() >= fsm.LevelIngressParity {
+		wanted = append(wanted, wire.FeatureIngressParity)
+	}
+	return slices.DeleteFunc(wanted, func(feature string) bool { return slices.Contains(v.features, feature) })
+}
+
+// verdictOn judges a fleet's latest revision. It returns the zero value if the context ends first.
+func (c *Cache) verdictOn(ctx context.Context, st *fsm.State, key fleetKey) verdict {
+	rev, _ := st.Revision(key.tenant, key.name, 0)
 	if !rev.HasDocuments() {
-		return false
+		return verdict{}
 	}
-	key, id := fleetKey{tenant, name}, weak.Make(rev)
-	if v, ok := c.verdicts.Get(key); ok && v.revision == id {
-		return v.outdated
+	v := verdict{revision: weak.Make(rev)}
+	if cached, ok := c.verdicts.Get(key); ok && cached.revision == v.revision {
+		return cached
 	}
-	outdated := c.IsOutdated(ctx, st, rev)
+	s, err := c.snapshot(ctx, st, rev)
 	if ctx.Err() != nil {
-		return false
+		return verdict{}
 	}
-	c.verdicts.Add(key, verdict{id, outdated})
-	return outdated
+	if err == nil {
+		var inputs fsmpb.TranslationInputs
+		v.translated = proto.Unmarshal(s.inputs.GetBody(), &inputs) == nil
+		v.features = inputs.GetFeatures()
+		v.servesIngresses = slices.ContainsFunc(s.entries, servesIngresses)
+		v.outdated = len(s.drift(rev)) > 0
+	}
+	c.verdicts.Add(key, v)
+	return v
 }
 
 // IsOutdated is like NeedsRetranslation for any revision, which may be nil and need not be in st.

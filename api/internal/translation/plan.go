@@ -218,15 +218,23 @@ func (p *planner) input(entries []entry, edits map[resourceID]*fsmpb.Resource) g
 	}
 }
 
+// initialFeatures returns the features that every new fleet gets.
+func initialFeatures(st *fsm.State) (features []string) {
+	if st.FeatureLevel() >= gateway.FeaturesLevel {
+		features = []string{wire.FeaturePolicies, wire.FeatureRequests}
+	}
+	if st.FeatureLevel() >= fsm.LevelDiscoveredManagers {
+		features = append(features, wire.FeatureDiscoveredManagers)
+	}
+	return features
+}
+
 // features returns the fleet's features after the change. Turning one on drains listeners, so only a
 // fleet's first documents get them without asking. A policy asks for its filters.
 func (p *planner) features(entries []entry) []string {
 	features := slices.Concat(p.recorded.GetFeatures(), p.req.Enable)
 	if !p.base.HasDocuments() && p.st.FeatureLevel() >= gateway.FeaturesLevel {
-		features = []string{wire.FeaturePolicies, wire.FeatureRequests}
-	}
-	if !p.base.HasDocuments() && p.st.FeatureLevel() >= fsm.LevelDiscoveredManagers {
-		features = append(features, wire.FeatureDiscoveredManagers)
+		features = initialFeatures(p.st)
 	}
 	if p.startsServingIngresses(entries) {
 		features = append(features, wire.FeatureIngressParity)

@@ -71,7 +71,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 		Log: log.With("part", "cluster"), Metrics: s.registry, Observers: observers,
 		Answerer: s.answer, Streams: s.xds.Streams, Queued: s.xds.Queued, Draining: s.xds.Draining, SetDraining: s.xds.SetDraining,
 		Backup: s.backupReport, Archive: s.archiveReport, PeerTLS: c.Identity.Peers(), Signer: restoreSigner,
-		CertificateExpiry: c.Identity.Expiry, Traffic: s.answerTraffic,
+		CertificateExpiry: c.Identity.Expiry, Traffic: s.answerTraffic, Findings: s.findings,
 	})
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (s *server) assembleAPI(ctx context.Context, messages api.Resources, signer
 		Log: s.log.With("part", "api"), Registry: s.registry, Cluster: s.cluster, Resources: messages, Ready: s.parts,
 		Signer: signer, Directories: c.ACMEDirectories, CloseAccount: s.renewals.CloseAccount,
 		RegisterAccount: s.renewals.RegisterAccount, Enrolment: s.enrolment(), Traffic: s.cluster.GatherTraffic,
-		TrafficRows: s.traffic.Rows, Keys: s.keyStatus, Stale: s.cluster.Unconfirmed,
+		TrafficRows: s.traffic.Rows, Keys: s.keyStatus, Diagnose: s.cluster.Diagnose, Stale: s.cluster.Unconfirmed,
 		Probes: probe.NewSender(s.cluster.Gather),
 	}
 	if c.Keys != nil {

@@ -8,7 +8,30 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
+
+const (
+	lacksKey      = "this node lacks the key to decrypt %d of the secrets that proxies need"
+	lacksDatabase = "events are waiting to be archived, but this node has no database"
+)
+
+// findings returns the problems that only this node can know.
+func (s *server) findings() (out []diagnosis.Finding) {
+	if n := s.xds.UndecryptableSecrets(); n > 0 {
+		out = append(out, diagnosis.Finding{Code: diagnosis.SecretsUnreadable, Cause: fmt.Sprintf(lacksKey, n)})
+	}
+	if !s.cluster.IsLeader() || !s.cluster.State().Archive().GetEnabled() {
+		return out
+	}
+	if s.archive == nil {
+		return append(out, diagnosis.Finding{Code: diagnosis.ArchiveDown, Cause: lacksDatabase})
+	}
+	if err := s.archive.BaseError(); err != nil {
+		out = append(out, diagnosis.Finding{Code: diagnosis.ArchiveBaseFailing, Cause: "the archive cannot " + err.Error()})
+	}
+	return out
+}
 
 // parts returns the state of the node's parts, for /ready.
 func (s *server) parts() []wire.Part {
@@ -29,7 +52,7 @@ func (s *server) parts() []wire.Part {
 	if shut := s.xds.UndecryptableSecrets(); shut > 0 {
 		out = append(out, wire.Part{
 			Name: "secrets", OK: true, Degraded: true,
-			Reason: fmt.Sprintf("this node lacks the key to decrypt %d of the secrets that proxies need", shut),
+			Reason: fmt.Sprintf(lacksKey, shut),
 		})
 	}
 	if b := s.backupReport(); b.GetReason() != "" {
@@ -37,7 +60,7 @@ func (s *server) parts() []wire.Part {
 	}
 	switch {
 	case s.archive == nil && s.cluster.State().Archive().GetEnabled():
-		out = append(out, wire.Part{Name: "archive", OK: true, Degraded: true, Reason: "events are waiting to be archived, but this node has no database"})
+		out = append(out, wire.Part{Name: "archive", OK: true, Degraded: true, Reason: lacksDatabase})
 	case s.archive != nil:
 		status := s.archive.Status()
 		part := wire.Part{Name: "archive", OK: true, Degraded: status.State != wire.ArchiveOK, Reason: status.Reason}

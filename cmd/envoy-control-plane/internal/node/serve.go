@@ -178,6 +178,12 @@ func (s *server) startLeaderJobs() {
 	s.group.start(stageLeaderJobs, "renewals", s.renewals.Run)
 	s.group.start(stageLeaderJobs, "sources", s.sources.Run)
 	s.group.start(stageLeaderJobs, "resealing", resealer.Run)
+	s.group.start(stageLeaderJobs, "problems", func(ctx context.Context) error {
+		return s.cluster.WhileLeading(ctx, func(ctx context.Context, _ uint64) error {
+			s.api.WatchProblems(ctx)
+			return nil
+		})
+	})
 	s.group.start(stageLeaderJobs, "site health", func(ctx context.Context) error {
 		return s.cluster.WhileLeading(ctx, func(ctx context.Context, _ uint64) error { s.api.WatchSites(ctx); return nil })
 	})

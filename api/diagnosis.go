@@ -1,0 +1,202 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/wait"
+)
+
+const (
+	// maxListedProblems is the number of problems, and of notes, that ecpctl status lists. The most
+	// severe come first, and further problems are only counted.
+	maxListedProblems = 1000
+
+	// checkupTimeout is shorter than the time after which a client tries another node.
+	checkupTimeout = 10 * time.Second
+	// checkupQueryTimeout limits each query to the other nodes.
+	checkupQueryTimeout = 2 * time.Second
+
+	problemWatchInterval = 20 * time.Second
+	// inventoryInterval is how often the leader queries a database that had no problem.
+	inventoryInterval = 10 * time.Minute
+)
+
+// checkup collects the problems that one principal may see. Causes are checked before their effects,
+// which they hide.
+type checkup struct {
+	diagnosis.List
+
+	server *Server
+	who    fsm.Principal
+	st     *fsm.State
+	now    time.Time
+	// onlyTenant is "" for all tenants.
+	onlyTenant    string
+	onlyUpgrade   bool
+	skipInventory bool
+
+	checked wire.StatusChecked
+	agents  agentstatus.Reports
+	// nodesMissing is set if the list already says that some node cannot be asked.
+	nodesMissing bool
+	// archiveAlarms is set if the archive has any.
+	archiveAlarms bool
+}
+
+// tenantCheckup is the part of a checkup for one tenant.
+type tenantCheckup struct {
+	*checkup
+
+	tenant string
+	// view is a read of the tenant, so that the permission checks of the other routes apply.
+	view *call
+	// These have the problems that explain failing sites: by the name of a secret, and by fleet.
+	certificates, rejections map[string]*diagnosis.Problem
+}
+
+func getStatus(s *Server, c *call, st *fsm.State) (any, error) {
+	k := &checkup{server: s, who: c.principal, st: st, now: time.Now(), onlyTenant: c.query.Get("tenant")}
+	if k.onlyTenant != "" && len(k.tenants(c.ctx)) == 0 {
+		return nil, errNoTenant(k.onlyTenant)
+	}
+	k.onlyUpgrade = c.query.Has("only")
+	if k.onlyUpgrade && c.query.Get("only") != "upgrade" {
+		return nil, refuseParameter("only", `must be "upgrade"`)
+	}
+	k.run(c.ctx, checkupTimeout)
+	if c.route.Operation == "probeStatus" {
+		s.log.Info("probing idle sites", "by", c.principal.Shown(), "address", c.address, "request_id", c.id)
+		k.probeIdleSites(c.ctx)
+	}
+	return k.statusJSON(c.query["ignore"]), nil
+}
+
+// WatchProblems keeps the metric ecp_problem current, and logs its changes, until ctx ends. Only the
+// leader should run it.
+func (s *Server) WatchProblems(ctx context.Context) {
+	defer s.problems.Reset()
+	s.problems.Update(ctx, nil)
+	var nextInventory time.Time
+	for {
+		// The first pause lets a new leader's other jobs find their state.
+		wait.Sleep(ctx, problemWatchInterval)
+		if ctx.Err() != nil {
+			return
+		}
+		k := &checkup{
+			server: s, who: fsm.Principal{Grants: []*fsmpb.Grant{{Role: admin}}}, st: s.deps.Cluster.State(),
+			now: time.Now(), skipInventory: time.Now().Before(nextInventory),
+		}
+		k.run(ctx, time.Minute) // a new leader translates each fleet once
+		if ctx.Err() != nil {
+			return
+		}
+		if k.archiveAlarms {
+			nextInventory = k.now
+		} else if !k.skipInventory {
+			nextInventory = k.now.Add(inventoryInterval)
+		}
+		k.Sort()
+		s.problems.Update(ctx, k.List)
+	}
+}
+
+func (k *checkup) run(ctx context.Context, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	report := k.checkCluster(ctx)
+	k.gatherAgents(ctx)
+	tenants := k.tenants(ctx)
+	if !k.onlyUpgrade {
+		for _, t := range tenants {
+			t.checkCertificates()
+			t.checkSources()
+			t.checkProxies(ctx)
+			t.checkRollouts()
+			t.addSites(ctx, k.server.siteProblems(ctx, k.st, t.tenant, t.view.has))
+		}
+	}
+	// This comes last, because it can be slow after a restart.
+	k.checkUpgrade(ctx, report, tenants)
+	if ctx.Err() != nil {
+		k.Add(diagnosis.CheckFailed, diagnosis.Cluster(), fmt.Sprint("some checks did not finish within ", timeout), "ecpctl status")
+	}
+}
+
+func (k *checkup) tenants(ctx context.Context) (out []*tenantCheckup) {
+	for t := range k.st.Tenants("") {
+		selected := k.onlyTenant == "" || k.onlyTenant == t.GetName()
+		if !selected || !k.who.Sees(t.GetName()) {
+			continue
+		}
+		out = append(out, &tenantCheckup{
+			checkup: k, tenant: t.GetName(),
+			view: &call{
+				ctx: ctx, principal: k.who, route: &Route{Role: viewer}, params: map[string]string{"tenant": t.GetName()},
+			},
+			certificates: map[string]*diagnosis.Problem{}, rejections: map[string]*diagnosis.Problem{},
+		})
+	}
+	return out
+}
+
+// fleets yields the fleets that the principal may see.
+func (t *tenantCheckup) fleets(yield func(*fsmpb.Fleet) bool) {
+	for f := range t.st.Fleets(t.tenant, "") {
+		if t.view.has(f.GetName()) && !yield(f) {
+			return
+		}
+	}
+}
+
+// ecpctl returns a command line for the tenant.
+func (t *tenantCheckup) ecpctl(args ...string) string {
+	line := "ecpctl"
+	if t.tenant != wire.DefaultTenant {
+		line += " --tenant " + t.tenant
+	}
+	for _, arg := range args {
+		line += " " + wire.ShellWord(arg)
+	}
+	return line
+}
+
+func (k *checkup) statusJSON(ignore []string) *wire.Status {
+	k.Sort()
+	out := &wire.Status{Problems: []wire.StatusProblem{}, Notes: []wire.StatusProblem{}, Checked: k.checked}
+	for _, p := range k.List {
+		item := wire.StatusProblem{
+			Code: string(p.Code), Severity: p.Severity.String(), Tenant: p.Subject.Tenant, Fleet: p.Subject.Fleet,
+			Subject: p.Subject.Name, Cause: p.Cause, Next: p.Next,
+		}
+		switch ignored := slices.ContainsFunc(ignore, p.Matches); {
+		case p.Severity == diagnosis.Note:
+			if !ignored && len(out.Notes) < maxListedProblems {
+				out.Notes = append(out.Notes, item)
+			}
+		case ignored:
+			out.Ignored++
+		case len(out.Problems) < maxListedProblems:
+			out.Problems = append(out.Problems, item)
+		default:
+			out.Omitted++
+		}
+	}
+	return out
+}
+
+// oneOfMany names an example of count objects.
+func oneOfMany(example string, count int) string {
+	if count == 1 {
+		return example
+	}
+	return fmt.Sprintf("%s (and %d more)", example, count-1)
+}

@@ -1,0 +1,159 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/wait"
+)
+
+const (
+	// electionGrace is how long a checkup waits for a leader, so that an election is no problem.
+	electionGrace = 2 * time.Second
+	// readOnlyGrace is the delay of the alert ReadOnlyForLong.
+	readOnlyGrace = time.Hour
+
+	showCluster = "ecpctl cluster"
+	showArchive = "ecpctl archive status"
+)
+
+// checkCluster checks the control plane itself. It returns the report that it used, which may be nil.
+func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
+	report, nodes, err := k.clusterReport(ctx)
+	if err != nil {
+		k.Add(diagnosis.CheckFailed, diagnosis.Cluster(), "cannot check the nodes: "+detailFor(k.who, err.Error()), showCluster)
+		return nil
+	}
+	k.checked.Nodes = len(report.GetNodes())
+	k.nodesMissing = slices.ContainsFunc(report.GetNodes(), func(n *fsmpb.NodeReport) bool { return !n.GetHealthy() })
+	if k.onlyUpgrade {
+		return report
+	}
+	k.checkLeader(report)
+	for _, n := range report.GetNodes() {
+		k.checkNode(n, nodes[n.GetId()], hasLeader(report))
+	}
+	if mode := k.st.ReadOnly(); mode != nil {
+		p := k.Add(diagnosis.ReadOnlyForLong, diagnosis.Cluster(), fsm.ReadOnlyReason(mode), "ecpctl cluster read-only off")
+		if k.age(mode.GetSince()) < readOnlyGrace {
+			p.Severity = diagnosis.Note
+		}
+	}
+	if hasLeader(report) {
+		k.checkBackups(report.GetBackup())
+		k.checkArchive(ctx, report.GetArchive())
+	}
+	return report
+}
+
+func (k *checkup) age(nanos int64) time.Duration { return k.now.Sub(time.Unix(0, nanos)) }
+
+func (k *checkup) clusterReport(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node, error) {
+	deps := &k.server.deps
+	if deps.Diagnose == nil {
+		report, err := deps.Cluster.Report(ctx)
+		return report, nil, err
+	}
+	for {
+		report, nodes := deps.Diagnose(ctx)
+		waited := k.onlyUpgrade || time.Since(k.now) > electionGrace
+		if hasLeader(report) || waited || ctx.Err() != nil {
+			return report, nodes, nil
+		}
+		wait.Sleep(ctx, electionGrace/10)
+	}
+}
+
+func responds(n *fsmpb.NodeReport) bool { return n.GetReachable() || n.GetHealthy() }
+
+func hasLeader(report *fsmpb.ClusterReport) bool {
+	return slices.ContainsFunc(report.GetNodes(), func(n *fsmpb.NodeReport) bool { return n.GetLeader() && responds(n) })
+}
+
+func (k *checkup) checkLeader(report *fsmpb.ClusterReport) {
+	if hasLeader(report) {
+		return
+	}
+	var silent []string
+	for _, n := range report.GetNodes() {
+		if !responds(n) {
+			silent = append(silent, n.GetId())
+		}
+	}
+	cause := fmt.Sprintf("node %s reaches no leader, so writes fail", k.server.deps.Cluster.NodeID())
+	if len(silent) > 0 {
+		cause += "; no response from " + strings.Join(silent, ", ")
+	}
+	k.Add(diagnosis.NoLeader, diagnosis.Cluster(), cause, showCluster)
+	k.Add(diagnosis.NotChecked, diagnosis.Cluster(),
+		"without a leader, backups and the archive are not checked, and the other results may be out of date", showCluster)
+}
+
+func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLeader bool) {
+	subject := diagnosis.Subject{Name: n.GetId()}
+	explained := !withLeader
+	for _, f := range details.Findings {
+		next := showCluster
+		if f.Code == diagnosis.ArchiveBaseFailing || f.Code == diagnosis.ArchiveDown {
+			next = showArchive
+		}
+		k.Add(f.Code, subject, detailFor(k.who, f.Cause), next)
+		explained = explained || f.Code == diagnosis.StorageFull
+	}
+	if details.Older {
+		k.Add(diagnosis.NotChecked, subject, "its version does not report its disk space or its settings", showCluster)
+	}
+	if expiry := n.GetCertificateExpiry(); expiry != 0 && fsm.ExpiresSoon(&fsmpb.Certificate{NotAfter: expiry}, k.now) {
+		k.Add(diagnosis.CertificateExpires, subject, "its certificate "+k.expires(expiry), showCluster)
+	}
+	switch reason := detailFor(k.who, n.GetReason()); {
+	case n.GetHealthy() || explained:
+	case details.Restarting:
+		k.Add(diagnosis.NotChecked, subject, "it has just become unavailable, and may be restarting: "+reason, showCluster)
+	case n.GetReachable():
+		k.Add(diagnosis.NodeNotReady, subject, reason, showCluster)
+	default:
+		k.Add(diagnosis.NodeDown, subject, reason, showCluster)
+	}
+}
+
+func (k *checkup) expires(nanos int64) string {
+	if k.age(nanos) >= 0 {
+		return "expired at " + when(nanos)
+	}
+	return "expires at " + when(nanos)
+}
+
+func (k *checkup) checkBackups(b *fsmpb.BackupReport) {
+	if b.GetReason() == "" {
+		return
+	}
+	code := diagnosis.BackupTooOld
+	if b.GetState() == fsmpb.BackupReport_OK { // only the removal of old backups fails
+		code = diagnosis.BackupFailed
+	}
+	k.Add(code, diagnosis.Cluster(), detailFor(k.who, b.GetReason()), showCluster)
+}
+
+func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport) {
+	// The database of a new cluster has no tables until the first events are stored.
+	inUse := k.server.deps.Archive != nil && k.st.ArchivedSeq() > 0
+	inventory := inUse && !k.skipInventory && leader.GetReason() == ""
+	a := k.server.archiveJSON(&call{ctx: ctx, principal: k.who}, k.st, leader, inventory)
+	found := alarms(a, k.now)
+	k.archiveAlarms = len(found) > 0
+	for _, f := range found {
+		k.Add(f.Code, diagnosis.Cluster(), f.Cause, showArchive)
+	}
+	if a.State == wire.ArchiveLagging && a.DatabaseError == "" {
+		lag := time.Duration(a.LagSeconds) * time.Second
+		k.Add(diagnosis.ArchiveLag, diagnosis.Cluster(), fmt.Sprintf("events have waited for %s to be archived", lag), showArchive)
+	}
+}

@@ -1,0 +1,193 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/agent/upgrade"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+)
+
+const (
+	// reconnectGrace is how long a proxy may be disconnected, as it is during a restart.
+	reconnectGrace = 30 * time.Second
+	// hotRestartGrace is how long two Envoys may share an ID: Envoy's default --parent-shutdown-time-s.
+	hotRestartGrace = 15 * time.Minute
+)
+
+func (k *checkup) gatherAgents(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, checkupQueryTimeout)
+	defer cancel()
+	for range k.st.Access().AllAgents() { // a cluster without agents is never queried
+		q := &fsmpb.AgentsQuery{Tenant: k.onlyTenant, Brief: true}
+		k.agents = agentstatus.Merge(k.server.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Agents{Agents: q}}))
+		break
+	}
+	if len(k.agents.Missing) > 0 {
+		cause := "cannot check the agents of " + strings.Join(k.agents.Missing, ", ")
+		k.addUnchecked(diagnosis.Cluster(), cause, showCluster)
+	}
+}
+
+// addUnchecked records an incomplete check. It is only a note if an unavailable node is already listed.
+func (k *checkup) addUnchecked(subject diagnosis.Subject, cause, next string) {
+	code := diagnosis.CheckFailed
+	if k.nodesMissing {
+		code = diagnosis.NotChecked
+	}
+	k.Add(code, subject, cause, next)
+}
+
+// proxyGroup identifies the proxies of a fleet that have the same kind of problem.
+type proxyGroup struct {
+	fleet string
+	code  diagnosis.Code
+}
+
+// checkProxies lists one problem for each proxyGroup. The nodes are asked only about one proxy of each.
+func (t *tenantCheckup) checkProxies(ctx context.Context) {
+	groups := map[proxyGroup][]*fsmpb.Proxy{}
+	for row := range t.st.Proxies(t.tenant, "") {
+		if !t.view.has(row.GetFleet()) {
+			continue
+		}
+		t.checked.Proxies++
+		if code := t.classifyProxy(row); code != "" {
+			group := proxyGroup{row.GetFleet(), code}
+			groups[group] = append(groups[group], row)
+		}
+	}
+	var examples []*fsmpb.Proxy
+	for group, rows := range groups {
+		if t.proxiesGone(group.fleet) {
+			delete(groups, group)
+		} else {
+			examples = append(examples, rows[0])
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkupQueryTimeout)
+	defer cancel()
+	reports := t.server.reports(ctx, t.tenant, examples...)
+	meant := t.view.meantFleet(t.st)
+	for group, rows := range groups {
+		id := rows[0].GetId()
+		trouble := t.server.proxyJSON(t.view, t.st, rows[0], reports[id], t.agents, meant).Problem
+		if trouble == nil {
+			continue
+		}
+		cause := fmt.Sprintf("proxy %s: %s", oneOfMany(id, len(rows)), trouble.Detail)
+		p := t.Add(group.code, diagnosis.Fleet(t.tenant, group.fleet), cause, t.ecpctl("proxies", "get", id))
+		if group.code == diagnosis.ProxiesReject {
+			t.rejections[group.fleet] = p
+		}
+	}
+	t.checkAgents()
+}
+
+func (t *tenantCheckup) proxiesGone(fleet string) bool {
+	return !sitelist.ProxiesGoneSince(t.st, t.tenant, fleet, t.now).IsZero()
+}
+
+// classifyProxy returns the code for whatever troubleOf finds, or "" if the proxy needs no closer look.
+func (t *tenantCheckup) classifyProxy(row *fsmpb.Proxy) diagnosis.Code {
+	agent := agentFor(t.st, row)
+	_, hasFleet := t.st.Fleet(t.tenant, row.GetFleet())
+	if len(row.GetStreams()) == 0 {
+		unenrolled := agent == nil && row.GetEnrolment() != ""
+		expected := unenrolled || !hasFleet || t.mayBeAway(agent)
+		if expected || t.age(row.GetChangedAt()) < reconnectGrace {
+			return ""
+		}
+		return diagnosis.ProxiesLost
+	}
+	isRecent := func(s *fsmpb.Stream) bool { return t.age(s.GetSince()) < hotRestartGrace }
+	sharesID := agent == nil && severalEnvoys(row.GetStreams()) && !slices.ContainsFunc(row.GetStreams(), isRecent)
+	switch {
+	case agent != nil && t.agents.State(t.st, agent, t.now) == wire.AgentEnvoyUnresponsive:
+		return diagnosis.EnvoyUnresponsive
+	case len(row.GetRejections()) > 0:
+		return diagnosis.ProxiesReject
+	case !hasFleet || sharesID:
+		return diagnosis.ProxiesMisconfigured
+	case fsm.ExpiresSoon(t.agents.Certificate(row), t.now) && (agent == nil || !t.agents.Pending(agent, t.now)):
+		return diagnosis.CertificatesNotRenewed
+	}
+	return ""
+}
+
+// mayBeAway reports whether a machine is drained, or may have been removed by an autoscaler. agent may be nil.
+func (k *checkup) mayBeAway(agent *fsmpb.Agent) bool {
+	return agent.GetDrain() != nil || agent.GetEphemeral() && k.agents.State(k.st, agent, k.now) != wire.AgentEnvoyDown
+}
+
+// checkAgents lists the failures that no proxy shows: an Envoy that has never connected, or that has lost its agent.
+func (t *tenantCheckup) checkAgents() {
+	down := map[string][]*fsmpb.Agent{}
+	for agent := range t.st.Access().Agents(t.tenant, "") {
+		tooEarly := t.age(agent.GetAt()) < fsm.DepartedAfter || t.agents.Pending(agent, t.now)
+		if tooEarly || !t.view.has(agent.GetFleet()) || t.mayBeAway(agent) {
+			continue
+		}
+		row, known := t.st.Proxy(t.tenant, agent.GetId())
+		offline := t.agents.State(t.st, agent, t.now) == wire.AgentOffline
+		stopping := t.agents.Health(agent, t.now) == wire.AgentDrained
+		unsupervised := offline && !stopping && len(row.GetStreams()) > 0
+		if !known || unsupervised {
+			down[agent.GetFleet()] = append(down[agent.GetFleet()], agent)
+		}
+	}
+	for fleet, agents := range down {
+		id := agents[0].GetId()
+		detail := "its Envoy is not connected"
+		if t.agents.State(t.st, agents[0], t.now) == wire.AgentOffline {
+			detail = "its agent is offline"
+		}
+		cause := fmt.Sprintf("machine %s: %s", oneOfMany(id, len(agents)), detail)
+		t.Add(diagnosis.AgentsDown, diagnosis.Fleet(t.tenant, fleet), cause, t.ecpctl("agents", "get", id))
+	}
+}
+
+// checkRollouts lists the rollouts and Envoy upgrades that have stopped.
+func (t *tenantCheckup) checkRollouts() {
+	for f := range t.fleets {
+		name := f.GetName()
+		if !hasConnectedProxy(t.st, f) {
+			continue
+		}
+		subject := diagnosis.Fleet(t.tenant, name)
+		if u, ok := t.st.Upgrade(t.tenant, name); ok && (u.GetState() == fsmpb.Upgrade_FAILED || upgrade.Stalled(u, t.now)) {
+			t.Add(diagnosis.UpgradeStopped, subject, "the Envoy upgrade has failed or stalled", t.ecpctl("upgrades", "status", "--fleet", name))
+		}
+		last, _ := t.st.Rollout(t.tenant, name, 0)
+		ended := last.GetEndedAt() != 0 || last.GetState() == fsmpb.Rollout_DEGRADED
+		if last == nil || ended || t.rejections[name] != nil {
+			continue
+		}
+		if urgency(last, headcount{}) > urgencyPaused && culpritOf(t.st, last) == nil {
+			continue
+		}
+		cause := fmt.Sprintf("the rollout of revision %d has stopped: %s", last.GetTo(), cmp.Or(siteReason(t.st, last), last.GetReason()))
+		p := t.Add(diagnosis.RolloutStopped, subject, cause, t.ecpctl("rollout", "status", "--fleet", name))
+		if awaitsApproval(last) {
+			p.Severity = diagnosis.Note
+		}
+	}
+}
+
+// awaitsApproval reports whether a rollout has paused where its strategy says so.
+func awaitsApproval(r *fsmpb.Rollout) bool {
+	failed := r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED || r.GetRecovers()
+	if failed || r.GetState() != fsmpb.Rollout_PAUSED || int(r.GetStep()) >= len(r.GetSteps()) {
+		return false
+	}
+	return r.GetSteps()[r.GetStep()].GetStep().GetApproval()
+}

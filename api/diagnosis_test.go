@@ -1,0 +1,158 @@
+package api_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+)
+
+const problemsPath = "/api/v1/status"
+
+// diagnosed is a cluster of two nodes, which are healthy until the test changes them.
+type diagnosed struct {
+	report *fsmpb.ClusterReport
+	nodes  map[string]diagnosis.Node
+}
+
+func (c *diagnosed) install(_ *rig, cfg *api.Config, d *api.Deps) {
+	cfg.Version = "v2.0.0"
+	c.nodes = map[string]diagnosis.Node{}
+	c.report = &fsmpb.ClusterReport{Leader: "n1", Nodes: []*fsmpb.NodeReport{
+		{Id: "n1", Healthy: true, SupportedLevel: fsm.SupportedLevel, Leader: true},
+		{Id: "n2", Healthy: true, SupportedLevel: fsm.SupportedLevel},
+	}}
+	d.Diagnose = func(context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node) { return c.report, c.nodes }
+}
+
+// lists checks the severity, code and subject of all problems and notes.
+func (r *reply) lists(want ...string) wire.Status {
+	r.t.Helper()
+	status := decoded[wire.Status](r, 200)
+	var got []string
+	for _, p := range slices.Concat(status.Problems, status.Notes) {
+		got = append(got, p.Severity+" "+p.Code+" "+p.Subject)
+	}
+	if !slices.Equal(got, want) {
+		r.t.Errorf("want %q, got %s", want, r.raw)
+	}
+	return status
+}
+
+func TestProblemsOfCluster(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var c diagnosed
+		r := newRig(t, withoutNetwork, c.install)
+		r.get(problemsPath).lists()
+		c.report.Nodes[1] = &fsmpb.NodeReport{Id: "n2", Reason: "it does not answer"}
+		c.nodes["n2"] = diagnosis.Node{Restarting: true}
+		r.get(problemsPath).lists("note NotChecked n2")
+
+		delete(c.nodes, "n2")
+		c.report.Backup = &fsmpb.BackupReport{State: fsmpb.BackupReport_FAILING, Reason: "read-only file system"}
+		c.report.Archive = &fsmpb.ArchiveReport{Reason: "connection refused"}
+		r.get(problemsPath).lists("warning ArchiveDown cluster", "warning BackupTooOld cluster", "warning NodeDown n2")
+		r.get(problemsPath + "?ignore=ArchiveDown&ignore=BackupTooOld=cluster&ignore=NodeDown=n1").lists("warning NodeDown n2")
+		r.get(problemsPath + "?only=upgrade").lists()
+
+		c.report.Nodes[0].Leader = false
+		r.get(problemsPath).lists("critical NoLeader cluster", "note NotChecked cluster")
+	})
+}
+
+func TestProblemsOfProxies(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
+		r.change(web, rawSites("shop", "blog"))
+		r.get(problemsPath).lists() // the fleet has never had a proxy
+		connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
+		connect(t, r.ledger, "default", "edge", "p2", "10.0.0.2:1", 2)
+		r.get(problemsPath).lists() // a running rollout
+		r.post(fleetPath+"/rollout/pause", "").is(200)
+		r.get(problemsPath).lists("warning RolloutStopped edge")
+		r.post(fleetPath+"/rollout/resume", "").is(200)
+
+		disconnect := func(n uint64) {
+			report(t, r.ledger, 2+n, &fsmpb.ProxyReport{
+				Tenant: "default", Id: fmt.Sprint("p", n), Stream: n,
+				Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}},
+			})
+		}
+		disconnect(1)
+		r.get(problemsPath).lists() // it may be restarting
+		time.Sleep(45 * time.Second)
+		r.get(problemsPath).lists("warning ProxiesLost edge")
+		disconnect(2)
+		time.Sleep(45 * time.Second)
+		r.get(problemsPath).lists("critical ProxiesLost edge")
+
+		leading, resign := context.WithCancel(t.Context())
+		go r.server.WatchProblems(leading)
+		for _, want := range []bool{true, false} {
+			time.Sleep(30 * time.Second)
+			families, err := r.reg.Gather()
+			if got := strings.Contains(fmt.Sprint(families), "ProxiesLost"); err != nil || got != want {
+				t.Errorf("the metric has the problem: %t, want %t (%v)", got, want, err)
+			}
+			resign()
+		}
+	})
+}
+
+func TestProblemsRespectRoles(t *testing.T) {
+	t.Parallel()
+	var c diagnosed
+	r := newRig(t, withoutNetwork, withSecret, c.install)
+	c.nodes["n2"] = diagnosis.Node{Findings: []diagnosis.Finding{{Code: diagnosis.DiskSpaceLow, Cause: "/private is full"}}}
+	root := mint(t, "root", "", "admin")
+	r.put("/api/v1/tenants/acme", "", "Authorization", root).is(201)
+	connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
+	connect(t, r.ledger, "default", "private", "p2", "10.0.0.2:1", 2)
+	connect(t, r.ledger, "acme", "edge", "private", "10.0.0.3:1", 3)
+	const disk, edge = "warning DiskSpaceLow n2", "warning ProxiesMisconfigured edge"
+	r.get(problemsPath, "Authorization", root).lists(disk, edge, edge, "warning ProxiesMisconfigured private")
+	contains(t, r.get(problemsPath+"?tenant=acme", "Authorization", root).lists(disk, edge), "/private", "ecpctl --tenant acme ")
+
+	ann := mint(t, "ann", "default", "viewer", func(c *api.Claims) { c.Fleet = "edge" })
+	got := r.get(problemsPath, "Authorization", ann).lists(disk, edge)
+	if got.Checked.Proxies != 1 || strings.Contains(fmt.Sprint(got), "private") {
+		t.Errorf("a viewer of one fleet sees %+v", got)
+	}
+	r.get(problemsPath+"?tenant=acme", "Authorization", ann).refused(wire.CodeTenantNotFound)
+}
+
+func TestProblemsOfUpgrade(t *testing.T) {
+	t.Parallel()
+	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy, withEnrolment, new(diagnosed).install).withFleet()
+	r.post(changePath, withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb))).is(201)
+	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished cluster"), "prevents a downgrade")
+	r.post("/api/v1/cluster/finalize", "").is(200)
+	r.storeOlderTranslation()
+	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished edge", "note FeatureNotEnabled edge"), "--dry-run")
+	r.post(changePath, `{"retranslate":true,"enable":["requests","policies","discovered-managers"]}`).is(201)
+	r.get(problemsPath).lists()
+
+	r.join(decoded[wire.JoinTokenCreated](r.put(joinTokenPath+"k", ""), 201).Token, "a")
+	for version, want := range map[string][]string{"2.0.0": nil, "v1.0.0": {"warning UpgradeUnfinished edge"}} {
+		agents := &fsmpb.AgentsAnswer{Agents: []*fsmpb.AgentReport{{
+			Tenant: "default", Proxy: "a", Enrolment: "of a", At: time.Now().UnixNano(), Instance: "1", AgentVersion: version,
+		}}}
+		r.node.set(func(n *node) {
+			n.gather = func(*fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+				return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Agents{Agents: agents}}}, nil
+			}
+		})
+		r.get(problemsPath + "?only=upgrade").lists(want...)
+	}
+}
