@@ -51,7 +51,8 @@ function App() {
   return (
     <>
       <header>
-        <a class="brand" href={link(tenant, "sites")}><img src="/console/icon.svg" alt="" /><span>envoy-control-plane</span></a>
+        <a class="skip" href={location.hash} onClick={skipToContent}>Skip to content</a>
+        <a class="brand" aria-label="envoy-control-plane" href={link(tenant, "sites")}><img src="/console/icon.svg" alt="" /><span>envoy-control-plane</span></a>
         <nav aria-label="Pages">
           <Tab tenant={tenant} to="sites" now={page.replace("new-site", "sites")}>Sites</Tab>
           <Tab tenant={tenant} to="requests" now={page}>Requests</Tab>
@@ -78,6 +79,14 @@ function App() {
       <Page key={page + "/" + name} tenant={tenant} page={page} name={name} part={part} action={action} />
     </>
   );
+}
+
+/** The fragment of the URL selects the page, so it cannot also name the link's target. */
+function skipToContent(e: Event) {
+  e.preventDefault();
+  const main = document.querySelector("main");
+  main?.setAttribute("tabindex", "-1");
+  main?.focus();
 }
 
 function Page({ tenant, page, name, part, action }: { tenant: string; page: string; name: string; part: string; action: string }) {

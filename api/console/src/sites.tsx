@@ -6,6 +6,7 @@ import { Rejections } from "./proxies";
 import { link } from "./route";
 import { searched, SearchField } from "./search";
 import { Backends, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
+import { StatusCard } from "./status";
 import { Streams, useStreams } from "./streams";
 import type { Site, Sites as SiteList } from "./wire";
 
@@ -27,6 +28,7 @@ export function Sites({ tenant }: { tenant: string }) {
         <h1>Sites</h1>
         {operator && <div class="actions"><a class="button main" href={link(tenant, "new-site")}>Add site</a></div>}
       </div>
+      {!search && <StatusCard tenant={tenant} />}
       <Rejections tenant={tenant} />
       {!isNew && (
         <div class="row filters">

@@ -115,7 +115,7 @@ func (p *sitesPage) findStreams() {
 	} {
 		p.shows(".streams", row)
 	}
-	p.sees("1 TCP, TLS or UDP route has problems")
+	p.sees("1 TCP, TLS or UDP route has problems", "Checked 1 node", "Skip to content")
 	p.accessible()
 	p.fitsPhone()
 	p.picture("console-streams")
