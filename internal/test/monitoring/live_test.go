@@ -227,6 +227,11 @@ func wanted(t *testing.T) map[string]func(*server) error {
 	checks := map[string]func(*server) error{}
 	add := func(from, expr string, whole bool) {
 		for _, selector := range selectors(expr) {
+			// The labels of problems and alerts exist only during each outage; tests/problems.yaml has those.
+			name, _, _ := strings.Cut(selector, "{")
+			if strings.Contains(name, "ecp_problem") || strings.Contains(strings.ToLower(name), "alerts") {
+				selector = name
+			}
 			checks[from+": "+selector] = func(s *server) error { return s.seen(selector) }
 		}
 		checks[from+": "+expr] = func(s *server) error {
