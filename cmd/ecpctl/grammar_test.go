@@ -14,7 +14,7 @@ import (
 
 // actions are the top-level commands that are not nouns.
 const actions = `apply backup bootstrap completion console create delete diff explain expose get import login logout logs
-	restore retranslate revert rollback top version whoami`
+	restore retranslate revert rollback status top version whoami`
 
 // missingVerbs lists the operations that do not exist. Every other noun must have list, get and delete.
 var missingVerbs = map[string]string{
@@ -268,7 +268,7 @@ func TestHelpStartsWithSites(t *testing.T) {
 	for line := range strings.Lines(first) {
 		names = append(names, strings.Fields(line)[0])
 	}
-	if got := strings.Join(names, " "); got != "console explain expose logs sites top" || strings.Contains(groups, "  certs ") {
+	if got := strings.Join(names, " "); got != "console explain expose logs sites status top" || strings.Contains(groups, "  certs ") {
 		t.Errorf("the help has\n%s", groups)
 	}
 	ecpctl(t, "", "", "--version").exits(cli.ExitDone).prints("ecpctl version ")

@@ -24,8 +24,8 @@ proxies have accepted the configuration.
 Most commands have the form ecpctl NOUN list|get|delete [NAME]. A noun may be singular or plural.
 
 Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out, the rollout
-paused or a site stays broken, 4 rejected by a proxy, rolled back or a new backend stays down,
-5 diff --exit-code found a difference.`
+paused, a site stays broken or status found a problem, 4 rejected by a proxy, rolled back or a new
+backend stays down, 5 diff --exit-code found a difference.`
 
 const rootExamples = `  ecpctl sites list
   ecpctl apply -f edge/ --fleet edge --wait
@@ -50,6 +50,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	cli.Group(root, slices.Concat(
 		section(root, "Site Commands:",
 			site.ExposeCommand(env),
+			admin.StatusCommand(env),
 			site.SitesCommand(env),
 			site.LogsCommand(env),
 			proxy.ExplainCommand(env),

@@ -125,6 +125,7 @@ var exceptions = []struct {
 	{is: regexp.MustCompile(`^(helm|kubectl|envoy-control-plane create-keys) `), elsewhere: "it needs a Kubernetes cluster, see internal/test/kubernetes"},
 	{is: regexp.MustCompile(`^sudo |\bssh \S+ sudo envoy-control-plane keys `), elsewhere: "it changes the machine, see deploy/packages"},
 	{is: regexp.MustCompile(`ingress check .*--old `), elsewhere: "it needs nginx, see TestIngressComparison in internal/test/gateway"},
+	{is: regexp.MustCompile(`\* root ecpctl status`), elsewhere: "it is a line for cron, see TestStatus"},
 	{is: regexp.MustCompile(`^ecpctl login\b`), elsewhere: "it needs an identity provider, see TestSingleSignOn"},
 	{is: regexp.MustCompile(`recover .*--ignore `), elsewhere: "it needs a fenced node, see TestLostNodesLearnOfATrialRecoveryLate"},
 	{is: regexp.MustCompile(`--server https:`), elsewhere: "dev's nodes have no --http-cert, see TestEncryptedREST"},
@@ -506,6 +507,9 @@ func (r *reader) try(p printed) {
 	if works := r.endless(text); works != nil {
 		r.interrupt(p, text, (*exec.Cmd).Start, works)
 		return
+	}
+	if strings.HasPrefix(text, "ecpctl status") { // the other commands may have left problems
+		text += " || test $? = 3"
 	}
 	cmd := r.shell(text)
 	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != code {

@@ -56,9 +56,9 @@ func decline(t testing.TB, cmd *exec.Cmd) string {
 }
 
 // startProbedSite returns a site behind one Envoy that sends no metrics, so only a probe can protect it.
-func startProbedSite(t *testing.T) *visitedSite {
+func startProbedSite(t *testing.T, nodeArgs ...string) *visitedSite {
 	t.Helper()
-	s := &visitedSite{startCluster(t, 1, ""), freePorts(t, 1)[0], local.Loopback(startUpstream(t, "old"))}
+	s := &visitedSite{startCluster(t, 1, "", nodeArgs...), freePorts(t, 1)[0], local.Loopback(startUpstream(t, "old"))}
 	put(t, s.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1s"}}}`)
 	s.ecpctl(0, "", "expose", "app.localhost", s.backend, "--no-tls", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(s.port))
 	s.startEnvoy(bootstrap.Options{Proxy: "edge-0", Fleet: "edge"})

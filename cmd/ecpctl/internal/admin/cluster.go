@@ -78,6 +78,9 @@ func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 		}
 		t.Line("")
 		nodeRows(t, cl.Nodes...)
+		if cl.Leader != "" {
+			upgradeLines(ctx, t, c)
+		}
 	})
 }
 

@@ -23,6 +23,7 @@ const (
 	ExitFailed   = 1 // refused, or failed
 	ExitUsage    = 2
 	ExitWait     = 3 // --wait ran out, or the rollout has paused
+	ExitProblems = 3 // status has found a problem
 	ExitRejected = 4 // a proxy rejects the configuration, or a new backend stays down
 	ExitDiffers  = 5 // diff --exit-code has found a difference
 )
