@@ -76,7 +76,7 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkupQueryTimeout)
 	defer cancel()
-	reports := t.server.reports(ctx, t.tenant, examples...)
+	reports, _ := t.server.reports(ctx, t.tenant, examples...) // the check of the nodes lists missing ones
 	meant := t.view.meantFleet(t.st)
 	for group, rows := range groups {
 		id := rows[0].GetId()

@@ -35,6 +35,7 @@ layered_runtime:
   layers:
   - name: envoy_control_plane
     static_layer:
+      envoy.reloadable_features.filter_chain_drain_uses_configured_strategy: false
       envoy.reloadable_features.oauth2_legacy_cbc_decrypt_compat: false
       envoy.reloadable_features.oauth2_use_gcm_encryption: true
   - admin_layer: {}
