@@ -10,7 +10,9 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  restartPolicy: Never
+  # Network policies may admit a new pod only after it has started.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 240
   automountServiceAccountToken: false
   enableServiceLinks: false
   {{- with .Values.image.pullSecrets }}
