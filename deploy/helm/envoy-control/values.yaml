@@ -226,6 +226,7 @@ xds:
     # Hostname that external Envoys connect to.
     host: ""
 
+# Add the ingress controller to networkPolicy.api, unless it is in the namespace ingress-nginx.
 ingress:
   enabled: false
   className: nginx
@@ -353,6 +354,7 @@ networkPolicy:
     enabled: true
     port: 443
     to: []
+  # Additional egress rules for the nodes, such as one for an HTTP proxy.
   extraEgress: []
 
 monitoring:
