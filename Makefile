@@ -257,7 +257,7 @@ soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULT
 # The node has no network access, so everything is downloaded and built before it starts.
 .PHONY: node-test
 node-test: export ECP_UPGRADE_FROM ?= 8e015195
-node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes guide, an upgrade and pod failures on a real kubelet (TESTS=regexp); needs root
+node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes guide, an upgrade, network policies and pod failures on a real kubelet (TESTS=regexp); needs root
 	$(GO) run ./deploy/released/stage $(ECP_UPGRADE_FROM) true
 	cd internal/test/kubernetes && ECP_BUILT=1 $(TEST) $(FULL) -timeout 1h -exec $(CURDIR)/internal/test/node/run.sh -v -run 'RealNode/($(value TESTS))'
 

@@ -13,6 +13,7 @@ HELM_VERSION             := v3.22.0
 KEYCLOAK_VERSION         := 26.4.0
 KEYCLOAK_SHA256          := 9fe5f9213ecf83f24b53b27409f3e0f20e10edce36aaa0828778a57c80f07a87
 KUBECTL_VALIDATE_VERSION := v0.0.4
+KUBE_ROUTER_VERSION      := v2.1.0
 KUBE_SCORE_VERSION       := v1.20.0
 NFPM_VERSION             := v2.47.0
 OAPI_CODEGEN_VERSION     := v2.9.0
@@ -35,6 +36,7 @@ GRPCIO           := $(TOOLS)/grpcio/$(call checksum,internal/test/e2e/grpcio-req
 HADOLINT         := $(TOOLS)/hadolint/$(call checksum,internal/test/image/hadolint-requirements.txt)/bin/hadolint
 HELM             := $(TOOLS)/helm/$(HELM_VERSION)/helm
 KEYCLOAK         := $(TOOLS)/keycloak/$(KEYCLOAK_VERSION)
+KUBE_ROUTER      := $(TOOLS)/kube-router/$(KUBE_ROUTER_VERSION)/kube-router
 KUBE_SCORE       := $(TOOLS)/kube-score/$(KUBE_SCORE_VERSION)/kube-score
 KUBECTL_VALIDATE := $(TOOLS)/kubectl-validate/$(KUBECTL_VALIDATE_VERSION)/kubectl-validate
 NFPM             := $(TOOLS)/nfpm/$(NFPM_VERSION)/nfpm
@@ -142,8 +144,8 @@ kubernetes: $(SERVERS)/consul $(DEFINITIONS) ## Install the Kubernetes binaries 
 	@echo $(DEFINITIONS)
 
 .PHONY: kubelet
-kubelet: $(SERVERS)/consul $(KUBELET)/kubelet $(CONTAINERD) $(HELM) ## Install the programs of a real Kubernetes node and print their directories
-	@echo $(SERVERS) $(KUBELET) $(CONTAINERD) $(dir $(HELM))
+kubelet: $(SERVERS)/consul $(KUBELET)/kubelet $(CONTAINERD) $(HELM) $(KUBE_ROUTER) ## Install the programs of a real Kubernetes node and print their directories
+	@echo $(SERVERS) $(KUBELET) $(CONTAINERD) $(dir $(HELM) $(KUBE_ROUTER))
 
 .PHONY: traefik
 traefik: $(TRAEFIK) ## Install Traefik, a baseline for ecpbench, and print its path
@@ -191,6 +193,11 @@ $(KUBECTL_VALIDATE):
 
 $(HELM):
 	GOBIN=$(@D) $(GO) install -ldflags '-s -w' helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+
+# Only for the isolated test node: this version has known vulnerabilities. It builds faster unoptimized.
+$(KUBE_ROUTER):
+	GOBIN=$(@D) $(GO) install -ldflags '-s -w' -gcflags 'all=-N -l -dwarf=false' -gcflags std=-dwarf=false \
+	  github.com/cloudnativelabs/kube-router/v2/cmd/kube-router@$(KUBE_ROUTER_VERSION)
 
 $(KUBE_SCORE):
 	GOBIN=$(@D) $(GO) install github.com/zegl/kube-score/cmd/kube-score@$(KUBE_SCORE_VERSION)

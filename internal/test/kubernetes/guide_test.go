@@ -129,10 +129,10 @@ func (g *guide) follow(heading string, want ...string) {
 	commands := regexp.MustCompile(`https://\S+/standard-install.yaml`).ReplaceAllLiteralString(g.commands(heading), crds)
 	if forward := regexp.MustCompile(`kubectl .* port-forward service/envoy-control-api 8080 .*`); forward.MatchString(commands) {
 		if g.onRealNode() {
-			defer g.forwardAPI() // unlike kubectl, it survives a restart of the nodes
+			defer g.forwardAPI(plain) // unlike kubectl, it survives a restart of the nodes
 			defer g.portForward(forward.FindString(commands))()
 		} else {
-			g.forwardAPI()
+			g.forwardAPI(plain)
 		}
 		commands = forward.ReplaceAllString(commands, "")
 	}
@@ -152,17 +152,21 @@ func (g *guide) shell(commands string) string {
 	return shell(g.t, "cd '"+g.dir+"'; touch .variables; source .variables; set -a\n"+commands+"\nexport -p >.variables")
 }
 
-// forwardAPI makes the REST API available on localhost.
-func (g *guide) forwardAPI() {
-	service := get[corev1.Service](g.t, "/api/v1/namespaces/"+plain+"/services/"+release+"-api")
+// forwardAPI makes the REST API of the release in a namespace available on localhost.
+func (g *guide) forwardAPI(ns string) {
+	service := get[corev1.Service](g.t, "/api/v1/namespaces/"+ns+"/services/"+release+"-api")
 	listener, err := net.Listen("tcp", "127.0.0.1:8080")
 	if err != nil {
 		g.t.Fatal(err)
 	}
 	g.t.Cleanup(func() { listener.Close() })
+	dial := net.Dial
+	if g.onRealNode() {
+		dial = dialFromNode
+	}
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			if node, err := net.Dial("tcp", net.JoinHostPort(service.Spec.ClusterIP, "8080")); err == nil {
+			if node, err := dial("tcp", net.JoinHostPort(service.Spec.ClusterIP, "8080")); err == nil {
 				local.Pipe(client, node)
 			} else {
 				client.Close()

@@ -4,11 +4,14 @@ package kubernetes
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/vishvananda/netns"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 
@@ -31,10 +34,12 @@ func TestRealNode(t *testing.T) {
 		loadImage(t, "envoy-control-plane:"+tag, tools.Binaries)
 	}
 	loadImage(t, shell(t, `printf $(grep -o 'envoyproxy/envoy:.*' deploy/examples/kubernetes/quickstart.yaml)`), tools.Envoy)
+	loadImage(t, "probe:test", "")
 	for _, c := range []struct {
 		name string
 		run  func(*guide)
 	}{
+		{"policies", (*guide).enforcePolicies},
 		{"guide", (*guide).quickStartAndClear},
 		{"upgrade", (*guide).upgradeFromRelease},
 		{"low-ports", (*guide).rejectLowPorts},
@@ -78,6 +83,26 @@ func connectToNode(t *testing.T) {
 		},
 	}}
 	silenceCurl(t)
+}
+
+// dialFromNode connects from the node's network namespace. Like `kubectl port-forward`, such connections
+// are exempt from network policies.
+func dialFromNode(network, address string) (conn net.Conn, err error) {
+	ns, err := netns.GetFromPath("/run/netns/node")
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread() // the thread ends with the goroutine
+		if err = netns.Set(ns); err == nil {
+			conn, err = net.Dial(network, address)
+		}
+	}()
+	<-done
+	return conn, err
 }
 
 func loadImage(t *testing.T, name, source string) {

@@ -176,10 +176,18 @@ func (g *guide) checkMetrics() {
 	if err != nil {
 		g.t.Fatal(err)
 	}
+	curl := []string{"curl", "--fail", "--silent", "--show-error"}
+	if g.onRealNode() { // the network policy admits only Prometheus
+		curl = append([]string{"kubectl"}, g.startScraper().exec(curl...)...)
+	}
 	testkit.Eventually(g.t, "the controller's metrics", func() error {
 		var metrics strings.Builder
 		for _, pod := range g.Pods(controller + "-") {
-			metrics.WriteString(must(g.t, "curl", "--fail", "http://"+pod.IP+":8081/metrics"))
+			out, err := try(g.t, curl[0], append(curl[1:], "http://"+pod.IP+":8081/metrics")...)
+			if err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			metrics.WriteString(out)
 		}
 		for line := range strings.Lines(string(sample)) {
 			if series, _, _ := strings.Cut(line, " "); series != "#" && !strings.Contains(metrics.String(), "\n"+series+" ") {

@@ -14,6 +14,8 @@ retry() {
   done
 }
 
+firewall_has_pods() { [[ "$(iptables-save)" == *KUBE-POD-FW-* ]]; }
+
 # Only assigns the addresses; kube-proxy serves them.
 load_balancer() {
   local columns=:.metadata.namespace,:.metadata.name,:.spec.clusterIP,:.status.loadBalancer.ingress
@@ -102,6 +104,19 @@ spec:
 EOF
 done | kubectl create -f "$here/addons.yaml" -f -
 kubectl -n kube-system rollout status deployment coredns --timeout=5m
+
+# kube-router needs the registered Node. Its rules and IP sets belong to the node's network namespace.
+mkdir bin
+for name in iptables{,-save,-restore}; do
+  ln -s "$debian/usr/sbin/xtables-nft-multi" "bin/$name"
+done
+export PATH="$PWD/bin:$PATH" XTABLES_LIBDIR="$LD_LIBRARY_PATH/xtables"
+start kube-router --kubeconfig="$KUBECONFIG" --run-firewall --run-router=false --run-service-proxy=false \
+  --service-cluster-ip-range=10.96.0.0/16
+echo $! >kube-router.pid
+retry firewall_has_pods
+# The firewall rejects packets with ICMP errors, which the tests wait for.
+echo 0 >/proc/sys/net/ipv4/icmp_ratemask
 
 # Some reset connections stay in conntrack for this long, five minutes by default. A client that
 # reuses the port meanwhile is sent to the same pod, which may be gone: "no route to host".

@@ -3,6 +3,8 @@
 #
 #   image.sh envoy-control-plane:TAG DIRECTORY_OF_THE_BINARIES
 #   image.sh envoyproxy/envoy:TAG ENVOY_BINARY
+#   image.sh postgres:TAG
+#   image.sh probe:TAG
 set -euo pipefail
 if [[ ! -d /run/node ]]; then
   echo "image.sh works only inside run.sh" >&2
@@ -37,6 +39,17 @@ coredns)
 envoyproxy/envoy)
   add "$2" bash cat grep sleep
   config='"Entrypoint": ["envoy"], "Env": ["PATH=/bin"]'
+  ;;
+probe)
+  add bash curl head sleep timeout
+  config='"Entrypoint": ["sleep", "infinity"], "User": "65532:65532", "Env": ["PATH=/bin"]'
+  ;;
+postgres) # Debian's, which finds its files relative to its programs
+  home=/usr/lib/postgresql/15
+  add "$home"/bin/{postgres,initdb,psql,pg_basebackup} sh cat chmod cut env grep mv rm sleep touch "$(dirname "$0")/postgres.sh"
+  cp -r --parents "$home" /usr/share/postgresql/15 /usr/share/zoneinfo "$root"
+  install -D -m 644 /dev/stdin "$root/etc/passwd" <<<"postgres:x:70:70::/var/lib/postgresql:/bin/sh"
+  config='"Entrypoint": ["postgres.sh"], "StopSignal": "SIGINT", "Env": ["PATH='"$home"'/bin:/bin"]'
   ;;
 envoy-control-plane) # as in the Dockerfile
   install -D -t "$root" "$2/envoy-control-plane" "$2/ecpctl"

@@ -49,6 +49,7 @@ cover /etc/resolv.conf "nameserver 127.0.0.1"
 mount --make-rshared /
 
 # The node's default route ends in the client's namespace, which has no other link.
+ip netns attach node 1
 ip netns add client
 ip -batch - <<EOF
 link set lo up

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs a command, or a shell, beside an empty single-node Kubernetes cluster with the real kubelet,
-# containerd, kube-proxy and CoreDNS. Needs root, Debian 12 and cgroup v1.
+# containerd, kube-proxy and CoreDNS. kube-router's firewall enforces NetworkPolicies. Needs root,
+# Debian 12 and cgroup v1.
 #
 #   internal/test/node/run.sh [COMMAND...]
 #
 # The command is a client outside the cluster, with routes only to the node, its pods and its
 # Services. It has kubectl, helm and ctr, and can load images with image.sh. The node ends with the
-# command, and this script fails if the host's sysctls, mounts, cgroups or links have changed by then.
+# command, and this script fails if the host's sysctls, mounts, cgroups, links or firewall have changed.
 set -euo pipefail
 here="$(dirname "$(realpath "${BASH_SOURCE[0]}")")"
 
@@ -15,7 +16,7 @@ if ((EUID != 0)) || [[ ! -e /sys/fs/cgroup/cpuset/tasks ]]; then
   exit 1
 fi
 tools="$(make --no-print-directory -s -C "$here/../../.." kubelet)"
-read -r servers kubelet debian helm <<<"$tools"
+read -r servers kubelet debian helm router <<<"$tools"
 
 # The current cgroup in each hierarchy.
 parents=()
@@ -32,6 +33,9 @@ host_state() {
   cat /proc/self/mountinfo
   find "${parents[@]}" -name 'ecp-node-*' ! -name "$cgroup" -prune -o -type d -print | sort
   ip -brief link
+  local -x LD_LIBRARY_PATH="$debian/usr/lib/x86_64-linux-gnu"
+  "$debian/usr/sbin/nft" list chains
+  "$debian/usr/sbin/ipset" list -name
 }
 
 finish() {
@@ -72,7 +76,7 @@ trap 'exit 130' INT TERM
     [[ ! -e "$parent/cpu.shares" ]] || echo 8192 >"$parent/$cgroup/cpu.shares"
     echo "$BASHPID" >"$parent/$cgroup/cgroup.procs"
   done
-  export PATH="$servers:$kubelet:$helm:$debian/usr/bin:$debian/usr/sbin:$PATH" no_proxy='*' NO_PROXY='*'
+  export PATH="$servers:$kubelet:$helm:$router:$debian/usr/bin:$debian/usr/sbin:$PATH" no_proxy='*' NO_PROXY='*'
   exec setpriv --pdeathsig KILL unshare --cgroup --mount --net --uts --ipc --pid --mount-proc --kill-child \
     "$here/init.sh" "$work" "$debian" "${@:-bash}"
 ) <&0 &
