@@ -260,7 +260,7 @@ func (g *generator) envoyRoutes(l *listener, x *rule, br branch, e *routev3.Rout
 			addProxyHeaders(e)
 		}
 		if x.route.belongsToSite() {
-			removeSiteLookalikes(e, f)
+			removeSiteLookalikes(e, f, br.policies)
 		}
 		if f.cors == nil && br.policies != nil {
 			return withPreflight(e, br.policies.cors)

@@ -35,7 +35,7 @@ func addProxyHeaders(e *routev3.Route) {
 
 // removeSiteLookalikes removes the other spellings of the request headers that a site sets or removes. The
 // route lists them, because a pattern needs a filter, and adding that would drain the site's connections.
-func removeSiteLookalikes(e *routev3.Route, f *filters) {
+func removeSiteLookalikes(e *routev3.Route, f *filters, policies *routePolicies) {
 	var names []string
 	for _, change := range f.request {
 		for _, h := range change.Set {
@@ -46,6 +46,12 @@ func removeSiteLookalikes(e *routev3.Route, f *filters) {
 			if name == strings.ToLower(name) && !strings.ContainsAny(name, "_.") {
 				names = append(names, listLookalikes(name)...)
 			}
+		}
+	}
+	if policies != nil && policies.controlsAccess() {
+		// The client's values of these headers are gone already, so any that remain come from the login.
+		for _, supplied := range policies.strip {
+			names = slices.DeleteFunc(names, func(name string) bool { return strings.EqualFold(name, supplied) })
 		}
 	}
 	e.RequestHeadersToRemove = append(slices.Clip(e.RequestHeadersToRemove), slices.DeleteFunc(names, isManagedHeader)...)
