@@ -1,15 +1,16 @@
 package api
 
 import (
-	"google.golang.org/protobuf/proto"
+	"fmt"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // excuseGrowth keeps the output of a newer translator from causing would_grow. It forces a translated
-// command that would pass all guards if the fleet had been retranslated before. That needs no feature
-// level, so it works before an upgrade is finalized. The command applies only to the revision in st.
+// command that passes all other guards, and would pass that one if the fleet had been retranslated
+// before. That needs no feature level, so it works before an upgrade is finalized. The command applies
+// only to the revision in st.
 func (ch *changeRequest) excuseGrowth(c *call, st *fsm.State) error {
 	to := ch.command
 	if ch.excused { // for an earlier revision
@@ -30,28 +31,38 @@ func (ch *changeRequest) excuseGrowth(c *call, st *fsm.State) error {
 	if _, err := simulate(st, change); fsm.CodeOf(err) != fsm.CodeWouldGrow {
 		return nil
 	}
-	retranslated, err := simulate(st, &fsmpb.ChangeFleet{Upsert: withOtherHashes(ch.plan.Drift), Force: true, Strategy: to.Strategy})
-	if err != nil {
-		return err
+	// The first baseline tests the user's own growth. The second reaches the guards that follow would_grow.
+	for _, baseline := range []*fsmpb.ChangeFleet{
+		{Upsert: ch.plan.Drift, Delete: ch.plan.Obsolete, Force: true, Strategy: to.Strategy},
+		{Upsert: paddingFor(to.Upsert), Force: true, Strategy: to.Strategy},
+	} {
+		before, err := simulate(st, baseline)
+		if err == nil {
+			_, err = simulate(before, change)
+		}
+		if code := fsm.CodeOf(err); code == fsm.CodeWouldShrink || code == fsm.CodeRejectedBefore {
+			return err
+		} else if code != "" {
+			return nil // the write reports would_grow
+		}
 	}
-	switch _, err := simulate(retranslated, change); fsm.CodeOf(err) {
-	case fsm.CodeWouldGrow: // the write reports it
-	case fsm.CodeWouldShrink, fsm.CodeRejectedBefore:
-		return err
-	default:
-		to.Force = true
-		ch.excused = true
-	}
+	to.Force = true
+	ch.excused = true
 	return nil
 }
 
-// withOtherHashes returns copies that a change still has to update, so that rejected_before recognizes it.
-// It does not if the translator adds resources, because those then count as updated.
-func withOtherHashes(resources []*fsmpb.Resource) []*fsmpb.Resource {
-	copies := make([]*fsmpb.Resource, len(resources))
-	for i, res := range resources {
-		copies[i] = proto.CloneOf(res)
-		copies[i].Hash = fsm.ResourceHash(res.GetHash(), nil, 0)
+// paddingFor returns resources that make a fleet so large that an upsert adds at most half, which
+// would_grow allows. No other guard counts their type, and the upsert remains the same change.
+func paddingFor(upsert []*fsmpb.Resource) []*fsmpb.Resource {
+	var padding []*fsmpb.Resource
+	for _, res := range upsert {
+		if !fsm.IsServed(res.TypeUrl) {
+			continue
+		}
+		for range 2 {
+			name := fmt.Sprintf("%spadding/%d/%s", fsm.GeneratedPrefix, len(padding), res.Name)
+			padding = append(padding, &fsmpb.Resource{TypeUrl: fsm.TypeRuntime, Name: name, Body: res.Body, Hash: res.Hash})
+		}
 	}
-	return copies
+	return padding
 }

@@ -39,3 +39,21 @@ func TestNewerTranslatorNeverCausesWouldGrow(t *testing.T) {
 		r.post(changePath, change).is(201)
 	}
 }
+
+func TestExcusedGrowthKeepsRejectedBefore(t *testing.T) {
+	r := newShop(t, plainListener)
+	r.post(changePath+"?force=true", withDocuments("", largeRoute("first"))).is(201)
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
+		Tenant: "default", Fleet: "edge", Translated: true,
+		Delete: []*fsmpb.ResourceKey{{TypeUrl: fsm.TypeRoute, Name: "gateway/tcp-80"}},
+	}}})
+	connect(t, r.ledger, "default", "edge", "p0", "10.0.0.1:1", 1)
+	r.verdict(fsmpb.RolloutVerdict_ADVANCE)
+
+	r.post(changePath, `{"retranslate":true}`).is(201)
+	rejected := &fsmpb.ProxyReport_Rejected{TypeUrl: fsm.TypeRoute, Version: "9-aa", Detail: "no", Revision: r.latest().Info.Revision}
+	report(t, r.ledger, 9, &fsmpb.ProxyReport{
+		Tenant: "default", Id: "p0", Stream: 1, Report: &fsmpb.ProxyReport_Rejected_{Rejected: rejected},
+	})
+	r.post(changePath, `{"retranslate":true}`).refused(wire.CodeRejectedBefore)
+}

@@ -30,8 +30,10 @@ type Plan struct {
 	Warnings, Notices []wire.FieldError
 	// Retranslates is set if the generated resources change exactly as a retranslation would change them.
 	Retranslates bool
-	// Drift has the generated resources that a retranslation alone would add or update.
-	Drift []*fsmpb.Resource
+	// Drift has the generated resources that a retranslation alone would add or update, and Obsolete
+	// those that it would delete.
+	Drift    []*fsmpb.Resource
+	Obsolete []*fsmpb.ResourceKey
 
 	// rawIndex holds the position in the request of each raw resource in Upsert.
 	rawIndex []int

@@ -76,7 +76,7 @@ func (p *planner) report(ctx context.Context) error {
 	p.Notices = append(p.olderEnvoyNotices(), p.Notices...)
 	drift := p.before.drift(p.base)
 	if len(drift) > 0 {
-		p.Drift, _ = p.before.diff(p.base)
+		p.Drift, p.Obsolete = p.before.diff(p.base)
 	}
 	p.Warnings = truncate(slices.Concat(lost, p.connectWarning(drift), p.parityWarnings(), p.Warnings, p.missingEndpoints()))
 	p.Notices = append(p.driftNotice(drift), truncate(append(unresolved, p.Notices...))...)
