@@ -146,57 +146,78 @@ func (s *Server) putCertificate(c *call) (*answer, error) {
 		spec.Fleets = st.CertificateFleets(tenant, name) // older feature levels ignore KeepFleets
 	}
 	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec, KeepFleets: keepFleets}
-	if err := s.prepareSecret(c, st, command); err != nil {
+	key, err := c.idempotency(raw)
+	if err != nil {
 		return nil, err
 	}
-	var findings []wire.FieldError
-	if old, _ := st.Secret(tenant, name); c.asksFor(wire.HeaderReview) && s.mustWithdrawCopy(st, old, spec.Fleets) {
-		findings = review.PendingCertificates(name)
-		findings[0].Finding = true
+	var prepared preparedSecret
+	if first, _ := c.replayOr(st, key, nil); first == nil { // a repeated request must not write the secret again
+		if prepared, err = s.prepareSecret(c, st, command); err != nil {
+			return nil, err
+		}
 	}
-	return s.writeCertificate(c, raw, command, findings...)
+	return s.writeCertificate(c, raw, command, prepared)
 }
+
+// preparedSecret tells whether an existing secret got further fleets, and whether it lost a copy for that.
+type preparedSecret struct{ widened, withdrawn bool }
 
 // prepareSecret writes a certificate's secret before the certificate is put, if necessary. A
 // missing secret gets a placeholder, because a listener never starts without its secret. So does a
-// copy whose key would spread. Any other secret gets the certificate's fleets, unless Apply does that.
-func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertificate) error {
+// copy whose key would spread. Further fleets get only the version that was checked here, whereas
+// Apply would also give them a copy that has arrived since.
+func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertificate) (preparedSecret, error) {
 	tenant, name := command.Tenant, command.Name
 	x, exists := st.Secret(tenant, name)
-	withdraw := !command.KeepFleets && s.mustWithdrawCopy(st, x, command.Spec.Fleets)
-	keep := exists && !withdraw
-	if keep && (st.FeatureLevel() >= fsm.LevelPreconditions || slices.Equal(x.Fleets, command.Spec.Fleets)) {
-		return nil
+	var out preparedSecret
+	if exists && !command.KeepFleets {
+		out.widened = !servesAll(x, command.Spec.Fleets)
+		out.withdrawn = s.mustWithdrawCopy(st, x, command.Spec.Fleets)
+	}
+	leftToApply := st.FeatureLevel() >= fsm.LevelPreconditions && !out.widened
+	if exists && (leftToApply || slices.Equal(x.Fleets, command.Spec.Fleets)) {
+		return preparedSecret{}, nil
 	}
 	if _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
-		return err
+		return out, err
 	}
 	secret := &fsmpb.PutSecret{Tenant: tenant, Name: name, Sealed: x.GetSealed(), KeyId: x.GetKeyId(), Hash: x.GetHash(), Info: x.GetInfo()}
-	if !keep {
+	if !exists || out.withdrawn {
 		chain, key, err := standIn(command.Spec.Names, time.Now())
 		if err != nil {
-			return err
+			return out, err
 		}
 		if secret, err = s.CertificateSecret(c.ctx, tenant, name, chain, key); err != nil {
-			return err
+			return out, err
 		}
 	}
-	if withdraw {
-		secret.ExpectVersion = x.Version // the certificate may just have been issued
-		command.Renew = true
-	}
 	secret.Fleets = command.Spec.Fleets
+	secret.ExpectVersion = x.GetVersion()
 	_, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
-	return err
+	if fsm.CodeOf(err) == fsm.CodeRevisionConflict { // the certificate has just been issued or copied
+		if st, err = s.confirmed(c.ctx); err != nil {
+			return out, err
+		}
+		return s.prepareSecret(c, st, command)
+	}
+	command.KeepFleets = true
+	command.Renew = command.Renew || out.withdrawn
+	return out, err
 }
 
-func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertificate, findings ...wire.FieldError) (*answer, error) {
+func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertificate, prepared preparedSecret) (*answer, error) {
 	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
 	if err != nil {
 		return nil, err
 	}
-	out := wire.ManagedCertificateWritten{Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
-	notices := append(wildcardWarnings(command.Spec), findings...)
+	out := wire.ManagedCertificateWritten{Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex()}
+	out.Unchanged = r.GetUnchanged() && !prepared.widened
+	notices := wildcardWarnings(command.Spec)
+	if prepared.withdrawn && c.asksFor(wire.HeaderReview) {
+		pending := review.PendingCertificates(command.Name)[0]
+		pending.Finding = true
+		notices = append(notices, pending)
+	}
 	if fleets := command.Spec.Fleets; len(fleets) > 0 {
 		secret := &fsmpb.PutSecret{Tenant: command.Tenant, Name: command.Name, Fleets: fleets}
 		barred, _ := c.barredBy(s.since(c, r), secret)
@@ -343,7 +364,7 @@ func (s *Server) renewCertificate(c *call) (*answer, error) {
 	spec.Fleets = st.CertificateFleets(row.GetTenant(), row.GetName())
 	return s.writeCertificate(c, nil, &fsmpb.PutCertificate{
 		Tenant: row.GetTenant(), Name: row.GetName(), Spec: spec, Renew: true, KeepFleets: true,
-	})
+	}, preparedSecret{})
 }
 
 // deleteCertificate ends the renewals. The secret stays.

@@ -45,7 +45,9 @@ func (s *Server) mustWithdrawCopy(st *fsm.State, x *fsmpb.Secret, fleets []strin
 	}
 	secret, err := s.decryptSecret(x)
 	if err != nil {
-		return false // it may be an issued certificate, which must not be discarded
+		// Only the issued certificate is known not to be a copy.
+		row, _ := st.Certificate(x.Tenant, x.Name)
+		return fsm.VersionHash(x.Version) != fsm.VersionHash(row.GetProgress().GetVersion())
 	}
 	var name string
 	if _, err := fmt.Fscanf(bytes.NewReader(inlineChain(secret)), copyHeader, &name); err != nil {

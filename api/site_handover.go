@@ -29,6 +29,8 @@ type secretCopy struct {
 	// source is nil if no copy is needed. isOwn means that the site has named it, and so could keep it.
 	source *fsmpb.Secret
 	isOwn  bool
+	// isUnguarded means that an older node could later share the copy with any fleet.
+	isUnguarded bool
 	// fleets may use the copy; none means all. version is that of the secret that it replaces.
 	fleets  []string
 	version string
@@ -100,14 +102,20 @@ func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
 		secret, _ := st.Secret(tenant, name)
 		if usable(name, x.Fleet) && names.CertificateCovers(leafOf(secret).GetDnsNames(), host) {
 			planned.source = secret
+			planned.isUnguarded = st.FeatureLevel() < fsm.LevelEviction
 			break
 		}
 	}
 	return planned
 }
 
-// wouldSpreadKey reports whether the copy would reach a fleet that may not use its source.
-func (c secretCopy) wouldSpreadKey() bool { return c.source != nil && !servesAll(c.source, c.fleets) }
+// wouldSpreadKey reports whether the copy could reach a fleet that may not use its source.
+func (c secretCopy) wouldSpreadKey() bool {
+	if c.isUnguarded {
+		return !servesAll(c.source, nil)
+	}
+	return c.source != nil && !servesAll(c.source, c.fleets)
+}
 
 // PutCertificate copies first, because a secret that is written during an order supersedes it.
 func (h *handover) PutCertificate(ctx context.Context, name string, in wire.ManagedCertificatePut) error {

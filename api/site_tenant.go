@@ -118,7 +118,7 @@ func (t siteTenant) PutCertificate(ctx context.Context, name string, in wire.Man
 		return err
 	}
 	command := &fsmpb.PutCertificate{Tenant: t.c.param("tenant"), Name: name, Spec: spec, KeepFleets: len(in.Fleets) == 0}
-	if err := t.s.prepareSecret(t.c, st, command); err != nil {
+	if _, err := t.s.prepareSecret(t.c, st, command); err != nil {
 		return err
 	}
 	return t.send(&fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})

@@ -80,8 +80,8 @@ func (r *Review) pendingCertificates(context.Context) ([]wire.FieldError, error)
 func PendingCertificates(hosts ...string) []wire.FieldError {
 	var details []string
 	for _, host := range hosts {
-		details = append(details, fmt.Sprintf("clients will reject %s until its own certificate is issued, because its secret is "+
-			"shared with a fleet that may not have the key of the previous certificate", host))
+		details = append(details, fmt.Sprintf("clients will reject %s until its own certificate is issued, because a copy of "+
+			"the previous certificate could reach a fleet that may not have its key", host))
 	}
 	return list(wire.CodeCertificatePending, details, "further names wait for their certificates")
 }
