@@ -45,9 +45,7 @@ func (s *Server) mustWithdrawCopy(st *fsm.State, x *fsmpb.Secret, fleets []strin
 	}
 	secret, err := s.decryptSecret(x)
 	if err != nil {
-		// Only the issued certificate is known not to be a copy.
-		row, _ := st.Certificate(x.Tenant, x.Name)
-		return fsm.VersionHash(x.Version) != fsm.VersionHash(row.GetProgress().GetVersion())
+		return resemblesCopy(st, x)
 	}
 	var name string
 	if _, err := fmt.Fscanf(bytes.NewReader(inlineChain(secret)), copyHeader, &name); err != nil {
@@ -56,6 +54,21 @@ func (s *Server) mustWithdrawCopy(st *fsm.State, x *fsmpb.Secret, fleets []strin
 	source, _ := st.Secret(x.Tenant, name)
 	added := slices.DeleteFunc(slices.Clone(fleets), func(fleet string) bool { return fsm.Serves(x, fleet) })
 	return leafOf(source).GetFingerprint() != leafOf(x).GetFingerprint() || !servesAll(source, added)
+}
+
+// resemblesCopy judges a secret without its content. It spares an issued certificate, and an upload that
+// exists nowhere else.
+func resemblesCopy(st *fsm.State, x *fsmpb.Secret) bool {
+	row, _ := st.Certificate(x.Tenant, x.Name)
+	if fsm.VersionHash(x.Version) == fsm.VersionHash(row.GetProgress().GetVersion()) {
+		return false
+	}
+	for other := range st.SecretsOf(x.Tenant, "") {
+		if other.Name != x.Name && leafOf(other).GetFingerprint() == leafOf(x).GetFingerprint() {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Server) decryptSecret(x *fsmpb.Secret) (*tlsv3.Secret, error) {
