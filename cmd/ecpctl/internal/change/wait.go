@@ -210,7 +210,8 @@ func converge(
 ) (*wire.FleetStatus, error) {
 	var rejectedSince time.Time
 	for {
-		hold := min(max(time.Until(until), 0), MaxLongPoll)
+		// Without any wait, the status would never converge while a node is down.
+		hold := min(max(time.Until(until), time.Millisecond), MaxLongPoll)
 		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision, Wait: hold.Round(time.Millisecond)})
 		if err != nil {
 			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
