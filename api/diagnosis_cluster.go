@@ -19,6 +19,8 @@ const (
 	electionGrace = 2 * time.Second
 	// readOnlyGrace is the delay of the alert ReadOnlyForLong.
 	readOnlyGrace = time.Hour
+	// toleratedLag is the threshold of the alert ArchiveLag.
+	toleratedLag = 5 * time.Minute
 
 	showCluster = "ecpctl cluster"
 	showArchive = "ecpctl archive status"
@@ -152,8 +154,8 @@ func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport)
 	for _, f := range found {
 		k.Add(f.Code, diagnosis.Cluster(), f.Cause, showArchive)
 	}
-	if a.State == wire.ArchiveLagging && a.DatabaseError == "" {
-		lag := time.Duration(a.LagSeconds) * time.Second
+	lag := time.Duration(a.LagSeconds) * time.Second
+	if a.State == wire.ArchiveLagging && a.DatabaseError == "" && lag >= toleratedLag {
 		k.Add(diagnosis.ArchiveLag, diagnosis.Cluster(), fmt.Sprintf("events have waited for %s to be archived", lag), showArchive)
 	}
 }

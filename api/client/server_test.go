@@ -308,6 +308,11 @@ func TestEveryOperation(t *testing.T) {
 	}
 
 	wantReports(t, c)
+	for _, probe := range []bool{false, true} {
+		if s, err := c.Problems(t.Context(), client.ProblemsOptions{Probe: probe}); err != nil || s.Checked.Nodes == 0 {
+			t.Errorf("status: %+v, %v", s, err)
+		}
+	}
 	if a, err := c.Archive(t.Context()); err != nil || a.Database == nil || a.Database.Cursor.Seq != 41 {
 		t.Errorf("archive %+v: %v", a, err)
 	}
