@@ -67,10 +67,15 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 		}
 	}
 	var examples []*fsmpb.Proxy
+	scaledDown := map[proxyGroup]bool{}
 	for group, rows := range groups {
-		if t.proxiesGone(group.fleet) {
+		if group.code == diagnosis.ProxiesLost {
+			rows, scaledDown[group] = t.missingProxies(group.fleet, rows)
+		}
+		if len(rows) == 0 || t.proxiesGone(group.fleet) {
 			delete(groups, group)
 		} else {
+			groups[group] = rows
 			examples = append(examples, rows[0])
 		}
 	}
@@ -89,8 +94,22 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 		if group.code == diagnosis.ProxiesReject {
 			t.rejections[group.fleet] = p
 		}
+		if scaledDown[group] {
+			p.Severity = diagnosis.Note
+		}
 	}
 	t.checkAgents()
+	t.checkProxyQuota()
+}
+
+// checkProxyQuota lists an exhausted quota, because no other check sees a proxy without a record.
+func (t *tenantCheckup) checkProxyQuota() {
+	if t.st.CanRecordProxy(t.tenant) {
+		return
+	}
+	cause := "the quota for proxy records is exhausted, so further proxies are neither checked nor protected by rollouts; " +
+		"raise the nodes' --state-budget"
+	t.Add(diagnosis.StateNearBound, diagnosis.Subject{Tenant: t.tenant, Name: t.tenant}, cause, t.ecpctl("proxies", "list"))
 }
 
 func (t *tenantCheckup) proxiesGone(fleet string) bool {

@@ -32,7 +32,7 @@ func (t *tenantCheckup) addSites(ctx context.Context, report sitelist.Report) {
 		case sitelist.ProxiesGone:
 			t.Add(diagnosis.ProxiesLost, subject, p.Cause, t.ecpctl("proxies", "list", "--fleet", p.Fleet)).Severity = diagnosis.Critical
 		case sitelist.StreamFailing:
-			t.Add(diagnosis.StreamRouteFailing, subject, p.Cause, t.ecpctl("sites", "--fleet", p.Fleet))
+			t.Add(diagnosis.StreamRouteFailing, subject, p.Cause, t.ecpctl("top", "--fleet", p.Fleet, "--window", "1m"))
 		case sitelist.SiteFailing:
 			command := "sites"
 			if p.Origin == sitelist.FromRequests {

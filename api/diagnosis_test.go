@@ -110,6 +110,56 @@ func TestProblemsOfProxies(t *testing.T) {
 	})
 }
 
+func TestProblemsOfDepartedProxies(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withoutNetwork, new(diagnosed).install).withFleet()
+		var batch uint64
+		streams := map[string]uint64{}
+		arrive := func(ids ...string) {
+			for _, id := range ids {
+				batch++
+				streams[id] = batch
+				connect(t, r.ledger, "default", "edge", id, "10.0.0.1:1", batch)
+			}
+		}
+		depart := func(ids ...string) {
+			for _, id := range ids {
+				batch++
+				report(t, r.ledger, batch, &fsmpb.ProxyReport{
+					Tenant: "default", Id: id, Stream: streams[id],
+					Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}},
+				})
+			}
+			time.Sleep(time.Minute)
+		}
+		arrive("a1", "a2")
+		time.Sleep(time.Hour)
+		arrive("b1", "b2")
+		depart("a1", "a2")
+		r.get(problemsPath).lists() // a redeployment
+
+		depart("b1")
+		contains(t, r.get(problemsPath).lists("warning ProxiesLost edge"), "proxy b1:")
+		time.Sleep(15 * time.Minute)
+		r.get(problemsPath).lists("note ProxiesLost edge") // a scale-down
+		arrive("c1")
+		depart("b2")
+		r.get(problemsPath).lists("note ProxiesLost edge")
+
+		depart("c1")
+		time.Sleep(time.Hour)
+		r.get(problemsPath).lists("critical ProxiesLost edge")
+	})
+}
+
+func TestProblemsOfProxyQuota(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withoutNetwork, new(diagnosed).install)
+	r.exhaustProxyQuota()
+	r.get(problemsPath + "?ignore=ProxiesMisconfigured").lists("warning StateNearBound default")
+}
+
 func TestProblemsRespectRoles(t *testing.T) {
 	t.Parallel()
 	var c diagnosed
@@ -155,4 +205,16 @@ func TestProblemsOfUpgrade(t *testing.T) {
 		})
 		r.get(problemsPath + "?only=upgrade").lists(want...)
 	}
+}
+
+func TestProblemsOfStreamRoutes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
+	r.change(web, `{"@type":"type.googleapis.com/envoy.config.listener.v3.Listener","name":"postgres",
+		"address":{"socket_address":{"address":"127.0.0.1","port_value":5432}},
+		"filter_chains":[{"filters":[{"name":"tcp","typed_config":{"stat_prefix":"postgres","cluster":"web",
+			"@type":"type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"}}]}]}`)
+	connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
+	// The service has no endpoints. "ecpctl sites" would not show the route.
+	contains(t, r.get(problemsPath).lists("critical StreamRouteFailing postgres"), "ecpctl top --fleet edge")
 }

@@ -43,6 +43,7 @@ const (
 	SourceFailing           Code = "SourceFailing"
 	SourceHeld              Code = "SourceHeld"
 	SourceServiceEmpty      Code = "SourceServiceEmpty"
+	StateNearBound          Code = "StateNearBound"
 	StorageFull             Code = "StorageFull"
 	StreamRouteFailing      Code = "StreamRouteFailing"
 	UnsafeSetting           Code = "UnsafeSetting"
