@@ -126,6 +126,11 @@ func TestFiltersReadFewRows(t *testing.T) {
 	d := unindexed(t, dsn)
 	d.run(modest)
 	migrate(t, dsn)
+	// Sessions report their reads with a delay, so those of the setup could count for a page.
+	d.run("SELECT pg_stat_force_next_flush()")
+	testkit.Until(t, "the sessions of the migration have ended", func() bool {
+		return d.text("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'") == "1"
+	})
 	w := newLog(t, "c", "e").startReader(dsn)
 	check := func(query any, want int, page func() (int, error)) {
 		t.Helper()

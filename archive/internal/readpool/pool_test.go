@@ -46,6 +46,17 @@ func startServers(t *testing.T) (primary, one, two *local.Postgres) {
 	return primary, start("one", primary.URL), start("two", primary.URL)
 }
 
+func (p *Pool) countUsable() (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range p.replicas {
+		if r.usable.Load() {
+			n++
+		}
+	}
+	return n
+}
+
 func TestReadsFollowReplicas(t *testing.T) {
 	primary, one, two := startServers(t)
 	waiting := prometheus.NewGauge(prometheus.GaugeOpts{Name: "waiting", Help: "Waiting reads."})
@@ -86,6 +97,8 @@ func TestReadsFollowReplicas(t *testing.T) {
 	// occupy starts six reads, of which each standby runs one. They hang until finish is called.
 	var started atomic.Int32
 	occupy := func() (finish func()) {
+		// An earlier read proves nothing, because it may have used the fallback.
+		testkit.Until(t, "both standbys are usable", func() bool { return p.countUsable() == 2 })
 		started.Store(0)
 		release := make(chan struct{})
 		for range 6 {
