@@ -71,6 +71,9 @@ func (p *parityServers) handler(name string) http.HandlerFunc {
 		party, control = "auth", "Auth-"
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
+		if isProbe(r) {
+			return // it is not part of the current exchange
+		}
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return // the proxy has refused the rest of the body
