@@ -48,7 +48,7 @@ func testUpgradeToPolicies(t *testing.T) {
 		_, err := s.api.Finalize(t.Context())
 		return err
 	})
-	// A route's first policy gives 503 on the connections that Envoy has accepted without the filters.
+	// A route's first policy gives 421 on the connections that Envoy has accepted without the filters.
 	stop()
 	s.restart()
 	s.wantStatus("private", "", "403")

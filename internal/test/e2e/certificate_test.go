@@ -163,9 +163,7 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 		}
 		return nil
 	})
-	if said := c.ecpctl(0, "", "proxies", "edge-1"); !strings.Contains(said, "ecpctl bootstrap edge-1 --fleet edge --pki pki --out edge-1") {
-		t.Error(said)
-	}
+	c.says("ecpctl bootstrap edge-1 --fleet edge --pki pki --out edge-1", "proxies", "edge-1")
 	certify("1h")
 	testkit.Eventually(t, "the proxy is back", func() error { return c.synced("edge-1", 1) })
 }

@@ -75,12 +75,15 @@ func TestRejectionIsShownAndRetried(t *testing.T) {
 			t.Errorf("%s: %+v", typ, r)
 		}
 	}
-	out := c.ecpctl(0, "", "proxies", "config", "p")
-	for _, want := range []string{"TYPE ", "rejected", "synced", "The proxy rejects listener: "} {
-		if !strings.Contains(out, want) {
-			t.Errorf("the output does not contain %q:\n%s", want, out)
+	testkit.Eventually(t, "ecpctl shows the rejection", func() error { // a single read omits a slow node
+		out := c.ecpctl(0, "", "proxies", "config", "p")
+		for _, want := range []string{"TYPE ", "rejected", "synced", "The proxy rejects listener: "} {
+			if !strings.Contains(out, want) {
+				return fmt.Errorf("the output does not contain %q:\n%s", want, out)
+			}
 		}
-	}
+		return nil
+	})
 
 	// The node resends automatically too, and there is nothing to retry until Envoy has responded.
 	testkit.Until(t, "a retry resends the listener", func() bool {

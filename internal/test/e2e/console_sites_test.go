@@ -284,7 +284,7 @@ func (p *sitesPage) edit(backend string) {
 	p.press("Delete site")
 	p.sees("removed document HTTPRoute/default/shop.example.com", "no longer served")
 	p.press("Delete")
-	p.sees("4 sites")
+	p.shows(".filters", "4 sites") // the card of problems also counts the sites
 	p.lacks("shop.example.com")
 }
 

@@ -66,10 +66,19 @@ func TestStatus(t *testing.T) {
 	shows("ecpctl status", "no problems")
 	shows("ecpctl status --probe", deadBackend+" refused")
 
+	testkit.Until(t, "the certificate is issued", func() bool {
+		var x struct{ Status struct{ State string } }
+		err := get(s.urls[0]+"/api/v1/tenants/default/certificates/nas.home.arpa", &x)
+		return err == nil && x.Status.State == "valid"
+	})
 	s.ecpctl(0, "", "certificates", "delete", "nas.home.arpa")
 	shows("ecpctl status", "no longer renewed")
 	cronReports("3")
-	next := regexp.MustCompile(`next: ecpctl (certificates .*)`).FindStringSubmatch(shell("ecpctl status"))
+	listed := shell("ecpctl status")
+	next := regexp.MustCompile(`next: ecpctl (certificates .*)`).FindStringSubmatch(listed)
+	if next == nil {
+		t.Fatalf("no command resumes the renewals:\n%s", listed)
+	}
 	s.ecpctl(0, "", strings.Fields(next[1])...)
 	shows("ecpctl status", "no problems")
 

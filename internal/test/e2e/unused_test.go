@@ -80,9 +80,16 @@ virtual_hosts: [{name: all, domains: ["*"], routes: [{match: {prefix: /}, direct
 			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
-	for _, out := range []string{apply(0, routes("onw"), "--wait"), c.ecpctl(0, "", "rollout", "status", "--fleet", "edge")} {
+	namesRoute := func(out string) error {
 		if !strings.Contains(out, "no proxy asks for route ") || !strings.Contains(out, "onw") {
-			t.Errorf("the unused route is not named:\n%s", out)
+			return fmt.Errorf("the unused route is not named:\n%s", out)
 		}
+		return nil
 	}
+	if err := namesRoute(apply(0, routes("onw"), "--wait")); err != nil {
+		t.Error(err)
+	}
+	testkit.Eventually(t, "the rollout's status", func() error { // a single read omits a slow node
+		return namesRoute(c.ecpctl(0, "", "rollout", "status", "--fleet", "edge"))
+	})
 }

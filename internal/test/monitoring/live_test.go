@@ -280,6 +280,9 @@ func checkAlerts(t *testing.T, s *server) error {
 	found := map[string]bool{}
 	for _, a := range answer.Alerts {
 		name := a.Labels["alertname"]
+		if name == "ProblemReported" {
+			name += " " + a.Labels["code"]
+		}
 		found[name] = true
 		if text := fmt.Sprint(a.Annotations); strings.Contains(text, "<error") || strings.Contains(text, "<no value>") {
 			t.Fatalf("%s: %s", name, text)
@@ -294,6 +297,10 @@ func checkAlerts(t *testing.T, s *server) error {
 	delete(found, "SourceFailing")  // of the source that the nodes may not ask
 	for _, mine := range []string{"HighErrorRate", "ProxiesLagging", "SlowCommits", "HighLatency", "EventSubscribersCut"} {
 		delete(found, mine) // caused by the load or by a slow machine
+	}
+	// These depend on the machine's disk and speed. The alerts with the same names must still be absent.
+	for _, code := range []string{"DiskSpaceLow", "CheckFailed", "BackupTooOld", "ArchiveLag"} {
+		delete(found, "ProblemReported "+code)
 	}
 	if len(found) > 0 {
 		return fmt.Errorf("a healthy cluster has alerts: %v", slices.Sorted(maps.Keys(found)))

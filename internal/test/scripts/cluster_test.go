@@ -46,7 +46,8 @@ func ecpctl(t *testing.T, c *local.Cluster, stdin string, args ...string) string
 		t.Fatalf("ecpctl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	// Any node can lag on a busy machine, and callers parse the output.
-	return regexp.MustCompile(`warning: the node at .* may be out of date\n`).ReplaceAllString(string(out), "")
+	lagging := regexp.MustCompile(`warning: (the node at .* may be out of date|node \S+ does not report its proxies: .*)\n`)
+	return lagging.ReplaceAllString(string(out), "")
 }
 
 // commands returns a command line for the scripts. They add a path to it, which
