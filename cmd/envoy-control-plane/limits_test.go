@@ -24,94 +24,66 @@ import (
 
 // limitSections says what docs/reference/limits.md shows: constants, patterns, fields of a Config that have a default, and
 // flags. Values and texts come from the source; limitSource.limit says how a comment becomes a row.
+// List a limit only if users plan for it, or could reach it without an error that explains it.
 var limitSections = []struct {
 	title  string
 	limits []string
 }{
 	{"Requests to the REST API", []string{
-		"api/wire.MaxBodyBytes", "api/wire.MaxBodyValues", "api/resource.maxDepth", "api.Config.RequestLimit", "api.maxStatusWait",
-		"api.maxPeerWait",
-		"--caller-rate", "api/internal/authn.MaxTokenLife", "api.maxKeyBytes", "fsm.maxRememberedFor", "api.maxTranslatedBytes",
-		"api/wire.MaxTokenBytes", "api.maxHeaderBytes", "api.loginRate", "api.maxLoginBytes", "api/internal/login.maxRequests",
-		"api/internal/turn.largeReadBytes", "api/internal/turn.maxTenantReads", "api/internal/turn.maxNodeReads",
+		"api/wire.MaxBodyBytes", "api.Config.RequestLimit", "api.maxStatusWait", "--caller-rate",
+		"api/internal/authn.MaxTokenLife", "fsm.maxRememberedFor", "api.maxTranslatedBytes", "api/wire.MaxTokenBytes",
+		"api/internal/turn.largeReadBytes", "api/internal/turn.maxTenantReads",
 	}},
-	{"Names, labels and messages", []string{
-		"api.ownName", "api.maxNameBytes", "api.maxLabels", "api.maxLabelKeyBytes", "api.maxLabelValueBytes", "api.maxMessageBytes",
-		"api.maxCertificateNames", "api.maxLocalDomains", "internal/site.maxTargets", "internal/site.maxPaths",
+	{"Names and sites", []string{
+		"api.ownName", "api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes", "internal/site.maxAliases", "cmd/ecpctl/internal/sitefile.maxFileBytes",
-		"cmd/ecpctl/internal/sitefile.maxValues", "cmd/internal/inputfile.maxValueBytes", "cmd/internal/inputfile.maxStreamBytes",
-		"internal/site.maxUpgrades", "internal/gateway/kinds.maxTrustedProxies",
 	}},
 	{"Gateway API documents", []string{
-		"internal/gateway/document.maxDocumentBytes", "internal/gateway/document.maxDocumentValues",
-		"internal/gateway.maxAttachments", "internal/gateway.maxGeneratedBytes", "internal/gateway.maxReferences",
-		"internal/gateway.maxSelections", "internal/gateway.maxSettingsBytes", "internal/gateway/policyapi.maxAuthURLBytes",
-		"internal/gateway.maxContextBytes",
-		"internal/gateway.maxRateLimitClients",
-		"internal/gateway.maxRealmBytes", "internal/gateway/substitute.maxPasswordBytes", "internal/gateway/substitute.maxPasswordChecks",
-		"internal/gateway.maxRegexSize", "internal/gateway.maxResponseBodyBytes", "internal/gateway/substitute.maxInsertedBytes", "internal/gateway/kinds.maxLogFormatBytes",
+		"internal/gateway/document.maxDocumentBytes", "internal/gateway.maxAttachments",
+		"internal/gateway.maxGeneratedBytes", "internal/gateway.maxRateLimitClients",
+		"internal/gateway/substitute.maxPasswordBytes", "internal/gateway/substitute.maxPasswordChecks",
+		"internal/gateway.maxResponseBodyBytes", "internal/gateway/substitute.maxInsertedBytes",
 	}},
 	{"Conversion of Ingresses", []string{
-		"internal/gateway/ingress.maxPathBytes", "internal/gateway/ingress.maxSnippetBytes", "internal/gateway/ingress.maxAliasPaths",
-		"internal/gateway/ingress.maxComparisonSteps",
+		"internal/gateway/ingress.maxPathBytes", "internal/gateway/ingress.maxSnippetBytes",
 	}},
 	{"Storage quotas", []string{
-		"fsm.DefaultBudget", "fsm.tenantPart", "fsm.historyPart", "fsm.proxiesPart", "fsm.answersPart", "fsm.maxAccessRows", "fsm.maxTenantsRows",
+		"fsm.DefaultBudget", "fsm.tenantPart", "fsm.historyPart", "fsm.proxiesPart", "fsm.answersPart",
+		"fsm.maxAccessRows", "fsm.maxTenantsRows",
 	}},
 	{"Retention", []string{
-		"fsm.defaultRevisionHistory", "api.maxHistoryLimit", "fsm.maxRollouts", "fsm.pastContents", "fsm.pastHours", "--proxy-retention",
-		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
+		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.pastContents", "fsm.pastHours", "--proxy-retention",
+		"fsm.maxRecentEvents", "fsm.defaultMaxOutboxBytes",
 	}},
-	{"Rollouts", []string{"fsm.maxSteps", "fsm.maxWaitMs", "xds/session.maxIgnoredSecrets"}},
-	{"Proxies", []string{
-		"xds.maxProxyStreams", "xds/session.MaxTypes", "xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize", "xds.maxNode",
-	}},
-	{"Sites", []string{
-		"api/internal/revert.maxSearchedRevisions",
-		"api.maxSiteRules", "api.maxListedBackends", "api.maxStreamHostnames",
-		"api.maxListedProblems", "internal/diagnosis.maxNamed",
-		"api.maxFailingSites", "api/internal/sitelist.maxChanges", "api/internal/sitelist.maxCacheBytes",
-		"api/internal/sitelist.maxComparisonBytes",
-		"internal/gateway/policyapi.MaxBufferedSiteBytes",
-	}},
+	{"Rollouts", []string{"xds/session.maxIgnoredSecrets"}},
+	{"Proxies", []string{"xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize"}},
 	{"Certificate orders", []string{"cluster/certificates.maxRunningPerTenant", "cluster/certificates.maxRunning"}},
 	{"Live traffic", []string{
-		"internal/traffic.MaxWindow", "internal/traffic.maxBytes", "internal/traffic.maxFleetBytes", "api.maxTrafficRows", "api.trafficTimeout",
-		"api.maxNamedClusters", "internal/traffic.maxFleetRows", "archive/rollup.maxLiveBytes", "--request-log-proxies",
-		"internal/traffic/journal.maxEntries", "internal/traffic/sitecheck.maxFindings",
+		"internal/traffic.MaxWindow", "internal/traffic.maxBytes", "internal/traffic.maxFleetBytes",
+		"internal/traffic.maxFleetRows", "archive/rollup.maxLiveBytes", "--request-log-proxies",
 	}},
 	{"Request log", []string{
-		"internal/requestlog.maxAge", "internal/requestlog.maxBytes", "internal/requestlog.maxQueueEntries", "internal/requestlog.maxTextBytes",
-		"internal/requestlog.maxReadRate", "internal/requestlog.maxLag", "internal/requestlog.maxMessageBytes",
-		"internal/requestlog.maxProxyStreams",
+		"internal/requestlog.maxAge", "internal/requestlog.maxBytes", "internal/requestlog.maxQueueEntries",
+		"internal/requestlog.maxTextBytes", "internal/requestlog.maxReadRate",
 	}},
 	{"Probes", []string{
-		"xds.probeBurst", "xds.probeRate", "internal/probe.MaxTime", "internal/probe.maxRequests",
-		"internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses", "internal/probe/preflight.maxReadBytes",
-		"internal/probe/preflight.maxSiteAddresses", "internal/probe/preflight.maxBackends",
-		"api/internal/review.maxProbedFleets", "api/internal/review.maxProbeFindings", "api/internal/review.maxFindings",
+		"internal/probe.MaxTime", "internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses",
+		"internal/probe/preflight.maxReadBytes", "internal/probe/preflight.maxBackends",
+		"api/internal/review.maxProbedFleets",
 	}},
-	{"Agent connections", []string{
-		"internal/agent/agentapi.MaxRequestBytes", "internal/agent/agentserver.maxConnBytes", "internal/agent/agentserver.connTimeout",
-		"internal/agent/agentserver.maxPending", "internal/agent/agentserver.hostRate", "internal/agent/agentserver.tokenRate",
-		"internal/agent/agentserver.agentRate", "internal/agent/agentserver.maxAgentRequests",
-	}},
-	{"Agents", []string{
-		"fsm.maxJoinTokens", "fsm.MaxJoinTokenTTL", "api.maxTokenAddresses", "fsm.maxAgentIDBytes", "fsm.maxDrainMessageBytes",
-		"api.maxUpgradeBake", "internal/agent/upgrade.maxSilence", "fsm.crashInterval", "fsm.maxInvitations",
-	}},
-	{"Event streams", []string{"--event-streams", "api.Config.EventWrite"}},
+	{"Agent connections", []string{"internal/agent/agentserver.tokenRate"}},
+	{"Agents", []string{"fsm.maxJoinTokens", "internal/agent/upgrade.maxSilence"}},
+	{"Event streams", []string{"--event-streams"}},
 	{"Lists in responses", []string{
-		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "api.maxNamed", "api.maxRejections", "api.maxReverted", "archive.maxRange",
+		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "archive.maxRange",
 	}},
 	{"Explaining requests", []string{
-		"internal/revision/explain.maxURLBytes", "internal/revision/explain.maxHeaders", "internal/revision/explain.maxHeaderBytes",
-		"internal/revision/explain.maxBackends", "internal/revision/explain.maxEndpoints", "internal/revision/explain.maxSkipped",
-		"internal/revision/explain.maxMappedRoutes", "internal/revision/explain.maxDecodedBytes", "api.maxMapTerms",
-		"api.maxImpact", "api/internal/review.maxFindings", "internal/revision/impact.maxComparedBytes",
+		"internal/revision/explain.maxDecodedBytes", "internal/revision/impact.maxComparedBytes",
 	}},
-	{"Profiles", []string{"api.maxProfileTime", "api.maxProfiles"}},
-	{"Nodes", []string{"api/internal/translation.maxCacheBytes", "cluster.maxVoters", "cluster.maxServers", "cluster.maxMessageBytes", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries", "cmd/envoy-control-plane/internal/metrics.maxRenewedSeries"}},
+	{"Nodes", []string{
+		"cluster.maxVoters", "cluster.maxServers", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries",
+		"cmd/envoy-control-plane/internal/metrics.maxRenewedSeries",
+	}},
 }
 
 // siteCapacity has measured figures, which follow from several limits.
@@ -141,6 +113,7 @@ func TestLimitsReference(t *testing.T) {
 	out.WriteString("# Limits\n\n" +
 		"Each value is a maximum. A value followed by a flag is the default of that [setting](settings.md); all other limits are fixed.\n" +
 		"Lowercase codes are [error codes](errors.md) of the REST API; uppercase codes are gRPC status codes.\n" +
+		"Internal limits are omitted, as are most limits on single fields, which validation errors report.\n" +
 		siteCapacity)
 	for _, section := range limitSections {
 		fmt.Fprintf(&out, "\n## %s\n\n| limit | value | when exceeded |\n| --- | --- | --- |\n", section.title)
