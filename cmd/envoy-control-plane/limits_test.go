@@ -33,19 +33,24 @@ var limitSections = []struct {
 		"api/wire.MaxBodyBytes", "api.Config.RequestLimit", "api.maxStatusWait", "--caller-rate",
 		"api/internal/authn.MaxTokenLife", "fsm.maxRememberedFor", "api.maxTranslatedBytes", "api/wire.MaxTokenBytes",
 		"api/internal/turn.largeReadBytes", "api/internal/turn.maxTenantReads",
+		"api/internal/turn.maxNodeReads", "api.maxPeerWait",
 	}},
 	{"Names and sites", []string{
 		"api.ownName", "api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes", "internal/site.maxAliases", "cmd/ecpctl/internal/sitefile.maxFileBytes",
+		"internal/gateway/policyapi.MaxBufferedSiteBytes",
 	}},
 	{"Gateway API documents", []string{
 		"internal/gateway/document.maxDocumentBytes", "internal/gateway.maxAttachments",
 		"internal/gateway.maxGeneratedBytes", "internal/gateway.maxRateLimitClients",
 		"internal/gateway/substitute.maxPasswordBytes", "internal/gateway/substitute.maxPasswordChecks",
 		"internal/gateway.maxResponseBodyBytes", "internal/gateway/substitute.maxInsertedBytes",
+		"internal/gateway/document.maxDocumentValues", "internal/gateway.maxReferences", "internal/gateway.maxSelections",
+		"internal/gateway.maxRegexSize", "internal/gateway/kinds.maxTrustedProxies",
 	}},
 	{"Conversion of Ingresses", []string{
 		"internal/gateway/ingress.maxPathBytes", "internal/gateway/ingress.maxSnippetBytes",
+		"internal/gateway/ingress.maxAliasPaths", "internal/gateway/ingress.maxComparisonSteps",
 	}},
 	{"Storage quotas", []string{
 		"fsm.DefaultBudget", "fsm.tenantPart", "fsm.historyPart", "fsm.proxiesPart", "fsm.answersPart",
@@ -53,29 +58,31 @@ var limitSections = []struct {
 	}},
 	{"Retention", []string{
 		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.pastContents", "fsm.pastHours", "--proxy-retention",
-		"fsm.maxRecentEvents", "fsm.defaultMaxOutboxBytes",
+		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
 	}},
-	{"Rollouts", []string{"xds/session.maxIgnoredSecrets"}},
+	{"Rollouts", []string{"xds/session.maxIgnoredSecrets", "api/internal/revert.maxSearchedRevisions"}},
 	{"Proxies", []string{"xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize"}},
 	{"Certificate orders", []string{"cluster/certificates.maxRunningPerTenant", "cluster/certificates.maxRunning"}},
 	{"Live traffic", []string{
 		"internal/traffic.MaxWindow", "internal/traffic.maxBytes", "internal/traffic.maxFleetBytes",
 		"internal/traffic.maxFleetRows", "archive/rollup.maxLiveBytes", "--request-log-proxies",
+		"internal/traffic/journal.maxEntries",
 	}},
 	{"Request log", []string{
 		"internal/requestlog.maxAge", "internal/requestlog.maxBytes", "internal/requestlog.maxQueueEntries",
-		"internal/requestlog.maxTextBytes", "internal/requestlog.maxReadRate",
+		"internal/requestlog.maxTextBytes", "internal/requestlog.maxReadRate", "internal/requestlog.maxLag",
 	}},
 	{"Probes", []string{
 		"internal/probe.MaxTime", "internal/probe/preflight.MaxRequests", "internal/probe/preflight.maxAddresses",
 		"internal/probe/preflight.maxReadBytes", "internal/probe/preflight.maxBackends",
-		"api/internal/review.maxProbedFleets",
+		"api/internal/review.maxProbedFleets", "api/internal/review.maxProbeFindings",
+		"xds.probeBurst", "xds.probeRate", "internal/probe.maxRequests", "internal/probe/preflight.maxSiteAddresses",
 	}},
 	{"Agent connections", []string{"internal/agent/agentserver.tokenRate"}},
-	{"Agents", []string{"fsm.maxJoinTokens", "internal/agent/upgrade.maxSilence"}},
-	{"Event streams", []string{"--event-streams"}},
+	{"Agents", []string{"fsm.maxJoinTokens", "internal/agent/upgrade.maxSilence", "fsm.crashInterval"}},
+	{"Event streams", []string{"--event-streams", "api.Config.EventWrite"}},
 	{"Lists in responses", []string{
-		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "archive.maxRange",
+		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "archive.maxRange", "api.maxReverted",
 	}},
 	{"Explaining requests", []string{
 		"internal/revision/explain.maxDecodedBytes", "internal/revision/impact.maxComparedBytes",
@@ -83,6 +90,8 @@ var limitSections = []struct {
 	{"Nodes", []string{
 		"cluster.maxVoters", "cluster.maxServers", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries",
 		"cmd/envoy-control-plane/internal/metrics.maxRenewedSeries",
+		"api.maxFailingSites", "internal/diagnosis.maxNamed", "cluster.maxMessageBytes",
+		"api/internal/translation.maxCacheBytes", "api/internal/sitelist.maxCacheBytes",
 	}},
 }
 
