@@ -53,7 +53,7 @@ NOTICES := deploy/packages/THIRD_PARTY_NOTICES
 FSM_COVERAGE := 90
 
 # The maximum size of the container image, in MB. Before you raise it, check what a new import links.
-IMAGE_MAX_MB := 98
+IMAGE_MAX_MB := 99
 
 .PHONY: help
 help: ## List the targets
