@@ -21,7 +21,7 @@ const (
 // has reports whether the answer to a path comes from there.
 func (p place) has(path string) bool {
 	switch path {
-	case "/api/v1/cluster", "/api/v1/cluster/archive": // of the running node
+	case "/api/v1/cluster", "/api/v1/cluster/archive", "/api/v1/status": // of the running node
 		return false
 	case "/api/v1/cluster/read-only": // a new cluster takes writes
 		return p == inFolder
