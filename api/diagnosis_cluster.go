@@ -66,10 +66,9 @@ func (k *checkup) clusterReport(ctx context.Context) (*fsmpb.ClusterReport, map[
 	for {
 		report, nodes := deps.Diagnose(ctx)
 		waited := k.onlyUpgrade || time.Since(k.now) > electionGrace
-		if hasLeader(report) || waited || ctx.Err() != nil {
+		if hasLeader(report) || waited || !wait.Sleep(ctx, electionGrace/10) {
 			return report, nodes, nil
 		}
-		wait.Sleep(ctx, electionGrace/10)
 	}
 }
 

@@ -98,6 +98,7 @@ func TestProblemsOfProxies(t *testing.T) {
 		r.get(problemsPath).lists("critical ProxiesLost edge")
 
 		leading, resign := context.WithCancel(t.Context())
+		defer resign()
 		go r.server.WatchProblems(leading)
 		for _, want := range []bool{true, false} {
 			time.Sleep(30 * time.Second)

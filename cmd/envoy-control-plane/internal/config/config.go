@@ -207,15 +207,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&c.NodeID, "node-id", Hostname(), "name of this node; must not change across restarts (default: the host name)")
 	flags.StringVar(&c.DataDir, "data-dir", "./data", "directory for the Raft log, snapshots and the node's identity")
 	flags.StringVar(&c.Bind, "bind", "0.0.0.0", "address to listen on")
-	flags.BoolVar(&c.StartWithoutDNS, "start-without-dns", false, "let a cluster member start and serve proxies "+
-		"if its advertised name has not resolved after 12 seconds")
-	flags.StringVar(&c.Advertise, "advertise", "", "DNS name or IP address that other nodes use to reach this "+
-		"node (default: --bind if it is a specific address, otherwise the host name)")
-	flags.IntVar(&c.HTTPPort, "http-port", 8080, "port of the REST API")
-	flags.IntVar(&c.MetricsPort, "metrics-port", 9090, "port that serves Prometheus metrics")
-	flags.IntVar(&c.XDSPort, "xds-port", 18000, "port of the xDS server (gRPC) that proxies connect to")
-	flags.IntVar(&c.RaftPort, "raft-port", 7000, "port for Raft and RPCs between nodes")
-	flags.IntVar(&c.GossipPort, "gossip-port", 7946, "port for gossip between nodes (TCP and UDP)")
+	c.registerAddresses(flags)
 	flags.StringSliceVar(&c.join, "join", nil, "nodes to join, as comma-separated host[:gossip-port]; a DNS name may resolve to several nodes")
 	flags.IntVar(&c.bootstrapExpect, "bootstrap-expect", -1, "number of nodes that bootstrap a new cluster "+
 		"together; 0: never bootstrap (default: 1 without --join, otherwise 0)")
@@ -287,6 +279,19 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 		f.Usage += " [" + s.Env + "]"
 	}
 	flags.String("config", "", "YAML configuration file; its keys are the names of these flags")
+}
+
+// registerAddresses adds the flags that say how the node is reached.
+func (c *Config) registerAddresses(flags *pflag.FlagSet) {
+	flags.BoolVar(&c.StartWithoutDNS, "start-without-dns", false, "let a cluster member start and serve proxies "+
+		"if its advertised name has not resolved after 12 seconds")
+	flags.StringVar(&c.Advertise, "advertise", "", "DNS name or IP address that other nodes use to reach this "+
+		"node (default: --bind if it is a specific address, otherwise the host name)")
+	flags.IntVar(&c.HTTPPort, "http-port", 8080, "port of the REST API")
+	flags.IntVar(&c.MetricsPort, "metrics-port", 9090, "port that serves Prometheus metrics")
+	flags.IntVar(&c.XDSPort, "xds-port", 18000, "port of the xDS server (gRPC) that proxies connect to")
+	flags.IntVar(&c.RaftPort, "raft-port", 7000, "port for Raft and RPCs between nodes")
+	flags.IntVar(&c.GossipPort, "gossip-port", 7946, "port for gossip between nodes (TCP and UDP)")
 }
 
 // registerOutbound defines the flags that say what the leader may connect to for tenants.
