@@ -38,11 +38,7 @@ func (s *Server) Credentials() credentials.TransportCredentials {
 	sc := &serverCredentials{TransportCredentials: s.newHandshakeLimiter(s.config.Handshakes), server: s, pending: newPendingConns()}
 	if s.config.TLS != nil {
 		sc.tls = credentials.NewTLS(s.config.TLS.Server)
-		// Go polls the network promptly only while a processor is idle, and each write waits for several
-		// messages. So new handshakes get half of the processors.
-		hellos := max(1, runtime.GOMAXPROCS(0)/2)
-		sc.hellos = s.newHandshakeLimiter(hellos)
-		sc.verifications = s.newHandshakeLimiter(2 * hellos)
+		sc.hellos = s.newHandshakeLimiter(tlsHandshakes * runtime.GOMAXPROCS(0))
 	}
 	return sc
 }
@@ -57,9 +53,6 @@ type serverCredentials struct {
 	tls     credentials.TransportCredentials // nil: there are only plain connections
 	// hellos limits how many first messages of TLS are answered at the same time.
 	hellos *handshakeLimiter
-	// verifications does the same for the later messages, which have the proxy's certificate. It has its
-	// own queue and more slots, so that handshakes finish at least as fast as they begin.
-	verifications *handshakeLimiter
 }
 
 // recordHandshake is the first byte of a TLS connection.
@@ -112,7 +105,7 @@ func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, crede
 		sc.server.countRefusal(handshakeFailure(errAbandoned), raw.RemoteAddr().String(), errAbandoned)
 		return nil, nil, errAbandoned
 	}
-	hello := &helloConn{Conn: raw, slot: slot, verifications: sc.verifications, pending: sc.pending}
+	hello := &helloConn{Conn: raw, slot: slot, pending: sc.pending}
 	conn, auth, err := sc.tls.ServerHandshake(hello)
 	hello.done()
 	if err != nil {
@@ -130,44 +123,34 @@ func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, crede
 
 var errAbandoned = fmt.Errorf("the proxy closed the connection before the node began the TLS handshake: %w", io.EOF)
 
-// helloConn is a connection below TLS. During the handshake, it holds a slot from each read to the next
-// read or write, which is when the node computes. It holds none while it waits for the peer, so silent
-// or slow clients cannot keep others out. From the node's first answer on, it is pending.
+// tlsHandshakes is how many new TLS connections are answered at the same time, for each processor. An
+// answer costs more than all that follows. More answers at a time delay the updates of connected proxies,
+// and new proxies get their configuration no earlier.
+const tlsHandshakes = 1
+
+// helloConn is a connection below TLS. It frees its slot when the node has answered the first message:
+// what follows takes less, and must not wait behind connections that have not begun. From then until the end of
+// the handshake it is pending.
 type helloConn struct {
 	net.Conn
 
-	slot          *limitedConn // the latest one; nil after the handshake
-	verifications *handshakeLimiter
-	pending       *pendingConns
-	entry         *pendingConn // from the answer to the end of the handshake
+	slot    *limitedConn // nil after the answer
+	pending *pendingConns
+	entry   *pendingConn // from the answer to the end of the handshake
 }
 
-func (c *helloConn) Read(b []byte) (int, error) {
-	if c.entry == nil { // the first message is in memory, or the handshake is over
-		return c.Conn.Read(b)
-	}
-	c.slot.release()
-	n, err := c.Conn.Read(b)
-	if err == nil {
-		c.slot = c.verifications.enter()
-		runtime.Gosched() // as in handshakeTLS
+func (c *helloConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if c.slot != nil {
+		c.slot.release()
+		c.slot = nil
+		c.entry = c.pending.add(c.Conn)
 	}
 	return n, err
 }
 
-func (c *helloConn) Write(b []byte) (int, error) {
-	if c.slot != nil {
-		c.slot.release()
-		if c.entry == nil {
-			c.entry = c.pending.add(c.Conn)
-		}
-	}
-	return c.Conn.Write(b)
-}
-
 // done is called when the handshake is over: the connection is no longer pending.
 func (c *helloConn) done() {
-	c.slot.release()
 	if c.entry != nil {
 		c.pending.remove(c.entry)
 	}
