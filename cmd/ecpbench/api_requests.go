@@ -56,7 +56,7 @@ func apiRequests() (all []apiRequest) {
 			all = append(all, apiRequest{class: classRead, method: http.MethodGet, path: prefix + path})
 		}
 	}
-	get(wire.Prefix, "/tenants", "/cluster", "/cluster/archive", "/cluster/keys", "/whoami", "/bindings", "/tokens")
+	get(wire.Prefix, "/status", "/tenants", "/cluster", "/cluster/archive", "/cluster/keys", "/whoami", "/bindings", "/tokens")
 	get(tenantPath, proxyReads()...)
 	get(tenantPath, "", "/endpoints", "/endpoints/"+clusterName(0), "/certificates", "/issuers", "/sources", "/agents",
 		"/stream-routes", "/audit", "/proxies/"+proxyName(0, 0), "/proxies/"+proxyName(0, 0)+"/config")
