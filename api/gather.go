@@ -3,8 +3,8 @@ package api
 import (
 	"context"
 	"maps"
-	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -20,18 +20,20 @@ const (
 	maxPeerWait = time.Second
 )
 
-// limitPeerWait applies maxPeerWait to every read that does not ask to wait, so that a hung node cannot
-// stall the others. Waits and writes need complete data more than a quick response.
+// limitPeerWait applies maxPeerWait to lists and statuses, so that a hung node cannot stall them. Waits,
+// writes and the reads of one object, which clients poll, need complete data more than a quick response.
 func (c *call) limitPeerWait() {
-	if c.route.Method == http.MethodGet && !c.waits {
+	isList := strings.HasPrefix(c.route.Operation, "list")
+	isStatus := slices.Contains([]string{"getFleetStatus", "getRollout", "getStatus"}, c.route.Operation)
+	if (isList || isStatus) && !c.waits {
 		c.ctx = peerwait.With(c.ctx, maxPeerWait)
 	}
 }
 
-// isPartial reports whether a read with maxPeerWait lacks some nodes. They may be merely slow and still
-// have proxies, so the read must not conclude anything from what the other nodes do not report.
+// isPartial reports whether maxPeerWait has cut a node off. Unlike one that refuses connections, it may be
+// merely slow and still have proxies, so the read must not conclude anything from their absence.
 func isPartial(ctx context.Context, missingNodes int) bool {
-	return missingNodes > 0 && peerwait.From(ctx) != nil
+	return missingNodes > 0 && peerwait.From(ctx).Exhausted()
 }
 
 // gather asks all nodes, for a bounded time.

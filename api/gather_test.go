@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -25,16 +26,23 @@ func withHungNode(t *testing.T) *rig {
 	return r
 }
 
-func TestHungNodeDelaysReadsForOneSecond(t *testing.T) {
+func TestHungNodeDelaysListsAndStatusesForOneSecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := withHungNode(t)
 		const proxies = "/api/v1/tenants/default/proxies"
-		for _, path := range []string{proxies, proxies + "/p", proxies + "/p/config", fleetPath + "/status", fleetPath + "/rollout"} {
+		for _, path := range []string{proxies, fleetPath + "/status", fleetPath + "/rollout"} {
 			began := time.Now()
 			decoded[map[string]any](r.get(path), 200)
 			if took := time.Since(began); took != time.Second {
 				t.Errorf("%s took %v", path, took)
+			}
+		}
+		for _, path := range []string{proxies + "/p", proxies + "/p/config"} {
+			began := time.Now()
+			decoded[map[string]any](r.get(path), 200)
+			if took := time.Since(began); took < 5*time.Second {
+				t.Errorf("%s gave up on the node after %v", path, took)
 			}
 		}
 		list := decoded[partialList[wire.Proxy]](r.get(proxies), 200)
@@ -72,4 +80,20 @@ func TestHungNodeAndConcurrentStatuses(t *testing.T) {
 		}
 		wg.Wait()
 	})
+}
+
+func TestStatusConvergesBesideADeadNode(t *testing.T) {
+	t.Parallel()
+	r := withHungNode(t)
+	r.node.set(func(n *node) {
+		healthy := n.gather
+		n.hung = ""
+		n.gather = func(q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+			answers, _ := healthy(q)
+			return answers, map[string]error{"n2": errors.New("connection refused")}
+		}
+	})
+	if got := decoded[wire.FleetStatus](r.get(fleetPath+"/status"), 200); !got.Converged || len(got.Missing) != 1 {
+		t.Errorf("%+v", got)
+	}
 }

@@ -37,5 +37,14 @@ func TestGatherSkipsAHungNode(t *testing.T) {
 		if took := time.Since(began); took > 1100*time.Millisecond {
 			t.Errorf("the queries took %v", took)
 		}
+		if !peerwait.From(ctx).Exhausted() {
+			t.Error("the hung node has time left")
+		}
+
+		sites[0].kill()
+		ctx = peerwait.With(ctx, time.Second)
+		if _, failed := sites[2].node.Gather(ctx, &fsmpb.Query{}); failed["n1"] == nil || peerwait.From(ctx).Exhausted() {
+			t.Errorf("a dead node must fail without using up its time: %v", failed)
+		}
 	})
 }

@@ -5353,7 +5353,7 @@ components:
         fleet: {$ref: '#/components/schemas/OwnName'}
         revision: {$ref: '#/components/schemas/Index'}
         proxies: {$ref: '#/components/schemas/ProxyCounts'}
-        converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing only with `wait`; their proxies are pending until they reconnect or a minute has passed}
+        converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing; their proxies are pending until they reconnect or a minute has passed. It is false if a request without `wait` has given up on a node after one second}
         orphaned: {type: array, maxItems: 100, items: {type: string}, description: 'The proxies that lost their node, have not reconnected and are no longer pending. They may still serve an older revision'}
         rejections: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/Rejection'}}
         pending: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/PendingProxy'}}

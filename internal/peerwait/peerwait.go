@@ -62,6 +62,22 @@ func (b *Budget) raise(node string, spent time.Duration) {
 	b.spent[node] = max(b.spent[node], spent)
 }
 
+// Spent returns the time that is charged for the slowest node.
+func (b *Budget) Spent() (longest time.Duration) {
+	if b == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, d := range b.spent {
+		longest = max(longest, d)
+	}
+	return longest
+}
+
+// Exhausted reports whether some node has used up its time.
+func (b *Budget) Exhausted() bool { return b != nil && b.Spent() >= b.limit }
+
 // Include charges the time of another request, whose queries this one has shared.
 func (b *Budget) Include(other *Budget) {
 	if b == nil || other == nil {
