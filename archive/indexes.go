@@ -16,6 +16,9 @@ import (
 // insufficientPrivilege is the SQLSTATE for a user who may not create an index.
 const insufficientPrivilege = "42501"
 
+// emptyIndexTimeout is how long Migrate tries to index an empty archive.
+const emptyIndexTimeout = 30 * time.Second
+
 // filterIndexes serve the filters of the history and the audit log. Queries are correct without
 // them, so they are not a migration, for which the writer would have to wait. An index is
 // recognized by its name: a new definition needs a new one.
@@ -55,6 +58,20 @@ func missingFilterIndexes(ctx context.Context, conn *pgx.Conn) ([]ddl.Index, err
 	return missing, nil
 }
 
+// BuildIndexes builds the missing indexes of the history and audit filters, while the nodes keep
+// archiving. The schema must be up to date, and the user must own the tables.
+func BuildIndexes(ctx context.Context, url string) error {
+	conn, err := postgres.Connect(ctx, url, program+" indexes")
+	if err != nil {
+		return fmt.Errorf("connect: %w", err)
+	}
+	err = buildFilterIndexes(ctx, conn)
+	if ddl.RefusedWith(err, insufficientPrivilege) {
+		err = fmt.Errorf("%w; connect as the schema's owner", err)
+	}
+	return errors.Join(err, conn.Close(context.WithoutCancel(ctx)))
+}
+
 // buildFilterIndexes builds the missing indexes. If there are none, it needs no permissions.
 func buildFilterIndexes(ctx context.Context, conn *pgx.Conn) error {
 	missing, err := missingFilterIndexes(ctx, conn)
@@ -65,12 +82,12 @@ func buildFilterIndexes(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // indexEmptyArchive gives a new archive its indexes immediately, so that all partitions inherit them.
-func (s *session) indexEmptyArchive(ctx context.Context) error {
+func indexEmptyArchive(ctx context.Context, conn *pgx.Conn) error {
 	var used bool
-	if err := s.conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM archive_cursor)").Scan(&used); err != nil || used {
+	if err := conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM archive_cursor)").Scan(&used); err != nil || used {
 		return err
 	}
-	return buildFilterIndexes(ctx, s.conn)
+	return buildFilterIndexes(ctx, conn)
 }
 
 // indexInBackground builds the missing indexes beside the writer, until they exist or ctx ends.
@@ -82,7 +99,7 @@ func (a *Archive) indexInBackground(ctx context.Context) {
 			return
 		}
 		if ddl.RefusedWith(err, insufficientPrivilege) {
-			a.log.Warn("archive: history and audit filters lack indexes; run envoy-control-plane migrate as the schema's owner")
+			a.log.Warn("archive: history and audit filters lack indexes; run envoy-control-plane migrate --indexes as the schema's owner")
 			return
 		}
 		a.log.Warn("archive: cannot build the indexes for history and audit filters", "error", err, "retry_in", pause)

@@ -100,9 +100,29 @@ func TestRestrictedWriterNeedsNoIndexes(t *testing.T) {
 	restricted.User = url.UserPassword(role, "test")
 	l.putFleet("default", "edge", "ann")
 	l.start(restricted.String(), 1, with(func(c *archive.Config) { c.MonthsAhead = 1 })).drainedWithoutError()
-	migrate(t, dsn)
-	d.awaitIndexes()
 	migrate(t, restricted.String())
+	migrate(t, dsn)
+	d.want("true", "SELECT to_regclass('idx_history_kind') IS NULL")
+	if err := archive.BuildIndexes(t.Context(), restricted.String()); err == nil || !strings.Contains(err.Error(), "schema's owner") {
+		t.Errorf("a build without permissions: %v", err)
+	}
+	buildIndexes(t, dsn)
+	d.awaitIndexes()
+	buildIndexes(t, restricted.String())
+}
+
+func TestMigrateIndexesANewArchive(t *testing.T) {
+	t.Parallel()
+	dsn := local.TestDatabase(t)
+	migrate(t, dsn)
+	open(t, dsn).awaitIndexes()
+}
+
+func buildIndexes(t *testing.T, dsn string) {
+	t.Helper()
+	if err := archive.BuildIndexes(t.Context(), dsn); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // modest has an event every three minutes from January 2020, a gap, and half as many refusals. The
@@ -125,10 +145,10 @@ func TestFiltersReadFewRows(t *testing.T) {
 	dsn := local.TestDatabase(t)
 	d := unindexed(t, dsn)
 	d.run(modest)
-	migrate(t, dsn)
+	buildIndexes(t, dsn)
 	// Sessions report their reads with a delay, so those of the setup could count for a page.
 	d.run("SELECT pg_stat_force_next_flush()")
-	testkit.Until(t, "the sessions of the migration have ended", func() bool {
+	testkit.Until(t, "the sessions of the build have ended", func() bool {
 		return d.text("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'") == "1"
 	})
 	w := newLog(t, "c", "e").startReader(dsn)

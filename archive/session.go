@@ -12,7 +12,6 @@ import (
 	"github.com/org/envoy-control-plane/archive/postgres"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/ddl"
 	"github.com/org/envoy-control-plane/migrations"
 )
 
@@ -109,19 +108,18 @@ func (a *Archive) open(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-// Migrate brings the schema of a database up to date, and builds the indexes that it lacks if
-// the user owns the tables.
+// Migrate brings the schema of a database up to date. On an archive that is in use, it leaves the
+// indexes of the filters to the leader or to BuildIndexes.
 func Migrate(ctx context.Context, url string) error {
 	conn, err := postgres.Connect(ctx, url, program)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	_, err = migrations.Apply(ctx, conn)
-	if err == nil {
-		err = buildFilterIndexes(ctx, conn)
-		if ddl.RefusedWith(err, insufficientPrivilege) {
-			err = nil // any user may check that the schema is current; the leader warns of missing indexes
-		}
+	n, err := migrations.Apply(ctx, conn)
+	if err == nil && n > 0 {
+		indexing, cancel := context.WithTimeout(ctx, emptyIndexTimeout)
+		defer cancel()
+		_ = indexEmptyArchive(indexing, conn) // the leader builds or reports the missing ones
 	}
 	return errors.Join(err, conn.Close(context.WithoutCancel(ctx)))
 }
@@ -135,7 +133,7 @@ func (s *session) start(ctx context.Context, st *fsm.State) error {
 	}
 	if n > 0 {
 		s.log.Info("archive schema migrated", "steps", n)
-		if err := s.indexEmptyArchive(migrating); err != nil {
+		if err := indexEmptyArchive(migrating, s.conn); err != nil {
 			return err
 		}
 	}
