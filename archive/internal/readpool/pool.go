@@ -9,6 +9,7 @@ package readpool
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -62,14 +63,20 @@ const (
 
 // Read runs a query on the least busy replica, and repeats it on another if that one fails.
 func (p *Pool) Read(ctx context.Context, query Query) error {
+	if err := ctx.Err(); err != nil {
+		return err // no replica is to blame
+	}
 	tried := map[*replica]bool{}
 	for r := p.reserve(tried); r != nil; r = p.reserve(tried) {
 		result, err := p.attemptReplica(ctx, r, query)
-		if result == finished || ctx.Err() != nil {
+		if result == finished || errors.Is(ctx.Err(), context.Canceled) {
 			return err
 		}
-		tried[r] = true
 		r.usable.Store(false)
+		if ctx.Err() != nil {
+			return err // the next ping tells a hung replica from a slow query
+		}
+		tried[r] = true
 		r.pool.Reset()
 	}
 	result, err := p.attempt(ctx, p.fallback, query)

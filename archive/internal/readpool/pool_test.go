@@ -145,3 +145,37 @@ func TestReadsFollowReplicas(t *testing.T) {
 		t.Errorf("%v reads still count as waiting", n)
 	}
 }
+
+func TestTimeoutSuspendsReplica(t *testing.T) {
+	server, err := local.StartPostgres(t.Context(), local.PostgresOptions{Dir: filepath.Join(t.TempDir(), "db"), NoSync: true})
+	must(t, err)
+	t.Cleanup(func() {
+		server.Kill()
+		must(t, os.RemoveAll(server.Dir))
+	})
+	p, err := New(t.Context(), server.URL, prometheus.NewGauge(prometheus.GaugeOpts{Name: "waiting", Help: "Waiting reads."}))
+	must(t, err)
+	t.Cleanup(p.Close)
+	r := p.update(t.Context(), []string{"127.0.0.1"})[0]
+	t.Cleanup(r.pool.Close)
+	r.usable.Store(true)
+
+	abandoned, abandon := context.WithCancel(t.Context())
+	defer abandon()
+	err = p.Read(abandoned, func(ctx context.Context, _ *pgx.Conn) error {
+		abandon()
+		return ctx.Err()
+	})
+	if err == nil || !r.usable.Load() {
+		t.Fatalf("a client that leaves must not suspend the replica: %v", err)
+	}
+	testkit.Until(t, "a timeout suspends the replica", func() bool {
+		limited, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		err := p.Read(limited, func(ctx context.Context, _ *pgx.Conn) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		return err != nil && !r.usable.Load()
+	})
+}

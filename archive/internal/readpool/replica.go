@@ -22,7 +22,7 @@ const pingTimeout = 2 * time.Second
 // replica holds the connections to one address.
 type replica struct {
 	pool *pgxpool.Pool
-	// usable is set by a successful ping, and cleared by a failed read.
+	// usable is set by a successful ping, and cleared by a read that fails or times out.
 	usable atomic.Bool
 	// reads counts the running and the waiting reads.
 	reads atomic.Int64
