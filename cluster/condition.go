@@ -26,7 +26,7 @@ const (
 type condition struct {
 	mu       sync.Mutex
 	findings []*clusterpb.Finding
-	// unavailableSince is indexed by node ID. It is current only on the leader, which probes regularly.
+	// unavailableSince is indexed by node ID. The leader probes regularly, and the others follow it.
 	unavailableSince map[string]time.Time
 	observedAt       time.Time
 }
@@ -39,9 +39,6 @@ func (c *condition) observe(servers []raft.Server, infos map[string]*clusterpb.N
 	defer c.mu.Unlock()
 	now := time.Now()
 	before := c.unavailableSince
-	if now.Sub(c.observedAt) > restartGrace { // the nodes may have recovered in between
-		before = nil
-	}
 	c.observedAt = now
 	c.unavailableSince = map[string]time.Time{}
 	for _, s := range servers {
@@ -57,12 +54,24 @@ func (c *condition) observe(servers []raft.Server, infos map[string]*clusterpb.N
 	}
 }
 
+// follow copies the leader's list of down nodes, so that they get no new grace period if this node
+// takes over.
+func (c *condition) follow(leader *clusterpb.Condition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.observedAt = time.Now()
+	c.unavailableSince = map[string]time.Time{}
+	for _, node := range leader.GetDownNodes() {
+		c.unavailableSince[node] = c.observedAt.Add(-restartGrace)
+	}
+}
+
 func (c *condition) message() *clusterpb.Condition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := &clusterpb.Condition{Findings: c.findings}
 	for node, since := range c.unavailableSince {
-		if c.observedAt.Sub(since) > restartGrace {
+		if c.observedAt.Sub(since) >= restartGrace {
 			out.DownNodes = append(out.DownNodes, node)
 		}
 	}

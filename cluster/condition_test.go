@@ -38,3 +38,24 @@ func TestDiagnoseExcusesOnlyShortOutages(t *testing.T) {
 		}
 	})
 }
+
+func TestDiagnoseRemembersOutagesAfterALeaderChange(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites := newSites(t, 3, func(int, *Config, *Deps) {})
+		upAll(sites)
+		awaitReady(t, sites...)
+		time.Sleep(5 * time.Second)
+		first := leader(t, sites)
+		followers := others(sites, first)
+		next, id := followers[0], followers[1].node.NodeID()
+		followers[1].kill()
+		time.Sleep(restartGrace + 10*time.Second)
+		if err := first.node.transferAsLeader(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		if report, nodes := next.node.Diagnose(t.Context()); report.Leader != next.node.NodeID() || nodes[id].Restarting {
+			t.Errorf("under the leader %s: %+v", report.Leader, nodes[id])
+		}
+	})
+}

@@ -166,6 +166,9 @@ func (n *Node) checkServer(ctx context.Context, rt *runtime, s raft.Server) reac
 	}
 	check.reachable = status.Code(err) != codes.Unavailable
 	n.timekeeper.observe(info)
+	if info != nil && id == n.leaderServer() {
+		n.condition.follow(info.Condition)
+	}
 	check.info = info
 	check.took = time.Since(began)
 	return check
