@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -71,8 +72,12 @@ func getStatus(s *Server, c *call, st *fsm.State) (any, error) {
 	if k.onlyUpgrade && c.query.Get("only") != "upgrade" {
 		return nil, refuseParameter("only", `must be "upgrade"`)
 	}
+	probes := c.route.Operation == "probeStatus"
+	if probes {
+		c.ctx = peerwait.WithRenewable(c.ctx, peerSilence)
+	}
 	k.run(c.ctx, checkupTimeout)
-	if c.route.Operation == "probeStatus" {
+	if probes {
 		s.log.Info("probing idle sites", "by", c.principal.Shown(), "address", c.address, "request_id", c.id)
 		k.probeIdleSites(c.ctx)
 	}
@@ -95,7 +100,7 @@ func (s *Server) WatchProblems(ctx context.Context) {
 			server: s, who: fsm.Principal{Grants: []*fsmpb.Grant{{Role: admin}}}, st: s.deps.Cluster.State(),
 			now: time.Now(), skipInventory: time.Now().Before(nextInventory),
 		}
-		k.run(ctx, time.Minute) // a new leader translates each fleet once
+		k.run(peerwait.WithRenewable(ctx, peerSilence), time.Minute) // a new leader translates each fleet once
 		if ctx.Err() != nil {
 			return
 		}

@@ -18,6 +18,9 @@ const (
 	// maxPeerWait is the total time that a list, or a status without wait, waits for another node.
 	// Slower nodes are listed as missing, and the status is not converged.
 	maxPeerWait = time.Second
+	// peerSilence is how long a check of all tenants waits for a node that responds to none of its
+	// queries. It spans two, so that one slow query does not lose the node for the other tenants.
+	peerSilence = 2 * trafficTimeout
 )
 
 // limitPeerWait applies maxPeerWait to lists and statuses, so that a hung node cannot stall them. Waits,

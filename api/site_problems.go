@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -160,6 +161,7 @@ func (s *Server) probeIdleFleet(ctx context.Context, st *fsm.State, f *fsmpb.Fle
 	live.Judgement = s.currentJudgements(ctx, st, []*fsmpb.Fleet{f})[f]
 
 	targets := live.IdleTargets(list.Sites)
+	ctx = peerwait.Without(ctx) // a node responds to a probe only after the backend has
 	var results []preflight.TargetResult
 	for len(results) < len(targets) && ctx.Err() == nil {
 		batch := preflight.ProbeTargets(ctx, s.deps.Probes, preflight.Latest(st, f.GetTenant(), name), targets[len(results):])

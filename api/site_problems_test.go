@@ -11,13 +11,17 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/probe"
 )
 
 // refusingHosts is a proxy whose probes fail for some sites.
 type refusingHosts []string
 
-func (hosts refusingHosts) Send(_ context.Context, p probe.Probe) (*probe.Report, error) {
+func (hosts refusingHosts) Send(ctx context.Context, p probe.Probe) (*probe.Report, error) {
+	if peerwait.From(ctx) != nil {
+		return nil, context.DeadlineExceeded // a probe can take longer than any budget
+	}
 	report := &probe.Report{}
 	for _, r := range p.Requests {
 		result := probe.Result{Outcome: probe.Responded, Status: 404}
@@ -42,7 +46,7 @@ func TestProbesOfIdleSites(t *testing.T) {
 	r.putWebEndpoint()
 	r.change(web, rawSites(names...))
 	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
-	known, probed := r.server.SiteReports(t.Context())
+	known, probed := r.server.SiteReports(peerwait.With(t.Context(), time.Second))
 	want := []sitelist.Problem{{Fleet: "edge", Subject: "wiki.test", Cause: "10.0.0.5:80 refused the connection"}}
 	if known.Sites != 63 || len(known.Problems) > 0 || !slices.Equal(probed.Problems, want) {
 		t.Errorf("known: %+v, probed: %+v", known, probed)

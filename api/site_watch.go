@@ -15,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
@@ -66,7 +67,9 @@ func (s *Server) WatchSites(ctx context.Context) {
 	w.probes.SetLimit(parallelProbes)
 	for {
 		began := time.Now()
-		w.judgeAll(ctx)
+		round := peerwait.WithRenewable(ctx, peerSilence)
+		w.judgeAll(round)
+		busy := time.Since(began) - peerwait.From(round).Spent() // waiting for a hung node is no work
 		s.failingSites.set(w.fleets)
 		select {
 		case <-ctx.Done():
@@ -74,7 +77,7 @@ func (s *Server) WatchSites(ctx context.Context) {
 			w.publishing.Wait()
 			return
 		// A large installation is judged less often, instead of keeping the leader busy.
-		case <-time.After(min(max(siteWatchInterval, 10*time.Since(began)), time.Minute)):
+		case <-time.After(min(max(siteWatchInterval, 10*busy), time.Minute)):
 		}
 	}
 }
@@ -145,8 +148,9 @@ func (w *siteWatch) advance(ctx context.Context, st *fsm.State, fleets []*watche
 		}
 	}
 	q := &trafficpb.Query{Tenant: fleets[0].GetTenant()}
+	background := peerwait.Without(ctx)
 	for f, live := range w.server.judgeFleets(ctx, st, fleets) {
-		w.startProbe(ctx, f, live)
+		w.startProbe(background, f, live)
 		j := f.judge.Judgement()
 		w.server.judgements.Put(q.Tenant, j, time.Now())
 		if live.Now.Sub(f.publishedAt) >= sitelist.RepublishInterval || !proto.Equal(j, f.published) {
@@ -155,7 +159,7 @@ func (w *siteWatch) advance(ctx context.Context, st *fsm.State, fleets []*watche
 		}
 	}
 	if len(q.Judgements) > 0 {
-		w.publishing.Go(func() { w.server.gatherTraffic(ctx, q) })
+		w.publishing.Go(func() { w.server.gatherTraffic(background, q) })
 	}
 }
 

@@ -6,12 +6,17 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 func TestSitesWithoutEndpoints(t *testing.T) {
@@ -66,4 +71,44 @@ func TestSitesWithoutEndpoints(t *testing.T) {
 	if err := exported(""); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestHungNodeDelaysChecksOfAllTenantsOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const tenants = 30
+		var answered atomic.Int32
+		ask := func(ctx context.Context, node string, delay time.Duration) bool {
+			ctx, end := peerwait.Begin(ctx, node)
+			defer end()
+			return wait.Sleep(ctx, delay)
+		}
+		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install, func(_ *rig, _ *api.Config, d *api.Deps) {
+			d.Traffic = func(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.Answer, map[string]error) {
+				if q.GetTimelineSlot() != 0 && ask(ctx, "healthy", 100*time.Millisecond) {
+					answered.Add(1)
+					ask(ctx, "hung", time.Hour)
+				}
+				return nil, nil
+			}
+		})
+		for i := range uint64(tenants) {
+			name := fmt.Sprint("t", i)
+			r.put("/api/v1/tenants/"+name, "").is(201)
+			r.post("/api/v1/tenants/"+name+"/fleets/edge/changes?create=true", `{"upsert": [`+web+","+rawSites("shop")+`]}`).is(201)
+			connect(t, r.ledger, name, "edge", "p", "10.0.0.1:1", i+1)
+		}
+		check := func(name string, rounds int32, within time.Duration, run func(context.Context)) {
+			ctx, cancel := context.WithTimeout(t.Context(), within)
+			defer cancel()
+			answered.Store(0)
+			run(ctx)
+			if got := answered.Load(); got != rounds*tenants {
+				t.Errorf("%s: the healthy node responded %d times, want %d", name, got, rounds*tenants)
+			}
+		}
+		check("status --probe", 1, time.Minute, func(context.Context) { r.post(problemsPath, "").is(200) })
+		check("WatchProblems", 1, 30*time.Second, r.server.WatchProblems)
+		check("WatchSites", 2, 13*time.Second, r.server.WatchSites)
+	})
 }

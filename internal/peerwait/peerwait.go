@@ -14,7 +14,8 @@ import (
 
 // Budget is the time that a request has for each node. A nil Budget is unlimited.
 type Budget struct {
-	limit time.Duration
+	limit     time.Duration
+	renewable bool
 
 	mu    sync.Mutex
 	spent map[string]time.Duration
@@ -25,6 +26,12 @@ type contextKey struct{}
 // With returns a context with a new Budget.
 func With(ctx context.Context, limit time.Duration) context.Context {
 	return context.WithValue(ctx, contextKey{}, &Budget{limit: limit, spent: map[string]time.Duration{}})
+}
+
+// WithRenewable is like With, but each query that ends in time restores its node's limit. It suits work
+// with any number of queries, in which healthy nodes would exceed a total.
+func WithRenewable(ctx context.Context, limit time.Duration) context.Context {
+	return context.WithValue(ctx, contextKey{}, &Budget{limit: limit, renewable: true, spent: map[string]time.Duration{}})
 }
 
 // Without returns a context that has no Budget.
@@ -51,8 +58,18 @@ func Begin(ctx context.Context, node string) (_ context.Context, end func()) {
 	ctx, cancel := context.WithTimeout(ctx, b.limit-before)
 	return ctx, func() {
 		cancel()
-		b.raise(node, before+time.Since(began))
+		if deadline, _ := ctx.Deadline(); b.renewable && time.Now().Before(deadline) {
+			b.renew(node)
+		} else {
+			b.raise(node, before+time.Since(began))
+		}
 	}
+}
+
+func (b *Budget) renew(node string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.spent, node)
 }
 
 // raise takes the maximum rather than the sum, so that concurrent queries count once.
