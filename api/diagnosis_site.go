@@ -33,6 +33,8 @@ func (t *tenantCheckup) addSites(ctx context.Context, report sitelist.Report) {
 			t.Add(diagnosis.ProxiesLost, subject, p.Cause, t.ecpctl("proxies", "list", "--fleet", p.Fleet)).Severity = diagnosis.Critical
 		case sitelist.StreamFailing:
 			t.Add(diagnosis.StreamRouteFailing, subject, p.Cause, t.ecpctl("top", "--fleet", p.Fleet, "--window", "1m"))
+		case sitelist.NoMetrics:
+			t.Add(diagnosis.NotChecked, subject, p.Cause, t.ecpctl("sites", "--fleet", p.Fleet))
 		case sitelist.SiteFailing:
 			command := "sites"
 			if p.Origin == sitelist.FromRequests {

@@ -270,6 +270,7 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 	}
 	answers, absent := s.gatherTraffic(c.ctx, q)
 	s.keepJudgements(q.Tenant, answers, now)
+	judgements := s.currentJudgements(c.ctx, st, s.troubledFleets(st, fleets))
 	live := liveSites(st, answers, now)
 	for _, f := range fleets {
 		f.live = live(f.Fleet)
@@ -277,7 +278,7 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		summary := summarizeTraffic(st, f.Fleet, &f.live.Routes.Fleet, absent)
 		f.live.NoMetrics, f.live.Connected = summary.Reason, summary.ConnectedProxies
 		f.live.Restart = nodeRestart(st, f.Fleet, answers, time.Now().Add(-window))
-		f.live.Judgement, _ = s.judgements.Get(f.Fleet, now)
+		f.live.Judgement = judgements[f.Fleet]
 		f.live.ProxiesGone = describeGoneProxies(st, f.Fleet)
 		rollout, _ := st.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
 		f.live.Paused = rollout.GetState() == fsmpb.Rollout_PAUSED
@@ -291,6 +292,18 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 		}
 	}
 	return absent, nil
+}
+
+// troubledFleets returns the fleets whose last judgement would show in their rows. Only those are worth
+// another query if it is outdated.
+func (s *Server) troubledFleets(st *fsm.State, fleets []*siteFleet) (troubled []*fsmpb.Fleet) {
+	for _, f := range fleets {
+		j, _ := s.judgements.Get(f.Fleet, time.Now())
+		if len(j.GetOutages())+len(j.GetSuspects()) > 0 && hasProxies(st, f.Fleet) {
+			troubled = append(troubled, f.Fleet)
+		}
+	}
+	return troubled
 }
 
 // siteJSON adds the parts of a site that do not depend on the revision alone.

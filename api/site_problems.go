@@ -66,7 +66,7 @@ func (s *Server) siteProblems(ctx context.Context, st *fsm.State, tenant string,
 			report.AddUnchecked(f.GetName(), f.GetName(), outOfTime)
 			continue
 		}
-		report.Add(j)
+		report.Add(j, time.Now())
 		if j.Streams > 0 {
 			withStreams = append(withStreams, f)
 		}
@@ -90,8 +90,9 @@ func (s *Server) currentJudgements(ctx context.Context, st *fsm.State, fleets []
 		}
 	}
 	for batch := range slices.Chunk(outdated, fleetsPerQuery) {
-		for f := range s.judgeFleets(ctx, st, batch) {
+		for f, live := range s.judgeFleets(ctx, st, batch) {
 			out[f.Fleet] = f.judge.Judgement()
+			s.judgements.PutInterim(f.GetTenant(), out[f.Fleet], live.Now)
 		}
 	}
 	return out

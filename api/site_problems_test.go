@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/org/envoy-control-plane/api"
@@ -13,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/probe"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
 // refusingHosts is a proxy whose probes fail for some sites.
@@ -95,4 +97,55 @@ func TestSiteShowsFailingCertificate(t *testing.T) {
 	if x := decoded[wire.Site](r.get(exposedPath), 200).Traffic; !strings.HasSuffix(x.Reason, "is failing: the CA refuses") {
 		t.Errorf("%+v", x)
 	}
+}
+
+func TestOutdatedJudgementIsRevised(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		responses := map[string][2]float64{}
+		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install, func(_ *rig, _ *api.Config, d *api.Deps) {
+			d.Traffic = func(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.Answer, map[string]error) {
+				return siteTraffic(responses, nil)(ctx, q)
+			}
+		}).withFleet()
+		r.putWebEndpoint()
+		r.change(web, rawSites("shop"))
+		connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+		f, _ := r.ledger.state().Fleet("default", "edge")
+		r.server.ExchangeJudgements(&trafficpb.Query{Tenant: "default", Judgements: []*trafficpb.Judgement{{
+			Fleet: "edge", CreatedIndex: f.GetCreatedIndex(),
+			Outages: []*trafficpb.Outage{{Site: "shop.test", Since: time.Now().UnixNano(), Alarm: &trafficpb.Alarm{}}},
+		}}})
+		want := func(health string, problems ...string) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			if x := decoded[wire.Site](r.get(fleetPath+"/sites/shop.test"), 200).Traffic; x.Health != health {
+				t.Errorf("want %s, got %+v", health, x)
+			}
+			r.get(problemsPath).lists(problems...)
+		}
+		responses["shop.route.rest"] = [2]float64{}
+		want(wire.TrafficFailing, "critical SiteFailing shop.test")
+		responses["shop.route.rest"] = [2]float64{10, 0}
+		want(wire.TrafficHealthy)
+		responses["shop.route.rest"] = [2]float64{} // the outage must not return with the end of the successes
+		want(wire.TrafficIdle)
+	})
+}
+
+func TestProblemsNoteAFleetWithoutMetrics(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
+		r.putWebEndpoint()
+		connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+		r.get(problemsPath).lists()
+		time.Sleep(time.Minute) // without sites, which does not count
+		r.change(web, rawSites("shop"))
+		for range 2 { // no leader judges, so each request continues from the last
+			r.get(problemsPath).lists()
+			time.Sleep(30 * time.Second)
+		}
+		contains(t, r.get(problemsPath).lists("note NotChecked edge"), "--live-metrics")
+	})
 }

@@ -2,6 +2,8 @@ package sitelist
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -35,34 +37,61 @@ type alarm struct {
 	errors  float64
 	reports int
 	raised  bool
-	// rule had the most errors when the alarm was raised, and reason is their latest cause.
-	rule, reason string
-	// repaired is set once a probe has shown that the rule's backend is back.
-	repaired bool
+	// cause is nil unless the alarm is raised.
+	cause *alarmCause
+}
+
+type alarmCause struct {
+	// reason is that of the latest errors.
+	reason string
+	// repaired has the keys of the rules with errors. A value is true once a probe has shown that
+	// the rule's backend is back.
+	repaired map[string]bool
+}
+
+func (c *alarmCause) isBroken(rule string) bool {
+	repaired, hadErrors := c.repaired[rule]
+	return hadErrors && !repaired
 }
 
 // inherit takes over the raised alarms of another leader.
 func (a *Alarms) inherit(outages []*trafficpb.Outage) {
 	a.sites = map[string]*alarm{}
 	for _, o := range outages {
-		if o.Alarm != nil {
-			a.sites[o.Site] = &alarm{raised: true, succeeded: true, rule: o.Alarm.Rule, reason: o.Alarm.Reason}
+		if o.Alarm == nil {
+			continue
 		}
+		cause := &alarmCause{reason: o.Alarm.Reason, repaired: map[string]bool{}}
+		if o.Alarm.Rule != "" {
+			cause.repaired[o.Alarm.Rule] = false
+		}
+		for _, key := range o.Alarm.MoreRules {
+			cause.repaired[key] = false
+		}
+		a.sites[o.Site] = &alarm{raised: true, succeeded: true, cause: cause}
 	}
 }
 
 // raised returns the alarm that a site's errors have raised, or nil.
 func (a *Alarms) raised(host string) *trafficpb.Alarm {
-	if x := a.sites[host]; x != nil && x.raised {
-		return &trafficpb.Alarm{Rule: x.rule, Reason: x.reason}
+	x := a.sites[host]
+	if x == nil || !x.raised {
+		return nil
 	}
-	return nil
+	out := &trafficpb.Alarm{Reason: x.cause.reason}
+	keys := slices.Sorted(maps.Keys(x.cause.repaired))
+	if broken := slices.DeleteFunc(keys, func(key string) bool { return x.cause.repaired[key] }); len(broken) > 0 {
+		out.Rule, out.MoreRules = broken[0], broken[1:]
+	}
+	return out
 }
 
-// noteRepair lets a site's alarm end without waiting for a visitor's success.
-func (a *Alarms) noteRepair(host, rule string) {
-	if x := a.sites[host]; x != nil && x.rule == rule {
-		x.repaired = true
+// noteProbe lets a site's alarm end without waiting for a visitor's success.
+func (a *Alarms) noteProbe(host, rule string, repaired bool) {
+	if x := a.sites[host]; x != nil && x.raised {
+		if _, hadErrors := x.cause.repaired[rule]; hadErrors {
+			x.cause.repaired[rule] = repaired
+		}
 	}
 }
 
@@ -94,7 +123,7 @@ func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 		x.update(&t, shift, l.Now)
 		x.updateCause(l, site, &t)
 		if len(site.Statistics) == 0 && !t.failing { // such as a maintenance page, which has no successes
-			x.raised = false
+			x.raised, x.cause = false, nil
 		}
 		if site.Maintenance { // the earlier errors must not count when it ends
 			x = alarm{seen: x.seen, succeeded: x.succeeded}
@@ -149,21 +178,38 @@ func (x *alarm) update(t *trend, shift int, now time.Time) {
 	x.raised = x.raised || proven && t.failing && x.errors >= alarmErrors && x.reports >= alarmReports
 }
 
-// updateCause describes a raised alarm, and ends it if its rule has been repaired or removed.
+// updateCause describes a raised alarm, and ends it once all rules with errors are repaired or removed.
 func (x *alarm) updateCause(l *Live, site *explain.Site, t *trend) {
-	if x.raised {
-		x.reason = cmp.Or(t.log.Recent.Reason, x.reason, "5xx responses")
-		if x.rule == "" {
-			x.rule = l.worstRule(site)
-		}
-		removed := x.rule != "" && !hasRule(site, x.rule)
-		stillFails := t.Latest.Errors > 0 || t.log.Timeline[0].Errors+t.log.Timeline[1].Errors > 0
-		if stillFails || !x.repaired && !removed {
-			return
-		}
-		x.errors, x.reports = 0, 0
-		x.raised = false
+	if !x.raised {
+		x.cause = nil
+		return
 	}
-	x.rule, x.reason = "", ""
-	x.repaired = false
+	if x.cause == nil {
+		x.cause = &alarmCause{repaired: map[string]bool{}}
+	}
+	c := x.cause
+	c.reason = cmp.Or(t.log.Recent.Reason, c.reason, "5xx responses")
+	c.addRules(l, site)
+	anyBroken := slices.ContainsFunc(site.Rules, func(r *wire.SiteRule) bool { return c.isBroken(ruleKey(r)) })
+	stillFails := t.Latest.Errors > 0 || t.log.Timeline[0].Errors+t.log.Timeline[1].Errors > 0
+	if len(c.repaired) > 0 && !anyBroken && !stillFails {
+		x.errors, x.reports = 0, 0
+		x.raised, x.cause = false, nil
+	}
+}
+
+// addRules adds the rules with recent errors. At first, it looks back to the site's last success.
+func (c *alarmCause) addRules(l *Live, site *explain.Site) {
+	isNew := len(c.repaired) == 0
+	lastSuccess := l.Routes.LastReports(site.Statistics).Success
+	for _, r := range rulesOf(site) {
+		if _, known := c.repaired[r.key]; known {
+			continue
+		}
+		t := l.trend(site, r.statistics, r.names...)
+		failedEarlier := isNew && l.Routes.LastReports(r.statistics).Error > lastSuccess
+		if failedEarlier || t.Timeline[0].Errors+t.Timeline[1].Errors > 0 {
+			c.repaired[r.key] = false
+		}
+	}
 }

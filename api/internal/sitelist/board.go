@@ -47,6 +47,13 @@ func (b *Board) Put(tenant string, j *trafficpb.Judgement, at time.Time) {
 	}
 }
 
+// PutInterim keeps a judgement that the node has made for lack of a current one, so that the next
+// continues from it. It never counts as current, and replaces none that does.
+func (b *Board) PutInterim(tenant string, j *trafficpb.Judgement, at time.Time) {
+	// The margin absorbs the rounding of the ages that nodes exchange.
+	b.Put(tenant, j, at.Add(-judgementLifetime-time.Second))
+}
+
 // Get returns the last judgement of a fleet, or nil.
 func (b *Board) Get(f *fsmpb.Fleet, now time.Time) (_ *trafficpb.Judgement, current bool) {
 	b.mu.Lock()

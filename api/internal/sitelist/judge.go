@@ -23,7 +23,7 @@ type Judge struct {
 	suspects map[string][]*suspect // by site
 	// last is nil at first, unless it is inherited.
 	last *trafficpb.Judgement
-	// silentSince is zero while a proxy sends metrics.
+	// silentSince is zero while a proxy sends metrics, or the fleet has no sites.
 	silentSince time.Time
 
 	// batch has the suspects whose probe is running. It began at probedAt.
@@ -36,6 +36,9 @@ type Judge struct {
 // NewJudge returns a Judge that continues from another one's judgement, which may be nil.
 func NewJudge(inherited *trafficpb.Judgement) *Judge {
 	j := &Judge{last: inherited, suspects: map[string][]*suspect{}, probedAt: time.Unix(0, inherited.GetProbedAt())}
+	if since := inherited.GetSilentSince(); since != 0 {
+		j.silentSince = time.Unix(0, since)
+	}
 	j.alarms.inherit(inherited.GetOutages())
 	for _, s := range inherited.GetSuspects() {
 		j.suspects[s.Site] = append(j.suspects[s.Site], &suspect{Suspect: proto.CloneOf(s)})
@@ -46,7 +49,7 @@ func NewJudge(inherited *trafficpb.Judgement) *Judge {
 // Update takes in the current traffic of a fleet.
 func (j *Judge) Update(l *Live, f *fsmpb.Fleet, list *explain.SiteList) {
 	j.silentSince = cmp.Or(j.silentSince, l.Now)
-	if l.Routes.Reporting > 0 {
+	if l.Routes.Reporting > 0 || len(list.Sites) == 0 {
 		j.silentSince = time.Time{}
 	}
 	if !l.RollingOut {
@@ -125,6 +128,9 @@ func (j *Judge) outage(l *Live, site *explain.Site, isAlarmed bool) *trafficpb.O
 func (j *Judge) Judgement() *trafficpb.Judgement {
 	out := proto.CloneOf(j.last)
 	out.ProbedAt = j.probedAt.UnixNano()
+	if !j.silentSince.IsZero() {
+		out.SilentSince = j.silentSince.UnixNano()
+	}
 	for _, host := range slices.Sorted(maps.Keys(j.suspects)) {
 		for _, s := range j.suspects[host] {
 			out.Suspects = append(out.Suspects, proto.CloneOf(s.Suspect))

@@ -188,6 +188,30 @@ func TestProbesOverTime(t *testing.T) {
 			w.site.Rules = w.site.Rules[1:]
 			w.expect(1000, false)
 		}},
+		"an alarm lasts until its last rule is removed": {"[]", func(w *watched) {
+			w.fleet.Settings = &fsmpb.FleetSettings{Probe: fsmpb.FleetSettings_PROBE_OFF}
+			w.raiseAlarm()
+			w.visit("/", failed)
+			w.expect(100, true)
+			w.loseMetrics()
+			w.elect()
+			w.site.Rules = w.site.Rules[1:]
+			w.expect(900, true)
+			w.site.Rules[0].Match = "/other"
+			w.expect(1000, false)
+		}},
+		"an alarm lasts until its last rule is repaired": {"", func(w *watched) {
+			w.backend = preflight.Inconclusive
+			w.raiseAlarm()
+			w.visit("/", failed)
+			w.expect(100, true)
+			w.judge.alarms.noteProbe("h", "/api", true)
+			w.expect(150, true)
+			w.elect()
+			w.expect(200, true)
+			w.judge.alarms.noteProbe("h", "/", true)
+			w.expect(900, false)
+		}},
 		"a repair ends an alarm without visitors": {"[20 35 65]", func(w *watched) {
 			w.raiseAlarm()
 			w.expect(60, true)
@@ -220,7 +244,7 @@ func TestProbesOverTime(t *testing.T) {
 			w.visit("/", failed)
 			w.expect(60, false)
 			var r Report
-			r.Add(w.live.Judgement)
+			r.Add(w.live.Judgement, w.live.Now)
 			if len(r.Problems) != 1 || r.Problems[0].Kind != Unchecked {
 				w.t.Errorf("the report is %+v", r)
 			}

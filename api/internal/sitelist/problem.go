@@ -9,6 +9,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
+const silentProxies = "no proxy sends metrics, so failing sites can go unnoticed; " +
+	"run Envoy with ecp-agent, or generate its bootstrap with --live-metrics"
+
 // Report has the problems of some fleets, and the numbers of sites and stream routes that were checked.
 type Report struct {
 	Problems       []Problem
@@ -38,6 +41,8 @@ const (
 	ProxiesGone
 	// Unchecked means that the subject may or may not work.
 	Unchecked
+	// NoMetrics means that no proxy of the fleet sends metrics, which may be intended.
+	NoMetrics
 )
 
 // Origin is the kind of a problem's cause. Nodes exchange these numbers, so only append.
@@ -57,7 +62,7 @@ const (
 )
 
 // Add adds a fleet's judgement.
-func (r *Report) Add(j *trafficpb.Judgement) {
+func (r *Report) Add(j *trafficpb.Judgement, now time.Time) {
 	r.Sites += int(j.Sites)
 	r.Streams += int(j.Streams)
 	for _, o := range j.Outages {
@@ -75,6 +80,8 @@ func (r *Report) Add(j *trafficpb.Judgement) {
 	}
 	if j.Unchecked != "" {
 		r.AddUnchecked(j.Fleet, j.Fleet, j.Unchecked)
+	} else if j.SilentSince != 0 && now.Sub(time.Unix(0, j.SilentSince)) >= metricsGrace {
+		r.Problems = append(r.Problems, Problem{Kind: NoMetrics, Fleet: j.Fleet, Subject: j.Fleet, Cause: silentProxies})
 	}
 }
 

@@ -1,7 +1,6 @@
 package sitelist
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -42,22 +41,6 @@ func rulesOf(site *explain.Site) (rules []*rule) {
 		}
 	}
 	return rules
-}
-
-func hasRule(site *explain.Site, key string) bool {
-	return slices.ContainsFunc(site.Rules, func(r *wire.SiteRule) bool { return ruleKey(r) == key })
-}
-
-// worstRule returns the key of the rule with the most recent errors, or "" if none has any.
-func (l *Live) worstRule(site *explain.Site) (key string) {
-	most := 0.
-	for _, r := range rulesOf(site) {
-		t := l.trend(site, r.statistics, r.names...)
-		if n := t.Timeline[0].Errors + t.Timeline[1].Errors; n > most {
-			key, most = r.key, n
-		}
-	}
-	return key
 }
 
 // IdleTargets returns the rules that have no success in the latest reports. It omits the sites that are

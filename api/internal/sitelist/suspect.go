@@ -157,10 +157,11 @@ func (j *Judge) Record(results []preflight.TargetResult) {
 			s.Failures++
 			s.Inconclusive = 0
 			s.Cause = result.Detail
+			j.alarms.noteProbe(s.Site, s.Rule, false)
 		case c == preflight.Responding:
 			// Otherwise, the probe has never shown the errors that visitors get.
 			if s.Failures > 0 || s.unreachable {
-				j.alarms.noteRepair(s.Site, s.Rule)
+				j.alarms.noteProbe(s.Site, s.Rule, true)
 			}
 			s.acquit()
 		case !isDown(s.Suspect):

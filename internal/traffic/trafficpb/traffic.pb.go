@@ -308,7 +308,9 @@ type Judgement struct {
 	// When the last batch of probes began.
 	ProbedAt int64 `protobuf:"varint,7,opt,name=probed_at,json=probedAt,proto3" json:"probed_at,omitempty"`
 	// Why some sites could not be judged, or empty.
-	Unchecked     string `protobuf:"bytes,8,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	Unchecked string `protobuf:"bytes,8,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	// Since when no proxy has sent metrics, or 0.
+	SilentSince   int64 `protobuf:"varint,9,opt,name=silent_since,json=silentSince,proto3" json:"silent_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +399,13 @@ func (x *Judgement) GetUnchecked() string {
 		return x.Unchecked
 	}
 	return ""
+}
+
+func (x *Judgement) GetSilentSince() int64 {
+	if x != nil {
+		return x.SilentSince
+	}
+	return 0
 }
 
 type JudgementCopy struct {
@@ -532,9 +541,11 @@ func (x *Outage) GetAlarm() *Alarm {
 
 type Alarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The rule with the most errors, and their reason.
-	Rule          string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The first rule with errors that has not been repaired, and the latest reason of the site's errors.
+	Rule   string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The other such rules.
+	MoreRules     []string `protobuf:"bytes,3,rep,name=more_rules,json=moreRules,proto3" json:"more_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -581,6 +592,13 @@ func (x *Alarm) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Alarm) GetMoreRules() []string {
+	if x != nil {
+		return x.MoreRules
+	}
+	return nil
 }
 
 // Suspect is a rule that has had a failed request, and no successful one since.
@@ -2176,7 +2194,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\bevidence\x18\x04 \x03(\v2\x18.ecp.traffic.v1.EvidenceR\bevidence\x12=\n" +
 	"\n" +
 	"judgements\x18\x05 \x03(\v2\x1d.ecp.traffic.v1.JudgementCopyR\n" +
-	"judgements\"\x98\x02\n" +
+	"judgements\"\xbb\x02\n" +
 	"\tJudgement\x12\x14\n" +
 	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12#\n" +
 	"\rcreated_index\x18\x02 \x01(\x04R\fcreatedIndex\x12\x14\n" +
@@ -2185,7 +2203,8 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\aoutages\x18\x05 \x03(\v2\x16.ecp.traffic.v1.OutageR\aoutages\x123\n" +
 	"\bsuspects\x18\x06 \x03(\v2\x17.ecp.traffic.v1.SuspectR\bsuspects\x12\x1b\n" +
 	"\tprobed_at\x18\a \x01(\x03R\bprobedAt\x12\x1c\n" +
-	"\tunchecked\x18\b \x01(\tR\tunchecked\"_\n" +
+	"\tunchecked\x18\b \x01(\tR\tunchecked\x12!\n" +
+	"\fsilent_since\x18\t \x01(\x03R\vsilentSince\"_\n" +
 	"\rJudgementCopy\x127\n" +
 	"\tjudgement\x18\x01 \x01(\v2\x19.ecp.traffic.v1.JudgementR\tjudgement\x12\x15\n" +
 	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x8d\x01\n" +
@@ -2194,10 +2213,12 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x16\n" +
 	"\x06origin\x18\x04 \x01(\rR\x06origin\x12+\n" +
-	"\x05alarm\x18\x05 \x01(\v2\x15.ecp.traffic.v1.AlarmR\x05alarm\"3\n" +
+	"\x05alarm\x18\x05 \x01(\v2\x15.ecp.traffic.v1.AlarmR\x05alarm\"R\n" +
 	"\x05Alarm\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xfa\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"more_rules\x18\x03 \x03(\tR\tmoreRules\"\xfa\x01\n" +
 	"\aSuspect\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x14\n" +
