@@ -95,7 +95,8 @@ func TestHungNodeDelaysChecksOfAllTenantsOnce(t *testing.T) {
 		for i := range uint64(tenants) {
 			name := fmt.Sprint("t", i)
 			r.put("/api/v1/tenants/"+name, "").is(201)
-			r.post("/api/v1/tenants/"+name+"/fleets/edge/changes?create=true", `{"upsert": [`+web+","+rawSites("shop")+`]}`).is(201)
+			r.put("/api/v1/tenants/"+name+"/fleets/edge", "{}").is(201)
+			r.post("/api/v1/tenants/"+name+"/fleets/edge/changes", `{"upsert": [`+web+","+rawSites("shop")+`]}`).is(201)
 			connect(t, r.ledger, name, "edge", "p", "10.0.0.1:1", i+1)
 		}
 		check := func(name string, rounds int32, within time.Duration, run func(context.Context)) {

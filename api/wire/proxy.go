@@ -99,7 +99,7 @@ type FleetStatus struct {
 	Revision uint64 `json:"revision"`
 	// Proxies sum up: connected = synced + pending + rejected.
 	Proxies ProxyCounts `json:"proxies"`
-	// Converged: every connected proxy is synced. Nodes may be missing only after a wait.
+	// Converged: every connected proxy is synced. Nodes may be missing, but without a wait none has timed out.
 	Converged  bool        `json:"converged"`
 	Rejections []Rejection `json:"rejections"`
 	// Pending names the first 100 pending proxies.
