@@ -9,8 +9,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 func TestRetryHeaderIsOmittedWhereItDoesNotFit(t *testing.T) {

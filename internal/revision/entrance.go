@@ -6,8 +6,8 @@ import (
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Entrance is a way into a listener: one filter chain, or all the chains that share their routes.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // hasNewBlocks reports whether a generated route blocks requests that the fallback may serve.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Host is a virtual host.

@@ -3,8 +3,8 @@ package revision
 import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // managerFilter is the name of the inline filter that a discovered manager stands for.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 )
 
 // Listener is a listener with its filter chains.

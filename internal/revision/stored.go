@@ -9,8 +9,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // This file is for callers that look up requests which proxies have already served. Such a request may

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 )
 
 // Table is a route configuration that an entrance uses.

@@ -8,8 +8,8 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/sdshash"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Envoy remembers the hash of a secret before it validates the secret, and ACKs the same hash without

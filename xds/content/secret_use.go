@@ -8,7 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 )
 
 // SecretUse says how a view uses a secret, compared with a baseline revision.

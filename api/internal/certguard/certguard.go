@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/revision"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 

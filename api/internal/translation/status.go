@@ -12,8 +12,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Object returns the Kubernetes object in a resource of type [fsm.TypeDocument]. The result may be

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/probe"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // maxAddresses is the number of addresses that are probed for one backend. The others are assumed to

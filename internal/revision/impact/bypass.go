@@ -10,7 +10,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 )
 
 // Fields of RouteAction.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/revision"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // maxComparedBytes is the amount of configuration that one comparison of two revisions decodes. With

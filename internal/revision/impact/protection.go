@@ -9,9 +9,9 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/revision"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // Losses is the result of [LostProtections].

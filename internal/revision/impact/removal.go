@@ -7,9 +7,9 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
-	"github.com/org/envoy-control-plane/internal/revision/encoded"
 )
 
 // MayRemove reports whether a change may remove a rule or a protection. If it reports false, [Compare]
