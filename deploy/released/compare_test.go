@@ -78,8 +78,20 @@ func (c comparison) differences(now object) []string {
 	case "expiries":
 		c.ageExpiries(old, now)
 	}
+	if strings.HasSuffix(c.path, "/traffic") {
+		eachPair(old, now, dropMetricsHint)
+	}
 	c.in.settle(c.path, old, now)
 	return released.Missing(old, now)
+}
+
+// dropMetricsHint keeps the cause in a reason, without the advice, which names the flags of its release.
+func dropMetricsHint(old, now object) {
+	for _, fields := range []object{old, now} {
+		if reason, ok := fields["reason"].(string); ok {
+			fields["reason"], _, _ = strings.Cut(reason, "; to enable metrics")
+		}
+	}
 }
 
 const tenantsPath = "/api/v1/tenants/"
