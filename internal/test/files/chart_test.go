@@ -171,9 +171,6 @@ func TestChartLowersVoters(t *testing.T) {
 	if got := args[len(args)-2:]; !slices.Equal(got, []string{"envoy-control-3", "envoy-control-4"}) {
 		t.Errorf("the hook demotes %v", got)
 	}
-	if !slices.Contains(args, "--timeout=30s") {
-		t.Errorf("the hook does not wait until the network policies admit it: %v", args)
-	}
 	open := only[batchv1.Job](t, render(t, "helm/cases/little.yaml", "config.INSECURE=true"), "Job/envoy-control-voters").Spec.Template.Spec
 	if len(open.InitContainers) != 0 || strings.Contains(strings.Join(open.Containers[0].Args, " "), "token") {
 		t.Errorf("there is no authentication, but the hook needs a secret for a token: %v", open.Containers[0].Args)

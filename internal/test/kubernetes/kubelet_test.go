@@ -77,7 +77,7 @@ func (k *kubelet) pass(ctx context.Context) error {
 		return err
 	}
 	for i := range pods.Items {
-		if pod := pods.Items[i]; k.held[pod.Namespace] && pod.Spec.RestartPolicy == corev1.RestartPolicyAlways {
+		if pod := pods.Items[i]; k.held[pod.Namespace] && pod.Spec.RestartPolicy != corev1.RestartPolicyNever {
 			continue
 		}
 		err := k.step(ctx, &pods.Items[i], i)
@@ -164,7 +164,7 @@ func setStatus(ctx context.Context, pod *corev1.Pod, status corev1.PodStatus) er
 }
 
 func podStatus(pod *corev1.Pod, broken bool) corev1.PodStatus {
-	if pod.Spec.RestartPolicy != corev1.RestartPolicyAlways {
+	if pod.Spec.RestartPolicy == corev1.RestartPolicyNever {
 		return corev1.PodStatus{Phase: corev1.PodSucceeded}
 	}
 	now, ready := metav1.Now(), corev1.ConditionTrue

@@ -100,8 +100,6 @@ spec:
             {{- if $secure }}
             - --ca=/run/authority/nodes.crt
             {{- end }}
-            # Retry refused connections: network policies may admit a new pod only after it has started.
-            - --timeout=30s
             - cluster
             - demote
             - --ignore-not-found

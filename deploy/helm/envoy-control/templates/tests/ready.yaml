@@ -10,9 +10,7 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  # Network policies may admit a new pod only after it has started.
-  restartPolicy: OnFailure
-  activeDeadlineSeconds: 240
+  restartPolicy: Never
   automountServiceAccountToken: false
   enableServiceLinks: false
   {{- with .Values.image.pullSecrets }}
