@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 )
 
@@ -16,9 +17,6 @@ const (
 	// maxValueBytes is the size of a file with a page, a token, a key, certificates or client settings.
 	// ecpctl refuses more.
 	maxValueBytes = 32 << 20
-	// maxStreamBytes is the size of the resources and documents in a pipe. ecpctl refuses more, but
-	// reads text files of any size.
-	maxStreamBytes = 256 << 20
 
 	chunkBytes = 32 << 10
 )
@@ -44,16 +42,10 @@ func ReadDocuments(path string) ([]byte, error) {
 	return ReadDocumentsFrom(path, f)
 }
 
-// ReadDocumentsFrom is like [ReadDocuments] for an open file or a stream. A text file may have any
+// ReadDocumentsFrom is like [ReadDocuments] for an open file or a stream. Text may have any
 // size, because most of a config dump or a rendered chart is skipped.
 func ReadDocumentsFrom(name string, r io.Reader) ([]byte, error) {
-	limit := int64(maxStreamBytes)
-	if f, ok := r.(fs.File); ok {
-		if info, err := f.Stat(); err == nil {
-			limit = max(limit, info.Size())
-		}
-	}
-	return read(name, r, limit)
+	return read(name, r, math.MaxInt64)
 }
 
 // read collects chunks, so that refusing an input takes no more memory than the limit.
