@@ -117,7 +117,9 @@ func rankStreams(st *fsm.State, f *siteFleet, live traffic.Fleet, absent []wire.
 			}
 		}
 		if reason := listeners.Unbound(r.Listener); reason != "" {
-			r.Traffic.Health = wire.TrafficFailing
+			if r.Traffic.Health == wire.TrafficHealthy || r.Traffic.Health == wire.TrafficIdle {
+				r.Traffic.Health = wire.TrafficFailing
+			}
 			r.Traffic.Reason = reason
 			r.origin = sitelist.FromRejection
 		}

@@ -99,6 +99,9 @@ func (w *watched) expect(until int, down bool) {
 		}
 		row := w.live.Site(w.site)
 		looksFine := rank(row.Health) >= rank(wire.TrafficNoData)
+		if row.Health == wire.TrafficNoData { // it keeps that health, and gives the cause
+			looksFine = row.Reason != outageOf(w.live.Judgement, w.site.Host).GetCause()
+		}
 		if (len(w.live.Judgement.Outages) > 0) != down || down && looksFine {
 			w.t.Fatalf("second %d: want down %t, got %v with the row %+v", w.second, down, w.live.Judgement, row)
 		}

@@ -34,11 +34,13 @@ func suspectsOf(j *trafficpb.Judgement, host string) []*trafficpb.Suspect {
 // amend adds the fault's reason to a row, and corrects a health that shows no trouble. Any other health
 // describes the window's requests, and stays.
 func (f fault) amend(x *wire.SiteTraffic) {
-	if rank(x.Health) >= rank(wire.TrafficNoData) && x.Health != wire.SiteMaintenance {
-		if f.health != "" && x.Health == wire.TrafficNoData && x.LoggedFailures == 0 {
+	switch x.Health {
+	case wire.TrafficHealthy, wire.TrafficIdle:
+		x.Health = f.worsen(x.Health)
+	case wire.TrafficNoData:
+		if f.health != "" && x.LoggedFailures == 0 {
 			x.Reason = "" // advice about metrics would distract
 		}
-		x.Health = f.worsen(x.Health)
 	}
 	AddReason(x, f.reason)
 }

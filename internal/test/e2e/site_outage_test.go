@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -154,6 +155,8 @@ func TestOutagesWithoutAChange(t *testing.T) {
 	o.awaitDown(len(causes))
 	for node := range o.nodes {
 		for name, cause := range causes {
+			// The metrics can be lost with the leader, but the cause must remain.
+			cause = strings.Replace(cause, "^failing", "^(failing|no_data)", 1)
 			if err := o.row(node, name, cause); err != nil {
 				t.Errorf("after the election, %v", err)
 			}
