@@ -9,7 +9,22 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
+
+// startOnlyVoter starts a cluster of one node, and waits for the last update of its identity. That
+// update can follow readiness, and would restore an identity file that a test has damaged.
+func startOnlyVoter(t *testing.T) *site {
+	t.Helper()
+	s := newSites(t, 1, nil)[0]
+	s.up()
+	awaitReady(t, s)
+	testkit.Until(t, "the recorded admission", func() bool {
+		id := s.node.ident.get()
+		return id.GetAdmitted() && id.GetPromise() == nil
+	})
+	return s
+}
 
 func TestOnlyVoterLosesItsFiles(t *testing.T) {
 	for name, lose := range map[string]func(dir string) error{
@@ -22,9 +37,7 @@ func TestOnlyVoterLosesItsFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t *testing.T) {
-				s := newSites(t, 1, nil)[0]
-				s.up()
-				awaitReady(t, s)
+				s := startOnlyVoter(t)
 				kept := propose(t, s.node, "kept")
 				must(t, lose(s.cfg.DataDir))
 				if _, err := s.node.Propose(t.Context(), putTenant("lost")); err == nil {
@@ -80,9 +93,7 @@ func TestNodeLosesItsIdentity(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulated(t, func(t *testing.T) {
-				s := newSites(t, 1, nil)[0]
-				s.up()
-				awaitReady(t, s)
+				s := startOnlyVoter(t)
 				kept := propose(t, s.node, "kept")
 				must(t, lose(s.cfg.DataDir))
 				time.Sleep(3 * time.Second)
@@ -103,9 +114,7 @@ func TestNodeLosesItsIdentity(t *testing.T) {
 
 func TestOtherStatErrorsStopNoNode(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		s := newSites(t, 1, nil)[0]
-		s.up()
-		awaitReady(t, s)
+		s := startOnlyVoter(t)
 		// A link to itself makes stat fail even for root, which permissions do not.
 		for _, name := range []string{"vote.db", identityFile} {
 			path := filepath.Join(s.cfg.DataDir, name)
