@@ -44,6 +44,7 @@ func TestListenerKeys(t *testing.T) {
 		{"block-user-agents: false", Ready, "!blockUserAgents"},
 		{"block-user-agents: a b", "blocked", "needs quotes"},
 		{"block-referers: " + strings.Repeat("a,", 2000), "blocked", "Shorten"},
+		{"proxy-next-upstream: off", "partial", `/proxy-next-upstream":"off"`},
 		{"proxy-buffer-size: 128k", Ready, "60 KiB"},
 		{"worker-processes: 2", Ready, unneeded},
 	} {

@@ -61,6 +61,10 @@ func (c *converter) readSettings() Findings {
 			case defaultKey.MatchString(key):
 				name := strings.TrimPrefix(key, "global-")
 				c.defaults[name], c.carried[name] = v, v.text
+			case slices.Contains(retryKeys, key):
+				// The value is reported as not converted, but its presence turns off the retry of GET and HEAD.
+				keys.values[key], c.carried[key] = v, v.text
+				c.defaults[key] = &value{text: v.text, field: v.field, read: true}
 			case gatewayKey.MatchString(key):
 				keys.values[key], c.carried[key] = v, v.text
 			default:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
@@ -128,8 +129,9 @@ func withSecureCookie(balancer *policyapi.LoadBalancer) *policyapi.LoadBalancer 
 // never repeat a request that a backend may have received.
 const LabelOwnRetries = "ingress.ecp.internal/own-retries"
 
-// hasOwnRetries reports whether an Ingress says which failures to retry, how often, or for how long.
+// retryKeys say which failures to retry, how often, and for how long, as annotations or in the ConfigMap.
+var retryKeys = []string{"proxy-next-upstream", "proxy-next-upstream-tries", "proxy-next-upstream-timeout"}
+
 func (s *source) hasOwnRetries() bool {
-	const name = "proxy-next-upstream"
-	return cmp.Or(s.values[name], s.values[name+"-tries"], s.values[name+"-timeout"]) != nil
+	return slices.ContainsFunc(retryKeys, func(name string) bool { return s.values[name] != nil })
 }

@@ -75,6 +75,10 @@ func TestIngressRetriesReads(t *testing.T) {
 	f.eventually(t, call{url: "http://x.test/", want: "a"}, call{url: "http://x.test/once", want: "b"})
 	f.check(t, closedOnce("GET", "http://x.test/", "a"), closedOnce("POST", "http://x.test/", "503"),
 		closedOnce("GET", "http://x.test/once", "503"))
+
+	f.migrate(t, false, "", nginxConfigMap(object{"proxy-next-upstream": "off"}), ingress("app", "", "x.test Prefix / b"))
+	f.eventually(t, call{url: "http://x.test/", want: "b"})
+	f.check(t, closedOnce("GET", "http://x.test/", "503"))
 }
 
 func testCompressedStream(t *testing.T, f *fleet) {
