@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxValueBytes is the size of a file with a page, a token, a key, certificates or client settings.
+	// maxValueBytes is the size of a file with a page, a token, a key or a certificate.
 	// ecpctl refuses more.
 	maxValueBytes = 32 << 20
 
@@ -32,7 +32,7 @@ func Read(path string) ([]byte, error) {
 	return read(path, f, maxValueBytes)
 }
 
-// ReadDocuments is like [os.ReadFile] for YAML or JSON documents.
+// ReadDocuments is like [os.ReadFile] for YAML or JSON documents, or a bundle of trusted CAs.
 func ReadDocuments(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -297,7 +297,7 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 	if file == "" {
 		return nil, nil
 	}
-	raw, err := inputfile.Read(file)
+	raw, err := inputfile.ReadDocuments(file)
 	if err != nil {
 		return nil, err
 	}

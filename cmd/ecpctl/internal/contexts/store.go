@@ -54,7 +54,7 @@ func (s Store) read() (*Config, []byte, error) {
 	if dir, _ := os.Stat(filepath.Dir(s.Path)); s.Path == "" || dir == nil || !dir.IsDir() {
 		return empty, nil, nil
 	}
-	raw, err := inputfile.Read(s.Path)
+	raw, err := inputfile.ReadDocuments(s.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return empty, nil, nil
 	}

@@ -52,7 +52,7 @@ func putCredential(ctx context.Context, env *cli.Env, c *client.Client, args []s
 func (f credentialFlags) read() (out wire.Credential, ignored []string, err error) {
 	switch {
 	case f.kubeconfig != "" && f.file+f.ca+f.address+f.scheme == "":
-		raw, err := inputfile.Read(f.kubeconfig)
+		raw, err := inputfile.ReadDocuments(f.kubeconfig)
 		if err != nil {
 			return out, nil, cli.Misuse("--kubeconfig: %w", err)
 		}
