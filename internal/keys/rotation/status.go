@@ -221,7 +221,7 @@ func (s *survey) agentsNeeding(st *fsm.State, kind string) (out []string) {
 func (s *survey) proxiesNeeding(st *fsm.State, old *wire.ClusterKey) (out []string) {
 	if at := st.EvictedCertificateSeenAt(); at > 0 {
 		out = append(out, "proxies without an agent, whose records were evicted at the quota, were connected until "+
-			time.Unix(0, at).UTC().Format(time.RFC3339))
+			time.Unix(0, at).UTC().Format(time.RFC3339)+"; this entry cannot be removed, and expires like their records")
 	}
 	renewed := s.newestCA(old.Kind).SignsOn
 	for p := range st.AllProxies() {
