@@ -46,6 +46,8 @@ type checkup struct {
 
 	checked wire.StatusChecked
 	agents  agentstatus.Reports
+	// stale is set if st may lack committed entries.
+	stale bool
 	// nodesMissing is set if the list already says that some node cannot be asked.
 	nodesMissing bool
 	// archiveAlarms is set if the archive has any.

@@ -57,6 +57,7 @@ func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 
 func (k *checkup) age(nanos int64) time.Duration { return k.now.Sub(time.Unix(0, nanos)) }
 
+// clusterReport waits briefly for a leader and for the node's replay of its log, and updates k.st.
 func (k *checkup) clusterReport(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node, error) {
 	deps := &k.server.deps
 	if deps.Diagnose == nil {
@@ -65,8 +66,11 @@ func (k *checkup) clusterReport(ctx context.Context) (*fsmpb.ClusterReport, map[
 	}
 	for {
 		report, nodes := deps.Diagnose(ctx)
+		k.stale = deps.Stale != nil && deps.Stale()
+		k.st = deps.Cluster.State() // read second, so that it is current if the node was not stale
+		isCurrent := hasLeader(report) && !k.stale
 		waited := k.onlyUpgrade || time.Since(k.now) > electionGrace
-		if hasLeader(report) || waited || !wait.Sleep(ctx, electionGrace/10) {
+		if isCurrent || waited || !wait.Sleep(ctx, electionGrace/10) {
 			return report, nodes, nil
 		}
 	}

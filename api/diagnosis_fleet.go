@@ -22,6 +22,8 @@ const (
 	reconnectGrace = 30 * time.Second
 	// hotRestartGrace is how long two Envoys may share an ID: Envoy's default --parent-shutdown-time-s.
 	hotRestartGrace = 15 * time.Minute
+	// crashListedFor is longer than an agent's pause before a restart, so that a crash loop is always listed.
+	crashListedFor = 90 * time.Second
 )
 
 func (k *checkup) gatherAgents(ctx context.Context) {
@@ -99,6 +101,7 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 		}
 	}
 	t.checkAgents()
+	t.checkCrashes()
 	t.checkProxyQuota()
 }
 
@@ -172,6 +175,24 @@ func (t *tenantCheckup) checkAgents() {
 		}
 		cause := fmt.Sprintf("machine %s: %s", oneOfMany(id, len(agents)), detail)
 		t.Add(diagnosis.AgentsDown, diagnosis.Fleet(t.tenant, fleet), cause, t.ecpctl("agents", "get", id))
+	}
+}
+
+// checkCrashes lists recent crashes, because an Envoy in a crash loop may always return within reconnectGrace.
+func (t *tenantCheckup) checkCrashes() {
+	crashed := map[string][]string{}
+	for agent := range t.st.Access().Agents(t.tenant, "") {
+		isRecent := t.age(t.agents.Of(agent).GetUpgrade().GetCrashedAt()) < crashListedFor
+		if isRecent && t.view.has(agent.GetFleet()) {
+			crashed[agent.GetFleet()] = append(crashed[agent.GetFleet()], agent.GetId())
+		}
+	}
+	for fleet, ids := range crashed {
+		if t.proxiesGone(fleet) {
+			continue
+		}
+		cause := fmt.Sprintf("machine %s: its Envoy has crashed within the last %s", oneOfMany(ids[0], len(ids)), crashListedFor)
+		t.Add(diagnosis.EnvoyCrashed, diagnosis.Fleet(t.tenant, fleet), cause, t.ecpctl("agents", "get", ids[0]))
 	}
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
@@ -91,9 +92,8 @@ func (k *checkup) probeIdleSites(ctx context.Context) {
 // checkCertificates lists at most one problem for each secret, and the other objects that expire soon.
 func (t *tenantCheckup) checkCertificates() {
 	for x := range t.st.Certificates(t.tenant, "") {
-		status := CertificateStatus(t.st, x, t.now)
-		if status.State == wire.CertificateFailing && t.view.mayUseCertificate(t.st, x) {
-			t.addCertificate(diagnosis.CertificateFailing, x.GetName(), status.Detail, t.ecpctl("certificates", "get", x.GetName()))
+		if cause := orderProblem(t.st, x, t.now); cause != "" && t.view.mayUseCertificate(t.st, x) {
+			t.addCertificate(diagnosis.CertificateFailing, x.GetName(), cause, t.ecpctl("certificates", "get", x.GetName()))
 		}
 	}
 	t.checkStoppedRenewals()
@@ -115,6 +115,33 @@ func (t *tenantCheckup) checkCertificates() {
 		}
 		t.Add(diagnosis.CertificatesNotRenewed, subject, cause, next)
 	}
+}
+
+// orderProblem returns why a certificate is not issued or renewed, or "". A renewal that waits for its
+// challenge route makes no attempt, so its state never becomes failing.
+func orderProblem(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) string {
+	switch status := CertificateStatus(st, x, now); {
+	case status.State == wire.CertificateFailing && status.Expires == nil:
+		return "the order of certificate " + x.GetName() + " is failing: " + status.Detail
+	case status.State == wire.CertificateFailing:
+		return "the renewal of certificate " + x.GetName() + " is failing: " + status.Detail
+	case status.State == wire.CertificateValid && status.Detail != "" && !awaitsProxies(st, x):
+		return "the renewal of certificate " + x.GetName() + " cannot start: " + status.Detail
+	}
+	return ""
+}
+
+// awaitsProxies reports whether the fleets that may use a certificate have no connected proxy, or a
+// rollout that may still deliver its challenge route.
+func awaitsProxies(st *fsm.State, x *fsmpb.ManagedCertificate) bool {
+	secret, _ := st.Secret(x.GetTenant(), x.GetName())
+	var serving []*fsmpb.Fleet
+	for f := range st.Fleets(x.GetTenant(), "") {
+		if fsm.Serves(secret, f.GetName()) && hasConnectedProxy(st, f) {
+			serving = append(serving, f)
+		}
+	}
+	return len(serving) == 0 || slices.ContainsFunc(serving, isRollingOut)
 }
 
 // awaitsFirstCertificate reports whether a secret holds only a placeholder.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -196,16 +197,47 @@ func TestProblemsOfUpgrade(t *testing.T) {
 
 	r.join(decoded[wire.JoinTokenCreated](r.put(joinTokenPath+"k", ""), 201).Token, "a")
 	for version, want := range map[string][]string{"2.0.0": nil, "v1.0.0": {"warning UpgradeUnfinished edge"}} {
-		agents := &fsmpb.AgentsAnswer{Agents: []*fsmpb.AgentReport{{
-			Tenant: "default", Proxy: "a", Enrolment: "of a", At: time.Now().UnixNano(), Instance: "1", AgentVersion: version,
-		}}}
-		r.node.set(func(n *node) {
-			n.gather = func(*fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
-				return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Agents{Agents: agents}}}, nil
-			}
-		})
+		r.reportAgent(version, nil)
 		r.get(problemsPath + "?only=upgrade").lists(want...)
 	}
+}
+
+// reportAgent makes the nodes return a current report from the agent "a".
+func (r *rig) reportAgent(version string, upgrade *fsmpb.UpgradeReport) {
+	agents := &fsmpb.AgentsAnswer{Agents: []*fsmpb.AgentReport{{
+		Tenant: "default", Proxy: "a", Enrolment: "of a", At: time.Now().UnixNano(), Instance: "1",
+		AgentVersion: version, Upgrade: upgrade,
+	}}}
+	r.node.set(func(n *node) {
+		n.gather = func(*fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+			return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Agents{Agents: agents}}}, nil
+		}
+	})
+}
+
+func TestProblemsOfCrashes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, withEnrolment, new(diagnosed).install).withFleet()
+	r.join(decoded[wire.JoinTokenCreated](r.put(joinTokenPath+"k", ""), 201).Token, "a")
+	for age, want := range map[time.Duration][]string{time.Second: {"warning EnvoyCrashed edge"}, 2 * time.Minute: nil} {
+		r.reportAgent("2.0.0", &fsmpb.UpgradeReport{CrashedAt: time.Now().Add(-age).UnixNano()})
+		r.get(problemsPath).lists(want...)
+	}
+}
+
+func TestProblemsAwaitTheReplayOfTheLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var replayed atomic.Bool
+		r := newRig(t, withoutNetwork, new(diagnosed).install, func(_ *rig, _ *api.Config, d *api.Deps) {
+			d.Stale = func() bool { return !replayed.Load() }
+		})
+		time.AfterFunc(time.Second/2, func() {
+			connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
+			replayed.Store(true)
+		})
+		r.get(problemsPath).lists("warning ProxiesMisconfigured edge")
+	})
 }
 
 func TestProblemsOfStreamRoutes(t *testing.T) {

@@ -30,8 +30,7 @@ func (k *checkup) checkUpgrade(ctx context.Context, report *fsmpb.ClusterReport,
 		return
 	}
 	// A node that has just started may not have replayed the last finalization yet.
-	replaying := k.server.deps.Stale != nil && k.server.deps.Stale()
-	if supported > k.st.FeatureLevel() && !replaying {
+	if supported > k.st.FeatureLevel() && !k.stale {
 		cause := fmt.Sprintf("the cluster is at feature level %d, but its nodes support %d; finalizing prevents a downgrade",
 			k.st.FeatureLevel(), supported)
 		k.Add(diagnosis.UpgradeUnfinished, diagnosis.Cluster(), cause, "ecpctl cluster finalize")

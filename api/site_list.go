@@ -233,9 +233,14 @@ func liveSites(st *fsm.State, answers []*trafficpb.Answer, now time.Time) func(*
 		return sitelist.Live{
 			Tenant: f.GetTenant(), Fleet: f.GetName(), State: st, Revision: rev, Now: now, StatName: revision.ClusterStatName,
 			Routes: statistics[f.GetName()], Log: logs[f.GetName()],
-			RollingOut: cmp.Or(f.GetProof().GetSpread(), f.GetRevision()) < f.GetRevision(),
+			RollingOut: isRollingOut(f),
 		}
 	}
+}
+
+// isRollingOut reports whether a fleet's latest revision is still withheld from some proxies.
+func isRollingOut(f *fsmpb.Fleet) bool {
+	return cmp.Or(f.GetProof().GetSpread(), f.GetRevision()) < f.GetRevision()
 }
 
 // gatherSites sets the fleets' live traffic with one query to each node, and names the nodes that failed.
@@ -379,12 +384,8 @@ func failingRenewal(st *fsm.State, f *fsmpb.Fleet, secrets []string) string {
 		if !found || !fsm.Serves(&fsmpb.Secret{Fleets: st.CertificateFleets(f.GetTenant(), name)}, f.GetName()) {
 			continue
 		}
-		switch status := CertificateStatus(st, managed, time.Now()); {
-		case status.State != wire.CertificateFailing:
-		case status.Expires == nil:
-			return "the order of certificate " + name + " is failing: " + status.Detail
-		default:
-			return "the renewal of certificate " + name + " is failing: " + status.Detail
+		if cause := orderProblem(st, managed, time.Now()); cause != "" {
+			return cause
 		}
 	}
 	return ""

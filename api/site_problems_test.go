@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/probe"
@@ -97,6 +98,43 @@ func TestSiteShowsFailingCertificate(t *testing.T) {
 	if x := decoded[wire.Site](r.get(exposedPath), 200).Traffic; !strings.HasSuffix(x.Reason, "is failing: the CA refuses") {
 		t.Errorf("%+v", x)
 	}
+}
+
+// newRigWithIssuedSite has one HTTPS site with a valid certificate, and no proxy.
+func newRigWithIssuedSite(t *testing.T) *rig {
+	t.Helper()
+	const host = "app.example.com"
+	r := newRig(t, withEnvoy, withSealer, withDirectory, new(diagnosed).install, func(_ *rig, _ *api.Config, d *api.Deps) {
+		d.Traffic = siteTraffic(map[string][2]float64{"other.route.rest": {1, 0}}, nil)
+	})
+	r.patchSite("?create=true", secureSite).is(200)
+	r.put(secretsPath+"/"+host, tlsSecret(issued(t, host, "ca", 90*24*time.Hour, host))).is(200)
+	return r
+}
+
+func TestProblemsOfBlockedRenewal(t *testing.T) {
+	t.Parallel()
+	r := newRigWithIssuedSite(t)
+	row, _ := r.ledger.state().Certificate("default", "app.example.com")
+	r.ledger.apply(&fsmpb.Command{By: "certificates", Op: &fsmpb.Command_RecordCertificate{RecordCertificate: &fsmpb.RecordCertificate{
+		Tenant: "default", Name: row.Name, Index: row.Index, Progress: &fsmpb.CertificateProgress{Detail: "no challenge route"},
+	}}})
+	r.get(problemsPath).lists() // the fleet has never had a proxy
+	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+	r.get(problemsPath).lists("warning CertificateFailing app.example.com")
+	contains(t, decoded[wire.Site](r.get(exposedPath), 200).Traffic, "cannot start: no challenge route")
+}
+
+func TestSiteShowsTakenRedirectPort(t *testing.T) {
+	t.Parallel()
+	r := newRigWithIssuedSite(t)
+	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+	report(t, r.ledger, 2, &fsmpb.ProxyReport{Tenant: "default", Id: "p", Stream: 1, Report: &fsmpb.ProxyReport_Rejected_{
+		Rejected: &fsmpb.ProxyReport_Rejected{
+			TypeUrl: fsm.TypeListener, Version: "1-ab", Revision: 1, Detail: "Error adding/updating listener(s) gateway/tcp-80: cannot bind",
+		},
+	}})
+	contains(t, decoded[wire.Site](r.get(exposedPath), 200).Traffic, wire.TrafficDegraded, "gateway/tcp-80: cannot bind")
 }
 
 func TestOutdatedJudgementIsRevised(t *testing.T) {

@@ -23,6 +23,7 @@ const (
 	ClockSkew               Code = "ClockSkew"
 	DefaultPartitionHasRows Code = "DefaultPartitionHasRows"
 	DiskSpaceLow            Code = "DiskSpaceLow"
+	EnvoyCrashed            Code = "EnvoyCrashed"
 	EnvoyUnresponsive       Code = "EnvoyUnresponsive"
 	EventsSetAside          Code = "EventsSetAside"
 	FeatureNotEnabled       Code = "FeatureNotEnabled"

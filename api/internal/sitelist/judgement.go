@@ -54,7 +54,7 @@ func AddReason(x *wire.SiteTraffic, text string) {
 
 // amendSite adds the problems that neither a site's figures nor its configuration show.
 func (l *Live) amendSite(site *explain.Site, x *wire.SiteTraffic) {
-	l.listenerFault(site).amend(x)
+	cmp.Or(l.listenerFault(site), l.redirectFault(site)).amend(x)
 	if !site.Maintenance {
 		l.judgedFault(site).amend(x)
 	}

@@ -140,3 +140,13 @@ func (l *Live) listenerFault(site *explain.Site) (worst fault) {
 	}
 	return worst
 }
+
+// redirectFault degrades a site if no proxy has opened a port from which it only redirects.
+func (l *Live) redirectFault(site *explain.Site) fault {
+	for _, name := range site.OtherListeners {
+		if reason := l.Listeners.Unbound(name); reason != "" {
+			return fault{health: wire.TrafficDegraded, reason: reason, origin: FromRejection}
+		}
+	}
+	return fault{}
+}

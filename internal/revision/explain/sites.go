@@ -47,6 +47,8 @@ type Site struct {
 	RouteSources []string
 	// Listeners and RouteConfigs are the resources that serve URLs.
 	Listeners, RouteConfigs []string
+	// OtherListeners serve the hostname without forwarding, usually with a redirect to HTTPS.
+	OtherListeners []string
 	// Rules are the routes that forward. They have no Traffic.
 	Rules []*wire.SiteRule
 	// Statistics has the distinct [names.RouteStat] of each rule that has one. Uncounted is the number
@@ -65,7 +67,7 @@ type Site struct {
 	Maintenance bool
 
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
-	otherURLs, otherListeners, otherRouteConfigs []string
+	otherURLs, otherRouteConfigs []string
 }
 
 // Find returns the one site with a host, or none.
@@ -194,7 +196,7 @@ func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection []s
 		s.Listeners = append(s.Listeners, in.listener.GetName())
 		s.RouteConfigs = append(s.RouteConfigs, routeConfig)
 	} else {
-		s.otherListeners = append(s.otherListeners, in.listener.GetName())
+		s.OtherListeners = append(s.OtherListeners, in.listener.GetName())
 		s.otherRouteConfigs = append(s.otherRouteConfigs, routeConfig)
 	}
 	for _, socket := range socketsOf(in.listener) {
@@ -263,7 +265,7 @@ func (s *Site) finish() {
 	}
 	if s.URLs == nil {
 		s.URLs = s.otherURLs
-		s.Listeners = s.otherListeners
+		s.Listeners = s.OtherListeners
 		s.RouteConfigs = s.otherRouteConfigs
 	}
 	for _, list := range []*[]string{&s.URLs, &s.Protection, &s.Policies, &s.Credentials, &s.Clusters, &s.Secrets, &s.Statistics} {
