@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -29,6 +28,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -46,12 +46,11 @@ type tlsSites struct {
 }
 
 func newTLSSites(t *testing.T) *tlsSites {
-	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	ports, err := local.FreePorts(1)
 	check(t, err)
-	check(t, free.Close())
 	f := newSocketFixture(t)
 	f.begin("e")
-	return &tlsSites{fixture: f, address: netip.MustParseAddrPort(free.Addr().String()), serials: map[string]int64{}}
+	return &tlsSites{fixture: f, address: netip.MustParseAddrPort(local.Loopback(ports[0])), serials: map[string]int64{}}
 }
 
 // issue stores a site's next certificate. Envoy rejects one whose key may not sign.
