@@ -6220,6 +6220,7 @@ components:
         keys: {type: array, items: {$ref: '#/components/schemas/ClusterKey'}}
         node_ca: {type: string, description: 'The certificates of the node CAs, as PEM. Empty without `--pki-dir`'}
         missing: {type: array, items: {$ref: '#/components/schemas/MissingNode'}, description: Nodes whose keys are not included}
+        warnings: {type: array, items: {type: string}, description: Risks that do not stop a rotation}
     ClusterKey:
       type: object
       additionalProperties: false

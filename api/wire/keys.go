@@ -18,6 +18,8 @@ type ClusterKeys struct {
 	NodeCA string `json:"node_ca"`
 	// Missing names the nodes whose keys are not included.
 	Missing []MissingNode `json:"missing,omitempty"`
+	// Warnings describe risks that do not stop a rotation.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ClusterKey is one CA or key.

@@ -21,12 +21,14 @@ type Plan struct {
 	Blockers []string
 	// Clients are the agents and proxies that the next step may cut off.
 	Clients []string
+	// Warnings do not prevent the next step.
+	Warnings []string
 }
 
 // Plan examines the node with the given ID and files. With force, keys from another file count as
 // old keys, so that a rotation whose file was lost can be replaced.
 func (f *File) Plan(node string, d *Directory, cluster *wire.Cluster, status *wire.ClusterKeys, force bool) (Plan, error) {
-	p := Plan{Files: f.Step(d), Running: f.running(node, status)}
+	p := Plan{Files: f.Step(d), Running: f.running(node, status), Warnings: status.Warnings}
 	if p.Files == None {
 		if err := f.checkStart(d, cluster, status, force); err != nil {
 			return p, err

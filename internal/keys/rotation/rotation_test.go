@@ -213,7 +213,8 @@ func TestPlan(t *testing.T) {
 		}
 		d, _ := open(t, dirs[c.files])
 		p, err := file.Plan("a", d, members, status, c.force)
-		if got := fmt.Sprint(p, err); !strings.Contains(got, c.want) || err != nil && c.file == nil {
+		got := fmt.Sprintf("{%v %v %v %v %v} %v", p.Files, p.Running, p.Behind, p.Blockers, p.Clients, err)
+		if !strings.Contains(got, c.want) || err != nil && c.file == nil {
 			t.Errorf("%s: got %s, want %q", name, got, c.want)
 		}
 	}
@@ -278,7 +279,7 @@ func stateWithAgent(t *testing.T) *fsm.State {
 	return st
 }
 
-func TestEvictedProxyNeedsOldCA(t *testing.T) {
+func TestEvictedProxyCausesOnlyAWarning(t *testing.T) {
 	t.Parallel()
 	connected := func(id string, certificate *fsmpb.Certificate) *fsmpb.ProxyReport {
 		about := &fsmpb.ProxyReport_Connected{Fleet: "edge", Credential: certificate}
@@ -295,11 +296,13 @@ func TestEvictedProxyNeedsOldCA(t *testing.T) {
 	}})
 	base := newDirectory(t)
 	f, _ := newFile(t, base)
-	for _, k := range Status(st, []*fsmpb.Answer{answerOf(t, "a", atEachStep(t, f, base)[Sign])}, nil).Keys {
-		isCA := k.Kind == wire.KeyNodeCA || k.Kind == wire.KeyProxyCA
-		want := isCA && k.ID != f.ids[k.Kind]
-		if got := strings.Join(k.NeededBy, ";"); strings.Contains(got, "evicted") != want {
-			t.Errorf("a %s is needed by %q", k.Kind, got)
+	members := &wire.Cluster{ID: "c1", Nodes: []wire.Node{{ID: "a", Healthy: true}}}
+	for _, dir := range atEachStep(t, f, base)[:Retire] {
+		d, _ := open(t, dir)
+		p, err := f.Plan("a", d, members, Status(st, []*fsmpb.Answer{answerOf(t, "a", dir)}, nil), false)
+		check(t, err)
+		if !strings.Contains(fmt.Sprint(p.Warnings), "evicted") || strings.Contains(fmt.Sprint(p.Blockers, p.Clients), "evicted") {
+			t.Errorf("the plan is %+v", p)
 		}
 	}
 }

@@ -109,6 +109,10 @@ func Status(st *fsm.State, answers []*fsmpb.Answer, failed map[string]error) *wi
 	for _, node := range slices.Sorted(maps.Keys(failed)) {
 		out.Missing = append(out.Missing, wire.MissingNode{Node: node, Reason: "it is unreachable, or runs an older version"})
 	}
+	if at := st.EvictedCertificateSeenAt(); at > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("proxies with certificates were connected until %s, but their records "+
+			"were evicted at the quota; after a rotation, they need new certificates", time.Unix(0, at).UTC().Format(time.RFC3339)))
+	}
 	s.countCiphertexts(st)
 	for _, k := range kinds {
 		first, trusted := len(out.Keys), 0
@@ -219,10 +223,6 @@ func (s *survey) agentsNeeding(st *fsm.State, kind string) (out []string) {
 // proxiesNeeding lists the proxies without an agent that may depend on an old CA. The nodes cannot
 // see their files, so only a connection is evidence.
 func (s *survey) proxiesNeeding(st *fsm.State, old *wire.ClusterKey) (out []string) {
-	if at := st.EvictedCertificateSeenAt(); at > 0 {
-		out = append(out, "proxies without an agent, whose records were evicted at the quota, were connected until "+
-			time.Unix(0, at).UTC().Format(time.RFC3339)+"; this entry cannot be removed, and expires like their records")
-	}
 	renewed := s.newestCA(old.Kind).SignsOn
 	for p := range st.AllProxies() {
 		if p.Credential == nil || p.Enrolment != "" {

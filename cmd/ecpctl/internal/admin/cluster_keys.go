@@ -37,6 +37,9 @@ old key. The JSON output includes node_ca, the CA certificates that ecpctl must 
 				if status.Rotating {
 					t.Line("\nA rotation is in progress. The old keys grant access until it is complete.")
 				}
+				for _, warning := range status.Warnings {
+					t.Line("warning: %s", cli.Clean(warning))
+				}
 				for _, m := range status.Missing {
 					t.Line("warning: node %s is not included: %s", cli.Clean(m.Node), cli.Clean(m.Reason))
 				}

@@ -74,6 +74,9 @@ func (r *rotator) rotate(ctx context.Context) (err error) {
 	case len(p.Clients) > 0:
 		r.sayf("Warning: --force may cut these off from the cluster:%s", indented(p.Clients))
 	}
+	for _, warning := range p.Warnings {
+		r.sayf("Warning: %s.", warning)
+	}
 	if err := r.keys.Take(r.files, p.Files+1); err != nil {
 		return fmt.Errorf("%w\nthe step is incomplete, which is harmless; fix the cause and repeat this command", err)
 	}
