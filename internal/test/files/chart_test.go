@@ -3,6 +3,7 @@
 package files_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -154,6 +155,20 @@ func TestChartAdapterMakesTheMetrics(t *testing.T) {
 	for _, name := range triggers(only[autoscalingv2.HorizontalPodAutoscaler](t, all, "HorizontalPodAutoscaler/envoy-control-hpa").Spec.Metrics) {
 		if name != "cpu" && !slices.Contains(made, name) {
 			t.Errorf("no rule provides %s", name)
+		}
+	}
+}
+
+func TestChartRetriesHooks(t *testing.T) {
+	for _, want := range []bool{false, true} {
+		all := render(t, "helm/cases/default.yaml", fmt.Sprintf("networkPolicy.retryHooks=%t", want))
+		args := only[batchv1.Job](t, all, "Job/envoy-control-voters").Spec.Template.Spec.Containers[0].Args
+		if slices.Contains(args, "--timeout=30s") != want {
+			t.Errorf("with retryHooks=%t, the voters hook has the arguments %v", want, args)
+		}
+		policy := only[corev1.Pod](t, all, "Pod/envoy-control-test").Spec.RestartPolicy
+		if (policy == corev1.RestartPolicyOnFailure) != want {
+			t.Errorf("with retryHooks=%t, the test pod has the restart policy %s", want, policy)
 		}
 	}
 }

@@ -115,7 +115,8 @@ func (g *guide) scaleNodes() {
 func (g *guide) upgradeOnTaintedNode() {
 	g.serve()
 	g.shell("kubectl taint node node dedicated:NoSchedule")
-	g.shell("helm upgrade " + gatewayRelease + ` --set-json 'tolerations=[{"key": "dedicated", "operator": "Exists"}]' --wait --timeout 10m`)
+	g.shell("helm upgrade " + gatewayRelease + " --set networkPolicy.retryHooks=true" +
+		` --set-json 'tolerations=[{"key": "dedicated", "operator": "Exists"}]' --wait --timeout 10m`)
 	g.awaitNodes(3)
 	g.shell("helm test -n " + plain + " " + release)
 	g.shell("kubectl taint node node dedicated-")

@@ -100,6 +100,9 @@ spec:
             {{- if $secure }}
             - --ca=/run/authority/nodes.crt
             {{- end }}
+            {{- if .Values.networkPolicy.retryHooks }}
+            - --timeout=30s
+            {{- end }}
             - cluster
             - demote
             - --ignore-not-found

@@ -10,7 +10,12 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
+  {{- if .Values.networkPolicy.retryHooks }}
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 240
+  {{- else }}
   restartPolicy: Never
+  {{- end }}
   automountServiceAccountToken: false
   enableServiceLinks: false
   {{- with .Values.image.pullSecrets }}
