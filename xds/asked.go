@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/xds/content"
+	"github.com/org/envoy-control-plane/xds/session"
 )
 
 const (
@@ -33,10 +34,13 @@ func (s *Server) answerAsked(q *fsmpb.AskedQuery) *fsmpb.AskedAnswer {
 		places[k.GetTypeUrl()] = append(places[k.GetTypeUrl()], uint32(i))
 	}
 	a, now := &fsmpb.AskedAnswer{}, time.Now()
-	seen, started, asked := map[typeNames]struct{}{}, map[string]struct{}{}, map[uint32]struct{}{}
+	streams := s.hub.streams(q.GetTenant(), q.GetFleet())
+	seen, asked := map[typeNames]struct{}{}, map[uint32]struct{}{}
+	started := make(map[string]struct{}, len(streams))
+	buffer := make([]typeNames, 0, session.MaxTypes)
 	rev := s.hub.newest(fleetKey{q.GetTenant(), q.GetFleet()})
-	for _, st := range s.hub.streams(q.GetTenant(), q.GetFleet()) {
-		all, complete := st.asks(now)
+	for _, st := range streams {
+		all, complete := st.asks(buffer, now)
 		if complete {
 			started[st.id.Proxy] = struct{}{}
 		}
@@ -72,8 +76,8 @@ func (h *hub) newest(key fleetKey) *fsm.Revision {
 	return r
 }
 
-// asks returns what the stream subscribes to, and whether its proxy has started completely.
-func (st *stream) asks(now time.Time) (all []typeNames, started bool) {
+// asks appends the stream's subscriptions to all, and reports whether its proxy has started completely.
+func (st *stream) asks(all []typeNames, now time.Time) (_ []typeNames, started bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	for url, sub := range st.session.Subscriptions() {
