@@ -94,14 +94,14 @@ func (sc *serverCredentials) Clone() credentials.TransportCredentials {
 // handshakeTLS does the TLS handshake. The names in the certificate are judged when the first request comes,
 // because only then can the proxy be told why it is refused.
 func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	slot := sc.hellos.enter()
-	defer slot.release()
-	// A goroutine that is handed a slot runs next, ahead of all that the network has woken. Without
-	// this, a queue of handshakes would delay Raft's heartbeats for long enough to cause an election.
-	runtime.Gosched()
-	// Envoy's connect timeout includes the wait for the slot. If the node answered proxies that have
-	// given up, their retries could keep the queue so long that every attempt times out.
-	if closedByPeer(socket) {
+	slot := sc.hellos.enterTLS(func() bool { return closedByPeer(socket) })
+	if slot != nil {
+		defer slot.release()
+		// A goroutine that is handed a slot runs next, ahead of all that the network has woken. Without
+		// this, a queue of handshakes would delay Raft's heartbeats for long enough to cause an election.
+		runtime.Gosched()
+	}
+	if slot == nil || closedByPeer(socket) {
 		sc.server.countRefusal(handshakeFailure(errAbandoned), raw.RemoteAddr().String(), errAbandoned)
 		return nil, nil, errAbandoned
 	}
