@@ -47,7 +47,7 @@ connects the proxies, and then times the GET routes and small writes in these ph
 Requests are sent at a fixed rate, and timed from when they were due. Like a load balancer,
 the client uses the nodes that pass /ready, and tries another if a connection is refused.
 It never repeats a request that got an error response. /health does no work, so its latency
-shows how busy the machine is.
+shows how busy the machine is. Requests for a route that --release lacks count as failed.
 
 Each of these is reported as a violation, and makes the exit code 1: a p99 of 100 ms or more
 in the first three phases, a failed request that was not in flight on the killed node, an
