@@ -3,6 +3,7 @@ package readpool
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -75,6 +76,17 @@ func TestReadsFollowReplicas(t *testing.T) {
 	publish(primary, one)
 	p.config.ConnConfig.LookupFunc = func(context.Context, string) ([]string, error) { return *records.Load(), nil }
 	p.interval = 20 * time.Millisecond
+	// The kernel accepts this listener's connections, as it does for a suspended server.
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer silent.Close()
+	var oneHangs atomic.Bool
+	p.config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if oneHangs.Load() && address == fmt.Sprint("127.0.0.1:", one.Port) {
+			address = silent.Addr().String()
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 	var watcher, readers sync.WaitGroup
 	t.Cleanup(watcher.Wait)
 	t.Cleanup(readers.Wait)
@@ -135,6 +147,12 @@ func TestReadsFollowReplicas(t *testing.T) {
 
 	publish(one, two)
 	awaitRead("a replica that returns gets reads", one)
+	finish = occupy()
+	oneHangs.Store(true)
+	testkit.Until(t, "reads leave a hung replica", func() bool { return testutil.ToFloat64(waiting) == 5 })
+	finish()
+
+	oneHangs.Store(false)
 	finish = occupy()
 	must(t, one.Stop(t.Context())) // while DNS still lists it
 	finish()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -102,7 +103,7 @@ func (p *Pool) configFor(address string) *pgxpool.Config {
 	return pool
 }
 
-// maintain pings a replica while it is unusable, and closes it after its removal.
+// maintain pings a replica while it is unusable, and closes it after its removal, or when it hangs.
 func (p *Pool) maintain(ctx context.Context, r *replica) {
 	defer r.pool.Close()
 	defer close(r.closed)
@@ -110,6 +111,9 @@ func (p *Pool) maintain(ctx context.Context, r *replica) {
 		if !r.usable.Load() && p.responds(ctx, r) {
 			r.usable.Store(true)
 			p.fallback.Reset() // its idle connections would outlive their servers
+		}
+		if r.reads.Load() > 0 && r.hangs(ctx) && p.drop(r) {
+			return // its reads are repeated elsewhere, and the next lookup adds it again
 		}
 		select {
 		case <-ctx.Done():
@@ -121,6 +125,28 @@ func (p *Pool) maintain(ctx context.Context, r *replica) {
 		case <-time.After(p.interval):
 		}
 	}
+}
+
+// hangs reports whether a new connection times out. The pool's own may all be busy with slow queries.
+func (r *replica) hangs(ctx context.Context) bool {
+	conn, err := pgconn.ConnectConfig(ctx, &r.pool.Config().ConnConfig.Config)
+	if err == nil {
+		_ = conn.Close(ctx) // it was not used
+	}
+	return errors.Is(err, context.DeadlineExceeded)
+}
+
+// drop removes a replica and returns true, unless no other one could take over its reads.
+func (p *Pool) drop(hung *replica) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, other := range p.replicas {
+		if other != hung && other.usable.Load() {
+			maps.DeleteFunc(p.replicas, func(_ string, r *replica) bool { return r == hung })
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Pool) responds(ctx context.Context, r *replica) bool {
