@@ -44,6 +44,7 @@ func TestBootstrapLiveMetrics(t *testing.T) {
 		matcher("exclusion_list: {patterns: [{" + pattern + "}]}").complains("removed").omits("exclusion_list")
 	}
 	matcher("exclusion_list: {patterns: [{prefix: cluster.}, {suffix: _ms}]}").prints("prefix: cluster.", "_ms").withholds("removed")
+	matcher("exclusion_list: {patterns: [{contains: shop}]}").prints("contains: shop").complains("no automatic rollback")
 }
 
 func TestImportLiveMetrics(t *testing.T) {

@@ -116,7 +116,8 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 func hintAtRollback(env *cli.Env, m *moving) {
 	switch {
 	case !m.liveMetrics:
-		env.Note("hint: to roll back changes that make requests fail, pass --live-metrics to every import of this fleet")
+		env.Note("hint: to roll back changes that make requests fail, pass --live-metrics to every import of this fleet; " +
+			"an import without it turns those rollbacks off")
 	case m.out == "":
 		env.Note("hint: for automatic rollbacks, proxies without ecp-agent also need a bootstrap that was generated with --live-metrics")
 	}

@@ -82,13 +82,20 @@ func admitRouteStats(env *cli.Env, matcher object) {
 	if excluded := normalized(matcher["exclusion_list"]); excluded != nil {
 		var kept []any
 		for _, pattern := range patternsOf(excluded) {
-			if !hidesCheckedStats(normalized(pattern)) {
-				kept = append(kept, pattern)
+			fields := normalized(pattern)
+			hides := hidesCheckedStats(fields)
+			text, _ := json.Marshal(pattern) // it was decoded from JSON
+			if hides {
+				env.Note("stats_matcher: removed the exclusion %s, which hides statistics that an automatic rollback needs",
+					cli.Clean(string(text)))
 				continue
 			}
-			text, _ := json.Marshal(pattern) // it was decoded from JSON
-			env.Note("stats_matcher: removed the exclusion %s, which hides statistics that an automatic rollback needs",
-				cli.Clean(string(text)))
+			kept = append(kept, pattern)
+			// A bootstrap outlives today's routes, so their names cannot settle this.
+			if fields["contains"] != nil || fields["safe_regex"] != nil {
+				env.Note("hint: a route has no automatic rollback if the exclusion %s matches its statistics, "+
+					"vhost.VIRTUAL_HOST.route.STAT_PREFIX.*", cli.Clean(string(text)))
+			}
 		}
 		excluded["patterns"] = kept
 		if len(kept) == 0 { // Envoy rejects an empty list
