@@ -35,7 +35,7 @@ func (s *State) CanRecordProxy(tenant string) bool {
 func (s *State) EvictedCertificateSeenAt() int64 { return s.evictedCertificateSeenAt }
 
 // evictFor evicts the oldest records of disconnected proxies if a tenant is at its quota. It keeps the
-// record of the proxy that needs the room. It reports whether a further call could evict more.
+// record of the proxy that needs the room. It reports whether the command may call it again.
 func (t *transition) evictFor(tenant, id string) bool {
 	if !t.overProxies(tenant) {
 		return true
@@ -43,9 +43,50 @@ func (t *transition) evictFor(tenant, id string) bool {
 	oldest := slices.SortedStableFunc(t.evictableFor(tenant), func(a, b *fsmpb.Proxy) int {
 		return cmp.Or(trueLast(a.Tenant != tenant, b.Tenant != tenant), cmp.Compare(a.ChangedAt, b.ChangedAt))
 	})
+	ordinary, lastResort := t.splitOffLostFleets(oldest)
+	if t.evictBatch(ordinary, tenant, id) {
+		return true
+	}
+	return t.overProxies(tenant) && t.evictBatch(lastResort, tenant, id)
+}
+
+// splitOffLostFleets separates the last of the records of each fleet that has no connected proxy.
+// Without it, the fleet would look unused, and its outage would no longer be reported.
+func (s *State) splitOffLostFleets(records []*fsmpb.Proxy) (others, last []*fsmpb.Proxy) {
+	if s.level < LevelLostFleets {
+		return records, nil
+	}
+	lastOf := map[[2]string]*fsmpb.Proxy{}
+	for _, p := range records {
+		lastOf[[2]string{p.Tenant, p.Fleet}] = p
+	}
+	for _, p := range records {
+		if lastOf[[2]string{p.Tenant, p.Fleet}] == p && s.isLost(p.Tenant, p.Fleet) {
+			last = append(last, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	return others, last
+}
+
+// isLost reports whether a fleet exists, and has no connected proxy.
+func (s *State) isLost(tenant, fleet string) bool {
+	for p := range s.ProxiesOf(tenant, fleet) {
+		if len(p.Streams) > 0 {
+			return false
+		}
+	}
+	_, exists := s.Fleet(tenant, fleet)
+	return exists
+}
+
+// evictBatch evicts records in their order, until a batch is freed and the tenant is below its quota. It
+// reports whether any are left.
+func (t *transition) evictBatch(records []*fsmpb.Proxy, tenant, id string) bool {
 	batch := t.Bounds().Proxies / tenantPart / evictionPart
 	var freed uint64
-	for _, p := range oldest {
+	for _, p := range records {
 		isOwn := p.Tenant == tenant
 		switch {
 		case freed >= batch && !t.overProxies(tenant):

@@ -86,6 +86,27 @@ func TestEvictionSparesCanariesAndAgents(t *testing.T) {
 	m.wantRecord("default", other, false)
 }
 
+func TestEvictionKeepsTheEvidenceOfALostFleet(t *testing.T) {
+	for _, level := range []uint32{fsm.LevelEviction, fsm.LevelLostFleets} {
+		m := &rolling{machine: founded(t, level)}
+		m.ok(setBudget(evictionBudget))
+		m.ok(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: "lost"}}})
+		m.report(connected("default", "older", 1, "lost"), disconnected("default", "older", 1))
+		m.report(connected("default", "newer", 1, "lost"), disconnected("default", "newer", 1))
+		m.report(connected("default", "stray", 1, "unknown"), disconnected("default", "stray", 1))
+		m.redeploy("default", "pods")
+		m.wantRecord("default", "older", false)
+		m.wantRecord("default", "stray", false)
+		m.wantRecord("default", "newer", level >= fsm.LevelLostFleets)
+
+		// Connected proxies still come first.
+		for i := range 10 * deploymentPods {
+			m.report(connected("default", fmt.Sprint("live-", i), 1, "pods"))
+		}
+		m.wantRecord("default", "newer", false)
+	}
+}
+
 func TestEvictionAcrossTenants(t *testing.T) {
 	m := &rolling{machine: newMachine(t)}
 	m.ok(setBudget(evictionBudget))

@@ -84,8 +84,10 @@ const (
 	LevelRestores = 28
 	// LevelEviction lets the records of disconnected proxies make room for those of connected ones.
 	LevelEviction = 29
+	// LevelLostFleets evicts the newest record of a fleet without connected proxies after all others.
+	LevelLostFleets = 30
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 29
+	SupportedLevel = 30
 )
 
 // FeatureLevel returns the level that decides how commands behave.
