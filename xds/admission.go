@@ -3,6 +3,7 @@ package xds
 import (
 	"context"
 	"encoding/binary"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,7 +12,10 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
@@ -42,6 +46,82 @@ func (a *admission) enter(ctx context.Context) (leave func(), err error) {
 		}
 	}
 	return sync.OnceFunc(func() { a.slots.Release(1) }), nil
+}
+
+// handshakeTime is how long a new connection can hold a slot. Distant or silent clients thus delay
+// the others only a little.
+const handshakeTime = 50 * time.Millisecond
+
+// handshakeLimiter bounds how many new plain connections have not sent their first request. The others
+// wait in order of arrival. They are accepted and cost only a goroutine. The limit is in the transport
+// credentials, because only there does gRPC let a connection wait before it costs more.
+type handshakeLimiter struct {
+	credentials.TransportCredentials
+
+	slots   chan struct{}
+	open    <-chan struct{} // closed when the server drains: then nobody waits
+	waiting prometheus.Gauge
+	queued  *atomic.Int64 // the same number, for the other nodes
+}
+
+func (s *Server) newHandshakeLimiter(limit int) *handshakeLimiter {
+	return &handshakeLimiter{
+		TransportCredentials: insecure.NewCredentials(), slots: make(chan struct{}, limit),
+		open: s.leaving, waiting: s.metrics.handshaking, queued: &s.queued,
+	}
+}
+
+func (l *handshakeLimiter) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c := l.enter()
+	conn, auth, err := l.TransportCredentials.ServerHandshake(conn)
+	c.AuthInfo = auth
+	return conn, c, err //nolint:wrapcheck // plain connections have no handshake that could fail
+}
+
+func (l *handshakeLimiter) Clone() credentials.TransportCredentials {
+	clone := *l
+	clone.TransportCredentials = l.TransportCredentials.Clone()
+	return &clone
+}
+
+// enter waits for a slot.
+func (l *handshakeLimiter) enter() *limitedConn {
+	l.waiting.Inc()
+	defer l.waiting.Dec()
+	l.queued.Add(1)
+	defer l.queued.Add(-1)
+	c := &limitedConn{limiter: l}
+	select {
+	case l.slots <- struct{}{}:
+		time.AfterFunc(handshakeTime, c.release)
+	case <-l.open:
+		c.released.Store(true)
+	}
+	return c
+}
+
+// limitedConn is a new connection that has a slot, with its authentication.
+type limitedConn struct {
+	credentials.AuthInfo
+
+	limiter  *handshakeLimiter
+	released atomic.Bool // the slot is free again, or was never taken
+}
+
+// release frees the slot.
+func (c *limitedConn) release() {
+	if c.released.CompareAndSwap(false, true) {
+		<-c.limiter.slots
+	}
+}
+
+// releaseHandshake frees the slot of an RPC's connection, after its first request.
+func releaseHandshake(ctx context.Context) {
+	if from, ok := peer.FromContext(ctx); ok {
+		if c, ok := from.AuthInfo.(*limitedConn); ok {
+			c.release()
+		}
+	}
 }
 
 // Requests above largeRequest count against the decode budget. Requests of up to waitingFactor

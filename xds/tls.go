@@ -94,14 +94,14 @@ func (sc *serverCredentials) Clone() credentials.TransportCredentials {
 // handshakeTLS does the TLS handshake. The names in the certificate are judged when the first request comes,
 // because only then can the proxy be told why it is refused.
 func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	slot := sc.hellos.enterTLS(func() bool { return closedByPeer(socket) })
-	if slot != nil {
-		defer slot.release()
-		// A goroutine that is handed a slot runs next, ahead of all that the network has woken. Without
-		// this, a queue of handshakes would delay Raft's heartbeats for long enough to cause an election.
-		runtime.Gosched()
-	}
-	if slot == nil || closedByPeer(socket) {
+	slot := sc.hellos.enter()
+	defer slot.release()
+	// A goroutine that is handed a slot runs next, ahead of all that the network has woken. Without
+	// this, a queue of handshakes would delay Raft's heartbeats for long enough to cause an election.
+	runtime.Gosched()
+	// Envoy's connect timeout includes the wait for the slot. If the node answered proxies that have
+	// given up, their retries could keep the queue so long that every attempt times out.
+	if closedByPeer(socket) {
 		sc.server.countRefusal(handshakeFailure(errAbandoned), raw.RemoteAddr().String(), errAbandoned)
 		return nil, nil, errAbandoned
 	}
@@ -124,9 +124,9 @@ func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, crede
 var errAbandoned = fmt.Errorf("the proxy closed the connection before the node began the TLS handshake: %w", io.EOF)
 
 // tlsHandshakes is how many new TLS connections are answered at the same time, for each processor. An
-// answer costs more than all that follows. More answers at a time delay the updates of connected proxies,
-// and new proxies get their configuration no earlier.
-const tlsHandshakes = 1
+// answer costs more than all that follows. More answers at a time delay the updates of connected proxies.
+// With fewer, handshakes get too little of a busy node's CPU, so proxies time out and retry.
+const tlsHandshakes = 4
 
 // helloConn is a connection below TLS. It frees its slot when the node has answered the first message:
 // what follows takes less, and must not wait behind connections that have not begun. From then until the end of
