@@ -44,7 +44,10 @@ func TestBootstrapLiveMetrics(t *testing.T) {
 		matcher("exclusion_list: {patterns: [{" + pattern + "}]}").complains("removed").omits("exclusion_list")
 	}
 	matcher("exclusion_list: {patterns: [{prefix: cluster.}, {suffix: _ms}]}").prints("prefix: cluster.", "_ms").withholds("removed")
-	matcher("exclusion_list: {patterns: [{contains: shop}]}").prints("contains: shop").complains("no automatic rollback")
+	for _, pattern := range []string{"contains: shop", "safe_regex: {regex: '.*shop.*'}", "safe_regex: {regex: 'vhost.shop.*'}"} {
+		matcher("exclusion_list: {patterns: [{" + pattern + "}]}").prints("shop").complains("no automatic rollback")
+	}
+	matcher("exclusion_list: {patterns: [{safe_regex: {regex: '(sds|cluster).*'}}]}").withholds("hint")
 }
 
 func TestImportLiveMetrics(t *testing.T) {

@@ -91,8 +91,7 @@ func admitRouteStats(env *cli.Env, matcher object) {
 				continue
 			}
 			kept = append(kept, pattern)
-			// A bootstrap outlives today's routes, so their names cannot settle this.
-			if fields["contains"] != nil || fields["safe_regex"] != nil {
+			if mayHideSomeRoutes(fields) {
 				env.Note("hint: a route has no automatic rollback if the exclusion %s matches its statistics, "+
 					"vhost.VIRTUAL_HOST.route.STAT_PREFIX.*", cli.Clean(string(text)))
 			}
@@ -129,6 +128,15 @@ func hidesCheckedStats(pattern object) bool {
 	}
 	prefix, _ := pattern["prefix"].(string) // it may name one virtual host
 	return strings.HasPrefix(prefix, "vhost.") && !strings.Contains(prefix, ".vcluster")
+}
+
+// mayHideSomeRoutes reports whether a string matcher looks as if it selects statistics by the name of
+// a virtual host or a route. A bootstrap outlives today's routes, so their names cannot settle this.
+func mayHideSomeRoutes(pattern object) bool {
+	expression, _ := normalized(pattern["safe_regex"])["regex"].(string)
+	unanchored := pattern["contains"] != nil || strings.HasPrefix(strings.TrimLeft(expression, "^("), ".")
+	exact, _ := pattern["exact"].(string)
+	return unanchored || strings.Contains(expression+exact, "vhost")
 }
 
 // noteUnstoredMetrics explains why --metrics-interval stores nothing with a merged bootstrap.
