@@ -102,8 +102,8 @@ TEST    := MAKEFLAGS= $(GO_TEST) -count=1 -vet=off
 # The packages that share memory between goroutines run again under the race detector, which takes
 # several times as long. Each package gets one CPU: the timers of a synctest bubble share one context
 # in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
-# detector looks for missing synchronization, so it finds races without parallelism too. Further seeds
-# and variants mostly repeat the same accesses, so only make test-rare runs them under the detector.
+# detector looks for missing synchronization, so it finds races without parallelism too. The cases that
+# -short omits mostly repeat the same accesses, so only make test-rare runs them under the detector.
 RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
 RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
 
