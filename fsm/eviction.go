@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -34,20 +36,33 @@ func (s *State) CanRecordProxy(tenant string) bool {
 // an agent was last connected. It returns 0 once the records of all such proxies would have expired.
 func (s *State) EvictedCertificateSeenAt() int64 { return s.evictedCertificateSeenAt }
 
+// lastRecords has an entry for each tenant for which a command has evicted everything but the last
+// records of lost fleets. The command does not scan that tenant again.
+type lastRecords map[string][]*fsmpb.Proxy
+
 // evictFor evicts the oldest records of disconnected proxies if a tenant is at its quota. It keeps the
-// record of the proxy that needs the room. It reports whether the command may call it again.
-func (t *transition) evictFor(tenant, id string) bool {
+// record of the proxy that needs the room.
+func (t *transition) evictFor(tenant, id string, remaining lastRecords) {
 	if !t.overProxies(tenant) {
-		return true
+		return
 	}
-	oldest := slices.SortedStableFunc(t.evictableFor(tenant), func(a, b *fsmpb.Proxy) int {
-		return cmp.Or(trueLast(a.Tenant != tenant, b.Tenant != tenant), cmp.Compare(a.ChangedAt, b.ChangedAt))
-	})
-	ordinary, lastResort := t.splitOffLostFleets(oldest)
-	if t.evictBatch(ordinary, tenant, id) {
-		return true
+	last, scanned := remaining[tenant]
+	if !scanned {
+		oldest := slices.SortedStableFunc(t.evictableFor(tenant), func(a, b *fsmpb.Proxy) int {
+			return cmp.Or(trueLast(a.Tenant != tenant, b.Tenant != tenant), cmp.Compare(a.ChangedAt, b.ChangedAt))
+		})
+		oldest, last = t.splitOffLostFleets(oldest)
+		if t.evictBatch(oldest, tenant, id) {
+			return
+		}
 	}
-	return t.overProxies(tenant) && t.evictBatch(lastResort, tenant, id)
+	for ; len(last) > 0 && t.overProxies(tenant); last = last[1:] {
+		current, _ := t.Proxy(last[0].Tenant, last[0].Id)
+		if proto.Equal(current, last[0]) { // it may have returned since the scan
+			t.evictBatch(last[:1], tenant, id)
+		}
+	}
+	remaining[tenant] = last
 }
 
 // splitOffLostFleets separates the last of the records of each fleet that has no connected proxy.

@@ -98,13 +98,37 @@ func TestEvictionKeepsTheEvidenceOfALostFleet(t *testing.T) {
 		m.wantRecord("default", "older", false)
 		m.wantRecord("default", "stray", false)
 		m.wantRecord("default", "newer", level >= fsm.LevelLostFleets)
-
-		// Connected proxies still come first.
-		for i := range 10 * deploymentPods {
-			m.report(connected("default", fmt.Sprint("live-", i), 1, "pods"))
-		}
-		m.wantRecord("default", "newer", false)
 	}
+}
+
+func TestLostFleetsMakeRoomAsALastResort(t *testing.T) {
+	m := &rolling{machine: newMachine(t)}
+	m.ok(setBudget(evictionBudget))
+	const fleets = 10
+	for i := range fleets {
+		name := fmt.Sprint("lost-", i)
+		m.ok(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: name}}})
+		m.report(connected("default", name, 1, name), disconnected("default", name, 1))
+	}
+	for i, kept := 0, true; kept; i++ {
+		id := fmt.Sprint("live-", i)
+		m.report(connected("default", id, 1, "pods"))
+		if _, recorded := m.state.Proxy("default", id); !recorded {
+			t.Fatalf("%s has no record", id)
+		}
+		_, kept = m.state.Proxy("default", "lost-0")
+	}
+	m.wantRecord("default", "lost-3", true)
+
+	// One command uses up the others, except for a proxy that returns meanwhile.
+	reports := []*fsmpb.ProxyReport{connected("default", "first", 1, "pods"), connected("default", "lost-8", 2, "lost-8")}
+	for i := range fleets {
+		reports = append(reports, connected("default", fmt.Sprint("more-", i), 1, "pods"))
+	}
+	m.report(reports...)
+	m.wantRecord("default", "lost-8", true)
+	m.wantRecord("default", "lost-9", false)
+	wantCounted(t, m.state)
 }
 
 func TestEvictionAcrossTenants(t *testing.T) {

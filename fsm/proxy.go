@@ -23,15 +23,15 @@ func (t *transition) reportProxies(c *fsmpb.ReportProxies) (*fsmpb.Result, *Erro
 	}
 	t.nodes = t.nodes.Insert(key(c.Node),
 		&fsmpb.NodeStart{Node: c.Node, Start: c.NodeStart, Batch: c.Batch})
-	exhausted := map[string]bool{} // tenants for which nothing is left to evict
+	remaining := lastRecords{}
 	for _, r := range c.Reports {
 		// A record from a lower level can have streams of several fleets, and each must be able to end.
 		foreign := t.fromOtherFleet(r)
 		if foreign && r.GetDisconnected() == nil {
 			continue
 		}
-		if r.GetDisconnected() == nil && !exhausted[r.GetTenant()] {
-			exhausted[r.GetTenant()] = !t.evictFor(r.GetTenant(), r.GetId())
+		if r.GetDisconnected() == nil {
+			t.evictFor(r.GetTenant(), r.GetId(), remaining)
 		}
 		stream := &fsmpb.Stream{Node: c.Node, NodeStart: c.NodeStart, Number: r.GetStream()}
 		switch report := r.GetReport().(type) {
