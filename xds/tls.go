@@ -124,9 +124,9 @@ func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, crede
 var errAbandoned = fmt.Errorf("the proxy closed the connection before the node began the TLS handshake: %w", io.EOF)
 
 // tlsHandshakes is how many new TLS connections are answered at the same time, for each processor. An
-// answer costs more than all that follows. More answers at a time delay the updates of connected proxies.
-// With fewer, handshakes get too little of a busy node's CPU, so proxies time out and retry.
-const tlsHandshakes = 4
+// answer costs more than all that follows. On a saturated node, a higher limit reconnects proxies somewhat
+// sooner, but at the expense of writes and of the updates for connected proxies.
+const tlsHandshakes = 1
 
 // helloConn is a connection below TLS. It frees its slot when the node has answered the first message:
 // what follows takes less, and must not wait behind connections that have not begun. From then until the end of
