@@ -59,9 +59,6 @@ func (j *Judge) Update(l *Live, f *fsmpb.Fleet, list *explain.SiteList) {
 		Fleet: f.GetName(), CreatedIndex: f.GetCreatedIndex(), Sites: uint32(len(list.Sites)), Streams: uint32(len(list.Streams)),
 		Unchecked: j.whyUnchecked(l, list),
 	}
-	if i := slices.IndexFunc(list.Sites, forwardsUncounted); i >= 0 && l.Routes.Reporting > 0 {
-		next.UncountedSite = list.Sites[i].Host
-	}
 	alarmed := j.alarms.Update(l, list.Sites)
 	before := j.suspects
 	j.suspects = map[string][]*suspect{}
@@ -77,12 +74,6 @@ func (j *Judge) Update(l *Live, f *fsmpb.Fleet, list *explain.SiteList) {
 		}
 	}
 	j.last = next
-}
-
-// forwardsUncounted reports whether a site has a raw route with a backend, but without statistics.
-func forwardsUncounted(site *explain.Site) bool {
-	isUncounted := func(r *wire.SiteRule) bool { return r.Metrics == nil && len(r.Clusters) > 0 }
-	return !site.Generated && slices.ContainsFunc(site.Rules, isUncounted)
 }
 
 func (j *Judge) awaitsMetrics(now time.Time) bool {

@@ -325,22 +325,3 @@ func BenchmarkIdleSites(b *testing.B) {
 		}
 	})
 }
-
-func TestUncountedRoutesAreNoted(t *testing.T) {
-	w := newWatched(t)
-	problemsAt := func(second int) []Problem {
-		w.expect(second, false)
-		var report Report
-		report.Add(w.judge.Judgement(), w.live.Now)
-		return report.Problems
-	}
-	rule := &wire.SiteRule{Name: "raw"}
-	w.site.Rules = append(w.site.Rules, rule)
-	if got := problemsAt(10); len(got) > 0 {
-		t.Errorf("a route without a backend needs no statistics, got %+v", got)
-	}
-	rule.Clusters = []string{"c"}
-	if got := problemsAt(20); len(got) != 1 || got[0].Kind != NoMetrics {
-		t.Errorf("got %+v, want a note about the route", got)
-	}
-}

@@ -41,7 +41,7 @@ const (
 	ProxiesGone
 	// Unchecked means that the subject may or may not work.
 	Unchecked
-	// NoMetrics means that no proxy of the fleet sends metrics, or that a route has none. Both may be intended.
+	// NoMetrics means that no proxy of the fleet sends metrics, which may be intended.
 	NoMetrics
 )
 
@@ -82,11 +82,6 @@ func (r *Report) Add(j *trafficpb.Judgement, now time.Time) {
 		r.AddUnchecked(j.Fleet, j.Fleet, j.Unchecked)
 	} else if j.SilentSince != 0 && now.Sub(time.Unix(0, j.SilentSince)) >= metricsGrace {
 		r.Problems = append(r.Problems, Problem{Kind: NoMetrics, Fleet: j.Fleet, Subject: j.Fleet, Cause: silentProxies})
-	}
-	if j.UncountedSite != "" {
-		cause := fmt.Sprintf("failures can go unnoticed on routes without a stat_prefix, as in site %q; "+
-			"add one, or import the fleet with --live-metrics", j.UncountedSite)
-		r.Problems = append(r.Problems, Problem{Kind: NoMetrics, Fleet: j.Fleet, Subject: j.Fleet, Cause: cause})
 	}
 }
 

@@ -310,9 +310,7 @@ type Judgement struct {
 	// Why some sites could not be judged, or empty.
 	Unchecked string `protobuf:"bytes,8,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
 	// Since when no proxy has sent metrics, or 0.
-	SilentSince int64 `protobuf:"varint,9,opt,name=silent_since,json=silentSince,proto3" json:"silent_since,omitempty"`
-	// The first site that forwards requests without counting them although metrics arrive, or empty.
-	UncountedSite string `protobuf:"bytes,10,opt,name=uncounted_site,json=uncountedSite,proto3" json:"uncounted_site,omitempty"`
+	SilentSince   int64 `protobuf:"varint,9,opt,name=silent_since,json=silentSince,proto3" json:"silent_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,13 +406,6 @@ func (x *Judgement) GetSilentSince() int64 {
 		return x.SilentSince
 	}
 	return 0
-}
-
-func (x *Judgement) GetUncountedSite() string {
-	if x != nil {
-		return x.UncountedSite
-	}
-	return ""
 }
 
 type JudgementCopy struct {
@@ -2203,7 +2194,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\bevidence\x18\x04 \x03(\v2\x18.ecp.traffic.v1.EvidenceR\bevidence\x12=\n" +
 	"\n" +
 	"judgements\x18\x05 \x03(\v2\x1d.ecp.traffic.v1.JudgementCopyR\n" +
-	"judgements\"\xe2\x02\n" +
+	"judgements\"\xbb\x02\n" +
 	"\tJudgement\x12\x14\n" +
 	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12#\n" +
 	"\rcreated_index\x18\x02 \x01(\x04R\fcreatedIndex\x12\x14\n" +
@@ -2213,9 +2204,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\bsuspects\x18\x06 \x03(\v2\x17.ecp.traffic.v1.SuspectR\bsuspects\x12\x1b\n" +
 	"\tprobed_at\x18\a \x01(\x03R\bprobedAt\x12\x1c\n" +
 	"\tunchecked\x18\b \x01(\tR\tunchecked\x12!\n" +
-	"\fsilent_since\x18\t \x01(\x03R\vsilentSince\x12%\n" +
-	"\x0euncounted_site\x18\n" +
-	" \x01(\tR\runcountedSite\"_\n" +
+	"\fsilent_since\x18\t \x01(\x03R\vsilentSince\"_\n" +
 	"\rJudgementCopy\x127\n" +
 	"\tjudgement\x18\x01 \x01(\v2\x19.ecp.traffic.v1.JudgementR\tjudgement\x12\x15\n" +
 	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x8d\x01\n" +
