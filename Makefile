@@ -102,8 +102,7 @@ TEST    := MAKEFLAGS= $(GO_TEST) -count=1 -vet=off
 # The packages that share memory between goroutines run again under the race detector, which takes
 # several times as long. Each package gets one CPU: the timers of a synctest bubble share one context
 # in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
-# detector looks for missing synchronization, so it finds races without parallelism too. The cases that
-# -short omits mostly repeat the same accesses, so only make test-rare runs them under the detector.
+# detector looks for missing synchronization, so it finds races without parallelism too.
 RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
 RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
 
@@ -137,7 +136,7 @@ test-thorough: build envoy ## Run the packages, random cases and released record
 	@$(LAZY_GC) $(TEST) -p 3 -parallel 8 -timeout 30m $(THOROUGH_ONLY:%=./%/...) $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
 
 test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
-	@$(RACE_TEST) -short -parallel 4 $(RACE_PACKAGES)
+	@$(RACE_TEST) -parallel 4 $(RACE_PACKAGES)
 	@$(RACE_TEST) -run SideBySide ./fsm
 
 .PHONY: flakes
@@ -216,9 +215,8 @@ ingress-nginx-record: build envoy ## Record the results of the real ingress-ngin
 
 # These tests are too costly for every commit, and a typical change does not affect them.
 .PHONY: test-rare
-test-rare: build test-tools $(COMPILER) ## Run the tests that CI omits for their cost; part of make soak; needs root
+test-rare: build test-tools ## Run the tests that CI omits for their cost; part of make soak; needs root
 	$(TEST) $(FULL) -timeout 30m -p 1 -parallel 2 -run '$(RARE_NAMES)' $(LONG_PACKAGES)
-	$(RACE_TEST) -parallel 4 -timeout 30m $(RACE_PACKAGES)
 	ECP_ALL_RELEASES=1 $(TEST) $(FULL) -timeout 40m -run TestGoAPICompatibility ./deploy/released
 	$(TEST) $(FULL) -timeout 30m -run '^TestInstall$$' ./internal/test/e2e
 	$(TEST) $(FULL) -timeout 1h -parallel 4 ./cmd/ecpbench
