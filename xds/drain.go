@@ -17,6 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/wait"
+	"github.com/org/envoy-control-plane/internal/yield"
 )
 
 const (
@@ -74,7 +75,7 @@ func (s *Server) handOver(ctx context.Context, within, longest time.Duration) bo
 			return true
 		}
 		peers := map[string]struct{}{}
-		for _, st := range open[:min((due-done)*perStep, len(open))] {
+		for st := range yield.Paced(open[:min((due-done)*perStep, len(open))]) {
 			st.end(errDraining())
 			peers[st.peer] = struct{}{}
 		}

@@ -3,13 +3,13 @@ package xds
 import (
 	"context"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/yield"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -96,8 +96,13 @@ func (d *dirtySet) take() changes {
 // fanOut processes changes until the context ends.
 func (s *Server) fanOut(ctx context.Context) {
 	var q queue
+	// Each response wakes its connection's writer, and then its reader. Without pacing, API requests and
+	// Raft's messages would queue behind thousands of them.
+	var pacer yield.Pacer
+	defer pacer.Close()
 	for {
 		if q.empty() {
+			pacer.Close()
 			select {
 			case <-ctx.Done():
 				return
@@ -106,13 +111,9 @@ func (s *Server) fanOut(ctx context.Context) {
 			}
 		}
 		for _, st := range q.next() {
+			pacer.Step()
 			st.queued = false // before pump, so that later changes queue the stream again
 			st.pump(false)
-		}
-		if !q.empty() {
-			// Each response wakes its connection's writer. Let those run now, or API requests and Raft's
-			// messages would queue behind thousands of them.
-			runtime.Gosched()
 		}
 		select {
 		case <-ctx.Done():
@@ -167,8 +168,7 @@ func (s *Server) forgetRevisions() {
 }
 
 // fanOutBatch is how many streams of one change are pumped before the next change gets its turn.
-// That takes about a millisecond.
-const fanOutBatch = 128
+const fanOutBatch = yield.Batch
 
 // queue holds the streams to pump, by change. Changes take turns, so that a change for a few
 // streams does not wait for one for thousands. Each stream is queued at most once, because pump

@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/org/envoy-control-plane/internal/yield"
 )
 
 // heartbeats wakes streams when their heartbeats are due. Streams with the same content are due at
@@ -57,7 +59,7 @@ func (h *heartbeats) run(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		streams, wait := h.take(time.Now())
-		for _, st := range streams {
+		for st := range yield.Paced(streams) {
 			st.wakeForHeartbeat()
 		}
 		if len(streams) > 0 {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/yield"
 	"github.com/org/envoy-control-plane/xds/session"
 )
 
@@ -217,7 +218,7 @@ func (s *Server) trackMetricStream(rpc grpc.ServerStream, id Identity) (untrack 
 // endMetricStreams ends all metric streams at once. They come back one by one, when their proxies
 // next send metrics.
 func (s *Server) endMetricStreams() {
-	for _, rpc := range s.trackedMetricStreams() {
+	for rpc := range yield.Paced(s.trackedMetricStreams()) {
 		endRPC(rpc, errDraining())
 	}
 }

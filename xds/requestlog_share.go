@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/gateway/substitute"
+	"github.com/org/envoy-control-plane/internal/yield"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -107,7 +108,7 @@ func (s *Server) shareRequestLog(ctx context.Context) {
 			return
 		case <-s.hub.logs.outdated:
 		}
-		for _, st := range s.hub.redistribute() {
+		for st := range yield.Paced(s.hub.redistribute()) {
 			st.pump(false)
 		}
 		select {

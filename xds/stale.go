@@ -2,6 +2,8 @@ package xds
 
 import (
 	"context"
+
+	"github.com/org/envoy-control-plane/internal/yield"
 )
 
 // Any node can lag behind the one that a proxy was connected to before, by any amount. Readiness
@@ -35,7 +37,7 @@ func (s *Server) EndStale(ctx context.Context, index uint64) error {
 		return err
 	}
 	s.stale.Store(0)
-	for _, st := range s.hub.streams("", "") {
+	for st := range yield.Paced(s.hub.streams("", "")) {
 		st.pump(false)
 	}
 	return nil
@@ -66,7 +68,7 @@ func (s *Server) confirmStreams(ctx context.Context) {
 			if s.Seen(ctx, b.index) != nil {
 				return
 			}
-			for _, st := range s.takeUnconfirmed(b.stream) {
+			for st := range yield.Paced(s.takeUnconfirmed(b.stream)) {
 				st.mu.Lock()
 				st.staleAt = 0
 				st.mu.Unlock()
