@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,10 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/deploy/local"
 )
 
-// archivePhase needs no proxies, and runs on its own nodes.
-const archivePhase = "archive"
+const (
+	// archivePhase needs no proxies, and runs on its own nodes.
+	archivePhase = "archive"
+	// smallFleetPhase needs an additional fleet.
+	smallFleetPhase = "small-fleet"
+)
 
 // apiOptions are the flags of api.
 type apiOptions struct {
@@ -44,34 +50,46 @@ connects the proxies, and then times the GET routes and small writes in these ph
   restart  the nodes are restarted one by one, starting during a rollout
   kill     the leader is killed during a rollout
 
+These phases run only if --phases names them:
+
+  constant-churn  every fleet's endpoints change up to ten times a second
+  small-fleet     like churn, but times a change to ten other proxies during each push
+
+The simulated proxies compete with the nodes for the CPU, which real ones do not. To measure
+the nodes, use --proxy-nice 19. That also slows the proxies, which softens a reconnect storm.
+
 Requests are sent at a fixed rate, and timed from when they were due. Like a load balancer,
 the client uses the nodes that pass /ready, and tries another if a connection is refused.
 It never repeats a request that got an error response. /health does no work, so its latency
-shows how busy the machine is. Requests for a route that --release lacks count as failed.
+shows how busy the machine is. A fleet's status waits for ACKs, so the GET routes are reported
+with and without it. Requests for a route that --release lacks are not counted.
 
 Each of these is reported as a violation, and makes the exit code 1: a p99 of 100 ms or more
-in the first three phases, a failed request that was not in flight on the killed node, an
+while all nodes are up, a failed request that was not in flight on the killed node, an
 election that no stopped leader explains, a rollback, and a phase that does not converge.
 
 The last phase, archive, starts a single node for each number of --events, and times history,
 audit and reports on a year of generated events. A page of history or audit that takes more
 than twice as long as on the smallest archive is a violation.`,
 		Example: `  ecpbench api
-  ecpbench api --proxies 10000 --phases rest,churn --metrics-interval 10s`,
+  ecpbench api --proxies 10000 --phases rest,churn --metrics-interval 10s
+  ecpbench api --proxies 10000 --proxy-nice 19 --round-robin --release affbf818`,
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
 	o.addCluster(f, 1)
 	f.IntSliceVar(&o.sizes, "proxies", []int{1000, 10_000}, "numbers of proxies; each gets a new cluster")
 	f.IntSliceVar(&o.events, "events", []int{250_000, 2_500_000}, "numbers of events in the archive phase")
-	f.StringSliceVar(&o.phases, "phases", apiPhaseNames(), "phases to run")
+	f.StringSliceVar(&o.phases, "phases", []string{"rest", "churn", "rollout", "restart", "kill", archivePhase}, "phases to run")
+	f.IntVar(&o.load.nice, "proxy-nice", 0, "lower the CPU priority of the simulated proxies by this nice value, from 0 to 19")
+	f.BoolVar(&o.load.roundRobin, "round-robin", false, "proxies try the nodes in turn, like generated bootstraps, instead of at random")
 	f.IntVar(&o.load.fleets, "fleets", 1, "number of fleets")
 	f.IntVar(&o.load.clusters, "clusters", 20, "clusters per fleet")
 	f.IntVar(&o.rate, "rate", 30, "requests per second")
-	f.DurationVar(&o.lasting, "for", 30*time.Second, "minimum duration of rest, churn and rollout")
+	f.DurationVar(&o.lasting, "for", 30*time.Second, "minimum duration of each phase in which all nodes are up")
 	f.DurationVar(&o.load.metrics, "metrics-interval", 0, "how often each proxy sends live metrics of all clusters; 0: never")
 	f.DurationVar(&o.limit, "phase-timeout", 10*time.Minute, "time in which each phase must converge")
-	f.StringVar(&o.release, "release", "", releaseUsage)
+	f.StringVar(&o.release, "release", "", releaseUsage+"; in a checkout, a commit hash also works")
 	f.StringVar(&o.load.profile, "profile", "", "write the nodes' CPU profiles of each phase to `DIR`; this slows the nodes")
 	f.StringSliceVar(&o.ecpArgs, "serve-args", nil, "additional flags for envoy-control-plane serve")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.measureAPI(cmd.Context(), o) }
@@ -93,6 +111,8 @@ func (o *apiOptions) check() error {
 		return misuse("--clusters is %d; it must be at most 50", o.load.clusters)
 	case o.load.metrics < 0:
 		return misuse("--metrics-interval must not be negative")
+	case o.load.nice < 0 || o.load.nice > 19:
+		return misuse("--proxy-nice is %d; it must be 0 to 19", o.load.nice)
 	case o.limit <= o.lasting:
 		return misuse("--phase-timeout must be longer than --for")
 	}
@@ -112,7 +132,22 @@ func (o *apiOptions) check() error {
 	return nil
 }
 
+// buildRelease replaces a commit hash in --release with the directory of that commit's binaries.
+func (o *apiOptions) buildRelease(ctx context.Context) error {
+	_, err := os.Stat(o.release)
+	isHash := len(o.release) >= 7 && strings.Trim(o.release, "0123456789abcdef") == ""
+	if isHash && errors.Is(err, os.ErrNotExist) {
+		if o.release, err = local.Released(ctx, o.release); err != nil {
+			return misuse("--release: %v", err)
+		}
+	}
+	return nil
+}
+
 func (a *app) measureAPI(ctx context.Context, o *apiOptions) error {
+	if err := o.buildRelease(ctx); err != nil {
+		return err
+	}
 	if err := o.check(); err != nil {
 		return err
 	}
@@ -124,6 +159,7 @@ func (a *app) measureAPI(ctx context.Context, o *apiOptions) error {
 		Nodes: threenodes.Members, Proxies: most, FleetProxies: most / o.load.fleets,
 		FleetClusters: o.load.clusters, Instances: o.load.endpoints,
 		Requests: o.rate, MetricsSeconds: o.load.metrics.Seconds(),
+		ProxyNice: o.load.nice, RoundRobin: o.load.roundRobin,
 	}
 	budget := max(defaultStateBudget, most/proxiesPerMiB)
 	o.ecpArgs = append([]string{"--state-budget", strconv.Itoa(budget)}, o.ecpArgs...)

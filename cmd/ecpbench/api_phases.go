@@ -36,6 +36,8 @@ func apiPhases() []apiPhase {
 	return []apiPhase{
 		{"rest", func(*scaleRun, context.Context) error { return nil }, true},
 		{"churn", (*scaleRun).churn, true},
+		{"constant-churn", (*scaleRun).churnConstantly, true},
+		{smallFleetPhase, (*scaleRun).pushBesideSmallFleet, true},
 		{"rollout", (*scaleRun).rollOut, true},
 		{"restart", (*scaleRun).restartNodes, false},
 		{"kill", (*scaleRun).killLeader, false},
@@ -59,6 +61,11 @@ func (o *apiOptions) measureProxies(ctx context.Context, run *clusterRun, kind s
 	defer func() { err = errors.Join(err, r.stop(ctx)) }()
 	if err := r.start(ctx, run, o.processes); err != nil {
 		return r.scaleSample, err
+	}
+	if slices.Contains(o.phases, smallFleetPhase) {
+		if err := r.connectSmallFleet(ctx, run.app); err != nil {
+			return r.scaleSample, err
+		}
 	}
 	phases := []scalePhase{{"connect", r.connect, true}}
 	if o.load.metrics > 0 {
@@ -112,9 +119,18 @@ func (r *scaleRun) timeRequests(ctx context.Context, p apiPhase) error {
 	}
 	stop()
 	err = errors.Join(err, group.Wait())
+	timings = slices.DeleteFunc(timings, r.lacksRoute)
 	r.addLatencies(timings, p.steady)
+	r.addDeliveries()
 	r.addFailures(timings)
-	return err
+	used, errMemory := r.usedMemory()
+	r.add("peak memory of a running node", "MB", float64(used.peak)/1e6)
+	return errors.Join(err, errMemory)
+}
+
+// lacksRoute reports whether a request went to a release that predates its route.
+func (r *scaleRun) lacksRoute(t apiTiming) bool {
+	return r.kind == release && errors.Is(t.err, errNoRoute)
 }
 
 // recordProfiles writes consecutive CPU profiles of a node until ctx ends.
@@ -144,13 +160,18 @@ func (r *scaleRun) addLatencies(timings []apiTiming, steady bool) {
 		ms := micros(t.took) / 1000
 		byClass[t.class] = append(byClass[t.class], ms)
 		byPath[t.path] = append(byPath[t.path], ms)
+		if t.path == tenantPath+"/fleets/"+fleetName(0)+"/status" {
+			byClass[classStatus] = append(byClass[classStatus], ms)
+		} else if t.class == classRead {
+			byClass[classOtherReads] = append(byClass[classOtherReads], ms)
+		}
 	}
-	for _, class := range []string{classHealth, classRead, classWrite} {
+	for _, class := range []string{classHealth, classRead, classOtherReads, classStatus, classWrite} {
 		took := slices.Sorted(slices.Values(byClass[class]))
 		p99 := quantile(took, 0.99)
 		r.add(class+", p50", "ms", quantile(took, 0.5))
 		r.add(class+", p99", "ms", p99)
-		hasTarget := steady && class != classHealth
+		hasTarget := steady && (class == classRead || class == classWrite)
 		if hasTarget && p99 >= float64(maxLatency.Milliseconds()) {
 			r.violate(violatedLatency, "the p99 of %s is %.0f ms; the target is %v", class, p99, maxLatency)
 		}

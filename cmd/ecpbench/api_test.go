@@ -6,12 +6,15 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 )
 
@@ -23,7 +26,7 @@ func TestAPI(t *testing.T) {
 	var out bytes.Buffer
 	code := run(t.Context(), []string{
 		"api", "--proxies", "20", "--clusters", "2", "--for", "1ms", "--metrics-interval", "1s",
-		"--events", "2000",
+		"--events", "2000", "--phases", strings.Join(apiPhaseNames(), ","), "--proxy-nice", "1", "--round-robin",
 		"--serve-args", "--drain-time=100ms,--proxy-grace=100ms",
 		"--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json",
 	}, strings.NewReader(""), &out, t.Output())
@@ -40,8 +43,34 @@ func TestAPI(t *testing.T) {
 			t.Errorf("%s: %+v", phase.name, f)
 		}
 	}
+	for _, name := range []string{
+		"rest: a fleet's status, p99", "rest: other GET routes, p99",
+		"churn: until the last proxy has a change, p50", "small-fleet: until the last proxy has a change, p50",
+	} {
+		if f := r.Servers[0].figure("20 proxies, " + name); f == nil || f.Value <= 0 {
+			t.Errorf("%s: %+v", name, f)
+		}
+	}
 	if f := r.Servers[0].figure("20 proxies, rest: failed requests"); f == nil || f.Value > 0 {
 		t.Errorf("requests failed at rest: %v", r.Violations)
+	}
+}
+
+func TestOnlyAReleaseMayLackRoutes(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, `{"code":"`+r.URL.Path[1:]+`"}`, http.StatusNotFound)
+	}))
+	defer node.Close()
+	for _, c := range []struct {
+		kind string
+		code wire.Code
+		want bool
+	}{{release, wire.CodeUnknownPath, true}, {release, wire.CodeFleetNotFound, false}, {"ecp", wire.CodeUnknownPath, false}} {
+		r := &scaleRun{scaleCluster: scaleCluster{kind: c.kind}}
+		err := newBalancer(nil).send(t.Context(), node.URL, apiRequest{method: http.MethodGet, path: "/" + string(c.code)}, 0)
+		if got := r.lacksRoute(apiTiming{err: err}); got != c.want {
+			t.Errorf("%s, %s: got %t", c.kind, c.code, got)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -23,6 +24,8 @@ type proxyCounts struct {
 	LastError string `json:"last_error,omitempty"`
 	// Outages are the times from the end of a stream until the next one was configured.
 	Outages []time.Duration `json:"outages,omitempty"`
+	// LastEndpoints is when a proxy last received a new endpoints marker. It is never reset.
+	LastEndpoints time.Time `json:"last_endpoints,omitzero"`
 }
 
 // clients are the proxies of one client process of the cluster benchmark.
@@ -31,6 +34,8 @@ type clients struct {
 	dialer  net.Dialer
 	all     []*retryingProxy
 	reports *metricReports // nil: the proxies send no metrics
+
+	roundRobin bool
 
 	// Only the goroutine that runs commands uses these.
 	expected markers
@@ -55,6 +60,7 @@ func (a *app) clientsCommand() *cobra.Command {
 	f.IntVar(&o.streams, "streams", 1, "number of proxies in all processes")
 	f.IntVar(&o.parallel, "parallel", 1, "number of proxies that make their first attempt concurrently")
 	f.DurationVar(&o.metrics, "metrics-interval", 0, "how often each proxy sends metrics; 0: never")
+	f.BoolVar(&o.roundRobin, "round-robin", false, "try the nodes in turn")
 	f.IntVar(&process, "process", process, "number of this process, from 0")
 	f.IntVar(&processes, "processes", processes, "number of processes")
 	cmd.RunE = func(cmd *cobra.Command, nodes []string) error {
@@ -76,7 +82,7 @@ func newClients(o *options, nodes []string, process, processes int) (*clients, e
 	if err != nil {
 		return nil, err
 	}
-	c := &clients{nodes: nodes, dialer: net.Dialer{
+	c := &clients{nodes: nodes, roundRobin: o.roundRobin, dialer: net.Dialer{
 		// Each source address has its own ephemeral ports.
 		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+process))},
 		Timeout:   connectTimeout, KeepAlive: -1, Control: choosePortOnConnect,
@@ -116,6 +122,15 @@ func (c *clients) do(ctx context.Context, o *options, line command) (a answer, e
 	return a, err
 }
 
+// nextNode returns the node for a proxy's next attempt. The generated bootstraps use round robin. A
+// load balancer in front of the nodes chooses at random, possibly the node that has just failed.
+func (c *clients) nextNode(previous int) int {
+	if c.roundRobin {
+		return (previous + 1) % len(c.nodes)
+	}
+	return rand.IntN(len(c.nodes))
+}
+
 // connect starts the proxies. Only their first attempts are limited; nothing coordinates retries.
 func (c *clients) connect(ctx context.Context, parallel int) {
 	gate := make(chan struct{}, parallel)
@@ -130,7 +145,10 @@ func (c *clients) connect(ctx context.Context, parallel int) {
 func (c *clients) count() (counts proxyCounts) {
 	cluster, endpoints := marker(c.expected.Cluster), marker(c.expected.Endpoints)
 	c.pending = slices.DeleteFunc(c.pending, func(p *retryingProxy) bool { return p.has(cluster, endpoints) })
-	c.record(func(recorded *proxyCounts) { counts, *recorded = *recorded, proxyCounts{} })
+	c.record(func(recorded *proxyCounts) {
+		counts = *recorded
+		*recorded = proxyCounts{LastEndpoints: counts.LastEndpoints}
+	})
 	counts.Pending = len(c.pending)
 	return counts
 }

@@ -142,6 +142,8 @@ type ClusterSetup struct {
 	// Of api, which also sets those of cluster.
 	Requests       int     `json:"requests,omitempty"` // per second
 	MetricsSeconds float64 `json:"metrics_seconds,omitempty"`
+	ProxyNice      int     `json:"proxy_nice,omitempty"`
+	RoundRobin     bool    `json:"round_robin,omitempty"`
 	// SyncMicros is how long a write of 4 KiB with its fdatasync takes.
 	SyncMicros float64 `json:"sync_us"`
 }
@@ -173,6 +175,8 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		{s.Offered > 0, ", %d writes a second", s.Offered},
 		{s.Requests > 0, ", %d requests a second", s.Requests},
 		{s.MetricsSeconds > 0, ", proxy metrics every %g s", s.MetricsSeconds},
+		{s.ProxyNice > 0, ", proxies at nice %d", s.ProxyNice},
+		{s.RoundRobin, ", round robin over %d nodes", s.Nodes},
 		{s.Busy > 0, ", %d busy processes beside", s.Busy},
 		{s.Paused > 0, ", %d pauses (SIGSTOP) of the leader", s.Kills},
 		{s.Paused > 0, " for %g s", s.Paused},

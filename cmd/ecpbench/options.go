@@ -36,6 +36,10 @@ type options struct {
 	authorities string
 	// metrics is how often the proxies of a client process send metrics; 0: never.
 	metrics time.Duration
+	// nice is added to the nice value of the client processes.
+	nice int
+	// roundRobin makes their proxies try the nodes in turn, instead of at random.
+	roundRobin bool
 
 	streams, rounds, changes, parallel int
 	rate                               int           // changes per second; 0: one at a time

@@ -46,9 +46,8 @@ type retryingProxy struct {
 // run keeps the proxy connected. It calls attempted after the first attempt.
 func (p *retryingProxy) run(ctx context.Context, attempted func()) {
 	p.backoff = baseBackoff
-	for {
-		// A load balancer in front of the nodes chooses one at random, even one that is down.
-		err := p.attempt(ctx, p.clients.nodes[rand.IntN(len(p.clients.nodes))], attempted)
+	for node := rand.IntN(len(p.clients.nodes)); ; node = p.clients.nextNode(node) {
+		err := p.attempt(ctx, p.clients.nodes[node], attempted)
 		attempted()
 		p.disconnected(err)
 		if pause(ctx, rand.N(p.backoff)) != nil {
@@ -169,7 +168,10 @@ func (p *retryingProxy) store(r *response) {
 		case r.typeURL == fsm.TypeCluster:
 			p.cluster = findMarker(encoded)
 		default:
-			p.endpoints = findMarker(encoded)
+			if found := findMarker(encoded); found != p.endpoints {
+				p.endpoints = found
+				p.clients.record(func(c *proxyCounts) { c.LastEndpoints = time.Now() })
+			}
 		}
 	})
 	r.kept = nil

@@ -34,6 +34,8 @@ type scaleCluster struct {
 	nodes    *local.Cluster
 	clients  []*child
 	api      *client.Client
+	// smallFleet is the client process of the small-fleet phase, or nil.
+	smallFleet *child
 
 	fixture   *fixture
 	markers   markers  // written last, to every fleet
@@ -74,18 +76,36 @@ func (c *scaleCluster) start(ctx context.Context, r *clusterRun, processes int) 
 		return err
 	}
 	for i := range processes {
-		o := &c.load
-		process, err := startChild(ctx, r.app.err, append([]string{
-			"clients", "--process", strconv.Itoa(i), "--processes", strconv.Itoa(processes),
-			"--streams", strconv.Itoa(o.streams), "--parallel", strconv.Itoa(o.parallel), "--authorities", o.authorities,
-			"--fleets", strconv.Itoa(o.fleets), "--clusters", strconv.Itoa(o.clusters), "--metrics-interval", o.metrics.String(),
-		}, c.nodes.XDS()...)...)
+		process, err := c.startClients(ctx, r.app, &c.load, i, processes)
 		if err != nil {
 			return err
 		}
 		c.clients = append(c.clients, process)
 	}
 	return c.putFleets(ctx)
+}
+
+// startClients starts one of several client processes.
+func (c *scaleCluster) startClients(ctx context.Context, a *app, o *options, process, processes int) (*child, error) {
+	args := append([]string{
+		"clients", "--process", strconv.Itoa(process), "--processes", strconv.Itoa(processes),
+		"--streams", strconv.Itoa(o.streams), "--parallel", strconv.Itoa(o.parallel), "--authorities", o.authorities,
+		"--fleets", strconv.Itoa(o.fleets), "--clusters", strconv.Itoa(o.clusters), "--metrics-interval", o.metrics.String(),
+		"--round-robin=" + strconv.FormatBool(o.roundRobin),
+	}, c.nodes.XDS()...)
+	if o.nice == 0 {
+		return startChild(ctx, a.err, args...)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w", err)
+	}
+	// Linux keeps a nice value for each thread, so it must be set before Go starts any.
+	child, err := startProgram(ctx, "nice", a.err, append([]string{"-n", strconv.Itoa(o.nice), self}, args...))
+	if err != nil {
+		return nil, fmt.Errorf("run the proxies with nice: %w", err)
+	}
+	return child, nil
 }
 
 // configureNode issues a node's certificate and requires mTLS from nodes and proxies.
@@ -123,6 +143,9 @@ func (c *scaleCluster) stop(ctx context.Context) (err error) {
 	for _, process := range c.clients {
 		process.stop()
 	}
+	if c.smallFleet != nil {
+		c.smallFleet.stop()
+	}
 	if c.postgres != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
@@ -141,19 +164,22 @@ func (c *scaleCluster) eachFleet(ctx context.Context, f func(ctx context.Context
 }
 
 func (c *scaleCluster) putFleets(ctx context.Context) error {
-	c.fixture = newFixture(c.load.fleets, c.load.clusters, c.load.endpoints)
-	c.revisions = make([]uint64, c.load.fleets)
-	return c.eachFleet(ctx, func(ctx context.Context, fleet int) error {
-		if _, err := c.api.PutFleet(ctx, fleetName(fleet), wire.FleetPut{}); err != nil {
+	fleets := c.load.fleets + 1 // leaves room for the small fleet
+	c.fixture = newFixture(fleets, c.load.clusters, c.load.endpoints)
+	c.revisions = make([]uint64, fleets)
+	return c.eachFleet(ctx, c.putFleet)
+}
+
+func (c *scaleCluster) putFleet(ctx context.Context, fleet int) error {
+	if _, err := c.api.PutFleet(ctx, fleetName(fleet), wire.FleetPut{}); err != nil {
+		return err
+	}
+	for _, i := range c.fixture.clustersOf(fleet) {
+		if err := c.putEndpoints(ctx, i); err != nil {
 			return err
 		}
-		for _, i := range c.fixture.clustersOf(fleet) {
-			if err := c.putEndpoints(ctx, i); err != nil {
-				return err
-			}
-		}
-		return c.putClusters(ctx, fleet, &wire.Strategy{Preset: atOnce}, c.fixture.clustersOf(fleet)...)
-	})
+	}
+	return c.putClusters(ctx, fleet, &wire.Strategy{Preset: atOnce}, c.fixture.clustersOf(fleet)...)
 }
 
 func (c *scaleCluster) putEndpoints(ctx context.Context, i int) error {

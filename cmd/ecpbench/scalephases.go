@@ -42,7 +42,8 @@ type scaleRun struct {
 	phase          string
 	counts         proxyCounts
 	stoppedLeaders uint64
-	killed         string // the URL of the killed node
+	killed         string          // the URL of the killed node
+	deliveries     []time.Duration // of the timed pushes
 
 	mu sync.Mutex // guards violations while fleets are polled
 }
@@ -86,6 +87,7 @@ type scalePhase struct {
 func (r *scaleRun) runPhases(ctx context.Context, a *app, phases []scalePhase) error {
 	for _, phase := range phases {
 		r.killed = ""
+		r.deliveries = nil
 		r.phase, r.counts, r.stoppedLeaders = phase.name, proxyCounts{}, 0
 		began, known := time.Now(), len(r.violations)
 		err := r.measurePhase(ctx, phase.run, phase.cost)
@@ -165,6 +167,9 @@ func (r *scaleRun) count() error {
 		r.counts.Failed += a.Proxies.Failed
 		r.counts.Outages = append(r.counts.Outages, a.Proxies.Outages...)
 		r.counts.LastError = cmp.Or(a.Proxies.LastError, r.counts.LastError)
+		if a.Proxies.LastEndpoints.After(r.counts.LastEndpoints) {
+			r.counts.LastEndpoints = a.Proxies.LastEndpoints
+		}
 	}
 	return nil
 }
@@ -290,10 +295,7 @@ func (r *scaleRun) rollOut(ctx context.Context) error {
 
 func (r *scaleRun) churn(ctx context.Context) error {
 	for range r.load.changes {
-		if err := r.changeEndpoints(ctx); err != nil {
-			return err
-		}
-		if err := r.awaitProxies(ctx); err != nil {
+		if err := r.push(ctx); err != nil {
 			return err
 		}
 	}
