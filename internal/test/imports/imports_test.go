@@ -37,7 +37,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 		allow: []string{
 			"./api/envoyfile", "./api/wire", "./internal/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
 			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agent/agentapi", "./internal/envoy/sdsfile",
-			"./internal/envoy/sdshash",
+			"./internal/envoy/sdshash", "./internal/hostmem",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/gateway/policyapi", "./internal/envoy/xdscluster", "./internal/wait",
 			"./internal/probe/probename", "./cmd/internal/loopback", "./cmd/internal/inputfile",

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path"
 	"strings"
 
+	"github.com/org/envoy-control-plane/internal/hostmem"
 	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
@@ -92,39 +92,10 @@ func HostObstacles(root fs.FS, pid int) (obstacles []string) {
 		obstacles = append(obstacles, "the kernel would reset the queued connections of a listener that closes; "+
 			"to prevent that, run: sudo sysctl -w net.ipv4.tcp_migrate_req=1")
 	}
-	needed, _ := number(root, fmt.Sprintf("proc/%d/status", pid), "VmRSS:")
-	if available, ok := availableMemory(root); ok && available < needed<<10 {
+	needed := hostmem.Resident(root, pid)
+	if available, ok := hostmem.Available(root); ok && available < needed {
 		obstacles = append(obstacles, fmt.Sprintf("a second Envoy needs about %d MiB of memory, but only %d MiB is available",
-			needed>>10, max(0, available)>>20))
+			needed>>20, max(0, available)>>20))
 	}
 	return obstacles
-}
-
-// availableMemory returns the bytes that neither the machine nor the agent's cgroups have in use.
-func availableMemory(root fs.FS) (int64, bool) {
-	available, ok := number(root, "proc/meminfo", "MemAvailable:")
-	available <<= 10
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // Without cgroup v2, only the machine's memory counts.
-	for line := range strings.Lines(string(groups)) {
-		group, unified := strings.CutPrefix(strings.TrimSpace(line), "0::")
-		for dir := path.Join("sys/fs/cgroup", group); unified && strings.HasPrefix(dir, "sys/fs/cgroup"); dir = path.Dir(dir) {
-			if limit, limited := number(root, dir+"/memory.max", ""); limited {
-				used, _ := number(root, dir+"/memory.stat", "anon ") // The kernel can reclaim the page cache.
-				available = min(available, limit-used)
-			}
-		}
-	}
-	return available, ok
-}
-
-// number returns the number that follows prefix at the start of a line.
-func number(root fs.FS, file, prefix string) (n int64, ok bool) {
-	text, _ := fs.ReadFile(root, file) // A missing file has no such line.
-	for line := range strings.Lines(string(text)) {
-		if rest, found := strings.CutPrefix(line, prefix); found {
-			_, err := fmt.Sscan(rest, &n)
-			return n, err == nil
-		}
-	}
-	return 0, false
 }

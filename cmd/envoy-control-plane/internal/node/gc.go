@@ -33,15 +33,15 @@ func gcPercent(live int64, busy bool) int {
 	return int((10*headroom+live/2)/live) * 10
 }
 
-// tuneGC applies [gcPercent] after each collection until ctx ends, unless the operator has set GOGC.
-// GOMEMLIMIT still applies.
-func tuneGC(ctx context.Context) {
+// tuneGC applies [gcPercent] and [streamPercent] after each collection until ctx ends, unless the
+// operator has set GOGC. GOMEMLIMIT still applies.
+func tuneGC(ctx context.Context, streams func() int) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	percent := 100
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
-	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/stack:bytes"}}
 	metrics.Read(heap)
 	since, allocated, busy := time.Now(), heap[1].Value.Uint64(), false
 	for {
@@ -51,7 +51,8 @@ func tuneGC(ctx context.Context) {
 		if elapsed, total := time.Since(since), heap[1].Value.Uint64(); elapsed >= rateWindow {
 			since, allocated, busy = time.Now(), total, float64(total-allocated) > minHeadroom*elapsed.Seconds()
 		}
-		if next := gcPercent(int64(heap[0].Value.Uint64()), busy); next != percent {
+		size := heapSize{live: int64(heap[0].Value.Uint64()), stacks: int64(heap[2].Value.Uint64())}
+		if next := gcPercent(size.live, busy) + streamPercent(streams(), size, spareMemory); next != percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"testing"
@@ -22,13 +23,41 @@ func TestGCPercent(t *testing.T) {
 	}
 }
 
+func TestStreamsTakeOnlySpareMemory(t *testing.T) {
+	heap := heapSize{live: 80 << 20, stacks: 20 << 20} // so each percent is 1 MiB
+	for _, c := range []struct {
+		streams  int
+		spareMiB int64
+		want     int
+	}{
+		{1000, 9000, 0},
+		{3000, 9000, 250},
+		{50_000, 9000, 380},
+		{3000, 500, 100},
+		{3000, 100, 0},
+		{3000, -50, 0},
+	} {
+		if got := streamPercent(c.streams, heap, func() int64 { return c.spareMiB << 20 }); got != c.want {
+			t.Errorf("%d streams with %d MiB to spare get %d%%, want %d%%", c.streams, c.spareMiB, got, c.want)
+		}
+	}
+}
+
+func TestNoMemoryIsSpareAboveTheLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 20))
+	if spare := spareMemory(); spare > 0 {
+		t.Errorf("%d bytes are spare", spare)
+	}
+}
+
 func TestGCFollowsTheLiveHeap(t *testing.T) {
 	t.Setenv("GOGC", "100")
-	tuneGC(t.Context()) // it would block if it ignored the variable
+	noStreams := func() int { return 0 }
+	tuneGC(t.Context(), noStreams) // it would block if it ignored the variable
 
 	t.Setenv("GOGC", "")
 	var running sync.WaitGroup
-	running.Go(func() { tuneGC(t.Context()) })
+	running.Go(func() { tuneGC(t.Context(), noStreams) })
 	t.Cleanup(running.Wait)
 	now := []metrics.Sample{{Name: "/gc/gogc:percent"}, {Name: "/gc/heap/live:bytes"}}
 	for _, mib := range []int{64, 320, 0} {

@@ -46,7 +46,7 @@ func Run(ctx context.Context, c *config.Config, w io.Writer) error {
 	defer tuning.Wait()
 	tuningCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	tuning.Go(func() { tuneGC(tuningCtx) })
+	tuning.Go(func() { tuneGC(tuningCtx, s.xds.Streams) })
 	tuning.Go(func() { releaseMemory(tuningCtx) })
 	return s.run(ctx)
 }
