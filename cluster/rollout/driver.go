@@ -59,6 +59,7 @@ type fleet struct{ tenant, name string }
 type watch struct {
 	busy, again bool
 	timer       *time.Timer
+	connections int // in the current connectionWindow
 }
 
 // New makes a Driver.
@@ -97,7 +98,11 @@ func (d *Driver) Applied(st *fsm.State, events []*fsmpb.Event) {
 		switch e.Data.(type) {
 		case *fsmpb.Event_RevisionCreated, *fsmpb.Event_RolloutMoved, *fsmpb.Event_ProxyConnected,
 			*fsmpb.Event_ProxyDisconnected, *fsmpb.Event_ProxyRecovered, *fsmpb.Event_ProxyDeleted:
-			if f, ok := st.Fleet(e.Tenant, e.Fleet); ok {
+			f, ok := st.Fleet(e.Tenant, e.Fleet)
+			if !ok {
+				continue
+			}
+			if postponed := isConnection(st, e) && d.postpone(f); !postponed {
 				d.wake(f)
 			}
 		}

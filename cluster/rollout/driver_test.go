@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,6 +35,8 @@ type fake struct {
 	oldNode bool
 	// failed are the nodes that do not respond.
 	failed map[string]error
+	// queries counts the calls of Gather.
+	queries atomic.Int64
 }
 
 func (f *fake) WhileLeading(ctx context.Context, do func(context.Context, uint64) error) error {
@@ -63,6 +66,7 @@ func (f *fake) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, erro
 }
 
 func (f *fake) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+	f.queries.Add(1)
 	a := &fsmpb.RolloutAnswer{Step: f.step, Rest: f.rest}
 	st, d := f.State(), f.State().Delivery("default", "edge")
 	f.mu.Lock()
