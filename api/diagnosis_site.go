@@ -98,8 +98,8 @@ func (t *tenantCheckup) checkCertificates() {
 	}
 	t.checkStoppedRenewals()
 	next := t.ecpctl("certificates", "expiries")
-	for x := range t.view.expiries(t.server, t.st, t.tenant, t.agents) {
-		if !x.Soon || x.Kind == wire.ExpiryProxy { // checkProxies has those
+	for x := range t.view.storedExpiries(t.server, t.st, t.tenant) { // checkProxies has those of proxies
+		if !x.Soon {
 			continue
 		}
 		cause := fmt.Sprintf("the %s %s", x.Kind, t.expires(x.Expires.UnixNano()))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"time"
 
@@ -35,10 +36,16 @@ func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
 	agents := s.agentReports(c.ctx, q)
 	p.missing = missing(nil, agents.Missing...)
 	first := smallest[wire.Expiry]{limit: p.limit + 1} // one more shows whether there is a next page
-	for x := range c.expiries(s, st, t.GetName(), agents) {
+	add := func(x wire.Expiry) {
 		if key := expiryKey(x); key > p.after {
 			first.add(key, x)
 		}
+	}
+	for x := range c.proxyExpiries(st, t.GetName(), agents) {
+		add(x)
+	}
+	for x := range c.storedExpiries(s, st, t.GetName()) {
+		add(x)
 	}
 	return paged(p, first.sorted(), expiryKey, nil, func(x wire.Expiry) wire.Expiry { return x }), nil
 }
@@ -58,22 +65,38 @@ func expiryKey(x wire.Expiry) string {
 	return key
 }
 
-// expiries yields what the caller may see, in no order.
-func (c *call) expiries(s *Server, st *fsm.State, tenant string, agents agentstatus.Reports) iter.Seq[wire.Expiry] {
+// proxyExpiries yields the certificates of the proxies that the caller may see.
+func (c *call) proxyExpiries(st *fsm.State, tenant string, agents agentstatus.Reports) iter.Seq[wire.Expiry] {
 	now := time.Now()
-	matters := func(row *fsmpb.Proxy) bool { // one that is away may be so because of its certificate
-		return len(row.GetStreams()) > 0 || agents.Certificate(row).GetNotAfter() <= now.UnixNano()
-	}
 	return func(yield func(wire.Expiry) bool) {
+		var fleets []string // shared by consecutive proxies
 		for row := range st.Proxies(tenant, "") {
 			cert := agents.Certificate(row)
-			if cert != nil && matters(row) && c.has(row.GetFleet()) && !yield(wire.Expiry{
-				Kind: wire.ExpiryProxy, Name: row.GetId(), Fleets: []string{row.GetFleet()},
+			if cert == nil || !c.has(row.GetFleet()) {
+				continue
+			}
+			// A disconnected proxy matters only if its certificate may be the cause.
+			if len(row.GetStreams()) == 0 && cert.GetNotAfter() > now.UnixNano() {
+				continue
+			}
+			if !slices.Contains(fleets, row.GetFleet()) {
+				fleets = []string{row.GetFleet()}
+			}
+			if !yield(wire.Expiry{
+				Kind: wire.ExpiryProxy, Name: row.GetId(), Fleets: fleets,
 				Expires: instantJSON(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
 			}) {
 				return
 			}
 		}
+	}
+}
+
+// storedExpiries yields the certificates in the secrets, issuers and documents that the caller may see,
+// in no order.
+func (c *call) storedExpiries(s *Server, st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
+	now := time.Now()
+	return func(yield func(wire.Expiry) bool) {
 		for x := range st.SecretsOf(tenant, "") {
 			cert := Validity(s.deps.Secrets, x)
 			if cert != nil && c.mayUse(x) && !yield(wire.Expiry{

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"slices"
@@ -17,7 +18,8 @@ func listProxies(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, fleet, words := c.query.Get("status"), c.query.Get("fleet"), strings.Fields(strings.ToLower(c.query.Get("search")))
+	status, fleet := c.query.Get("status"), c.query.Get("fleet")
+	found := proxySearch(c.query.Get("search"))
 	switch status {
 	case "", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected:
 	default:
@@ -28,7 +30,7 @@ func listProxies(s *Server, c *call, st *fsm.State) (any, error) {
 		return nil, err
 	}
 	keep := func(row *fsmpb.Proxy) bool {
-		return c.has(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet) && hasStatus(row, status) && found(row, words)
+		return c.has(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet) && hasStatus(row, status) && found(row)
 	}
 	candidates := st.Proxies(t.GetName(), p.after)
 	if fleet != "" {
@@ -51,20 +53,34 @@ func hasStatus(row *fsmpb.Proxy, status string) bool {
 	return status == "" || statusJSON(row) == status
 }
 
-// found reports whether every word is part of what a proxy says about itself.
-func found(row *fsmpb.Proxy, words []string) bool {
-	if len(words) == 0 {
-		return true
+// proxySearch returns a filter for the proxies whose description contains every word of a query, in any
+// case. It reuses one buffer, because it may visit every proxy of a tenant.
+func proxySearch(query string) func(*fsmpb.Proxy) bool {
+	words := bytes.Fields(bytes.ToLower([]byte(query)))
+	var text []byte
+	addLine := func(parts ...string) {
+		for _, part := range parts {
+			text = append(text, strings.ToLower(part)...)
+		}
+		text = append(text, '\n')
 	}
-	traits := []string{row.GetId(), row.GetBuild(), row.GetLocality().GetRegion(), row.GetLocality().GetZone()}
-	for _, s := range row.GetStreams() {
-		traits = append(traits, s.GetPeer())
+	return func(row *fsmpb.Proxy) bool {
+		if len(words) == 0 {
+			return true
+		}
+		text = text[:0]
+		addLine(row.GetId())
+		addLine(row.GetBuild())
+		addLine(row.GetLocality().GetRegion())
+		addLine(row.GetLocality().GetZone())
+		for _, s := range row.GetStreams() {
+			addLine(s.GetPeer())
+		}
+		for name, value := range row.GetLabels() {
+			addLine(name, "=", value)
+		}
+		return !slices.ContainsFunc(words, func(word []byte) bool { return !bytes.Contains(text, word) })
 	}
-	for name, value := range row.GetLabels() {
-		traits = append(traits, name+"="+value)
-	}
-	text := strings.ToLower(strings.Join(traits, "\n"))
-	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
 }
 
 func getProxy(s *Server, c *call, st *fsm.State) (any, error) {

@@ -202,7 +202,8 @@ func (s *Stream) beginReport(stamp int64, now time.Time) {
 
 // addHosts records the host gauges.
 func (s *Stream) addHosts(samples []Sample) {
-	rows, gauges := make([]*row, 0, len(samples)), make([]*Sample, 0, len(samples))
+	const onStack = 64 // spares small reports two allocations; more would grow every stream's stack
+	rows, gauges := make([]*row, 0, onStack), make([]*Sample, 0, onStack)
 	for i := range samples {
 		if x := &samples[i]; x.Metric >= HealthyHosts && x.Metric <= ExcludedHosts {
 			if r := s.row(x); r != nil {

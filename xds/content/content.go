@@ -159,11 +159,29 @@ func (c *Content) Satisfies(sub *Subscription) bool { return !c.unsatisfied && c
 func (c *Content) NeedsMore(asked func(url string) *Subscription) string {
 	s := c.newestSet.Load()
 	if s == nil || !c.sub.Wildcard {
-		s = newSet(c.Kind, c.items, 0) // only what this proxy has
+		return c.itemsNeedMore(asked) // only what this proxy has
 	}
 	for url := range s.needs() {
 		if sub := asked(url); sub == nil || !s.needsCovered(url, sub) {
 			return url
+		}
+	}
+	return ""
+}
+
+// itemsNeedMore is NeedsMore for a content that is not a whole set, and so cannot use the set's cache.
+func (c *Content) itemsNeedMore(asked func(url string) *Subscription) string {
+	for _, i := range c.items {
+		for _, r := range i.references {
+			url := neededType(r)
+			if url == "" {
+				continue
+			}
+			sub := asked(url)
+			covered := sub != nil && (sub.Wildcard || sub.Has(r.Name))
+			if !covered {
+				return url
+			}
 		}
 	}
 	return ""
