@@ -23,19 +23,19 @@ func (p *poller) wait() {
 		return
 	}
 	var token [1]byte
-	written := false
+	var written, read bool
 	// Read discards earlier notifications before its first call, so the write must happen inside it.
 	err = raw.Read(func(fd uintptr) (done bool) {
 		if written {
 			_, err := syscall.Read(int(fd), token[:])
-			written = err != nil
+			read = err == nil
 			return true
 		}
 		_, err := p.w.Write(token[:])
 		written = true
 		return err != nil
 	})
-	if err != nil || written {
+	if err != nil || !read {
 		p.close() // unread tokens must not fill the pipe
 	}
 }

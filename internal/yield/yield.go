@@ -16,9 +16,10 @@ const (
 	// Batch is the usual number of steps between two yields.
 	Batch = 16
 	// If other goroutines occupy all processors, each yield takes tens of milliseconds. So that they
-	// cannot starve the loop, it earns a step for each waitPerStep that it has waited, up to maxBatch.
-	// A step causes much less work than that, so a long batch does not earn another.
+	// cannot starve the loop, it uses maxBatch while it has waited maxDelay more than waitPerStep for
+	// each step. maxDelay outlasts a garbage collection, during which long batches do the most harm.
 	waitPerStep = 500 * time.Microsecond
+	maxDelay    = time.Second
 	maxBatch    = 128
 )
 
@@ -26,24 +27,32 @@ const (
 type Pacer struct {
 	poller poller
 	steps  int           // since the last yield
-	waited time.Duration // in the last yield
+	delay  time.Duration // the waiting time beyond waitPerStep, up to maxDelay
 }
 
 // Step is called before each unit of work. After a batch, it waits until the goroutines that the
 // network has woken have run.
 func (p *Pacer) Step() {
-	if p.steps >= batchAfter(p.waited) {
+	if p.steps >= p.batch() {
 		began := time.Now()
 		p.poller.wait()
 		runtime.Gosched() // the poller runs its newest event first
-		p.waited = time.Since(began)
-		p.steps = 0
+		p.endBatch(time.Since(began))
 	}
 	p.steps++
 }
 
-func batchAfter(waited time.Duration) int {
-	return min(max(Batch, int(waited/waitPerStep)), maxBatch)
+func (p *Pacer) batch() int {
+	if p.delay >= maxDelay {
+		return maxBatch
+	}
+	return Batch
+}
+
+func (p *Pacer) endBatch(waited time.Duration) {
+	allowed := time.Duration(p.steps) * waitPerStep
+	p.delay = min(max(0, p.delay+waited-allowed), maxDelay)
+	p.steps = 0
 }
 
 // Close releases the pipe, and resets the Pacer for another loop.

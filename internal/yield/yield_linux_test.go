@@ -53,11 +53,25 @@ func TestPendingReadOvertakesTheLoop(t *testing.T) {
 	}
 }
 
-func TestLongWaitEarnsLongerBatch(t *testing.T) {
-	for waited, want := range map[time.Duration]int{0: 16, 8 * time.Millisecond: 16, 30 * time.Millisecond: 60, time.Hour: 128} {
-		if got := batchAfter(waited); got != want {
-			t.Errorf("after %v: got %d steps, want %d", waited, got, want)
+func TestOnlyLastingCongestionLengthensBatches(t *testing.T) {
+	var p Pacer
+	stepsIn := func(yields int, each time.Duration) (steps int) {
+		for range yields {
+			p.steps = p.batch()
+			steps += p.steps
+			p.endBatch(each)
 		}
+		return steps
+	}
+	if got := stepsIn(10, 70*time.Millisecond); got != 10*Batch {
+		t.Errorf("%d steps during a short stall, want %d", got, 10*Batch)
+	}
+	if got := stepsIn(250, 40*time.Millisecond); got < 15_000 {
+		t.Errorf("only %d steps in ten congested seconds", got)
+	}
+	stepsIn(1, time.Millisecond)
+	if got := stepsIn(10, time.Millisecond); got != 10*Batch {
+		t.Errorf("%d steps after the congestion, want %d", got, 10*Batch)
 	}
 }
 
