@@ -17,7 +17,6 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/wait"
-	"github.com/org/envoy-control-plane/internal/yield"
 )
 
 const (
@@ -57,11 +56,12 @@ func (s *Server) Drain(ctx context.Context) {
 // slows down to the pace that takes longest. It reports whether it has ended all streams; it stops
 // early if the server no longer drains.
 func (s *Server) handOver(ctx context.Context, within, longest time.Duration) bool {
+	began := time.Now()
 	s.endMetricStreams()
 	steps := max(1, int(within/drainStep))
 	perStep := s.Streams()/steps + 1
 	var progress time.Duration
-	for last, done := time.Now(), 0; s.draining.Load(); {
+	for last, done := began, 0; s.draining.Load(); {
 		// On an overloaded node, steps are late. They must catch up, or the shutdown would time out.
 		elapsed := time.Since(last)
 		last = last.Add(elapsed)
@@ -75,7 +75,7 @@ func (s *Server) handOver(ctx context.Context, within, longest time.Duration) bo
 			return true
 		}
 		peers := map[string]struct{}{}
-		for st := range yield.Paced(open[:min((due-done)*perStep, len(open))]) {
+		for _, st := range open[:min((due-done)*perStep, len(open))] {
 			st.end(errDraining())
 			peers[st.peer] = struct{}{}
 		}

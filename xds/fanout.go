@@ -115,6 +115,9 @@ func (s *Server) fanOut(ctx context.Context) {
 			st.queued = false // before pump, so that later changes queue the stream again
 			st.pump(false)
 		}
+		if q.taken < pumpsPerUpdate {
+			continue
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -170,14 +173,22 @@ func (s *Server) forgetRevisions() {
 // fanOutBatch is how many streams of one change are pumped before the next change gets its turn.
 const fanOutBatch = yield.Batch
 
+// pumpsPerUpdate is the least number of queued streams that are pumped between two updates of the hub.
+// An update may visit every stream, so constant changes would otherwise leave little time for sending.
+const pumpsPerUpdate = 128
+
 // queue holds the streams to pump, by change. Changes take turns, so that a change for a few
 // streams does not wait for one for thousands. Each stream is queued at most once, because pump
 // uses the newest state.
-type queue struct{ changes [][]*stream }
+type queue struct {
+	changes [][]*stream
+	taken   int // streams since the last add
+}
 
 func (q *queue) empty() bool { return len(q.changes) == 0 }
 
 func (q *queue) add(affected []*stream) {
+	q.taken = 0
 	affected = slices.DeleteFunc(affected, func(st *stream) bool {
 		wasQueued := st.queued
 		st.queued = true
@@ -199,6 +210,7 @@ func (q *queue) next() []*stream {
 		q.changes = append(q.changes, affected[fanOutBatch:])
 		affected = affected[:fanOutBatch]
 	}
+	q.taken += len(affected)
 	return affected
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/org/envoy-control-plane/internal/orphan"
 	"github.com/org/envoy-control-plane/internal/wait"
-	"github.com/org/envoy-control-plane/internal/yield"
 )
 
 // A node that is behind (Deps.Behind) cannot know whether another node is current, so its proxies
@@ -78,7 +77,7 @@ func (h *handover) run(ctx context.Context) {
 // chooses a node only for a new connection.
 func (h *handover) step(n int, now time.Time) {
 	s, peers := h.server, map[string]struct{}{}
-	for st := range yield.Paced(h.due(s.tracked(), n, now)) {
+	for _, st := range h.due(s.tracked(), n, now) {
 		st.end(errBehind())
 		peers[st.peer] = struct{}{}
 	}

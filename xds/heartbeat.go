@@ -59,9 +59,7 @@ func (h *heartbeats) run(ctx context.Context) {
 	defer timer.Stop()
 	for {
 		streams, wait := h.take(time.Now())
-		for st := range yield.Paced(streams) {
-			st.wakeForHeartbeat()
-		}
+		sendHeartbeats(streams)
 		if len(streams) > 0 {
 			continue
 		}
@@ -72,6 +70,22 @@ func (h *heartbeats) run(ctx context.Context) {
 		case <-h.moved:
 		case <-timer.C:
 		}
+	}
+}
+
+// maxHeartbeatYield is how long a round of heartbeats gives way to other work. Unlike a late push, a
+// late heartbeat lets resources expire.
+const maxHeartbeatYield = 200 * time.Millisecond
+
+func sendHeartbeats(streams []*stream) {
+	var pacer yield.Pacer
+	defer pacer.Close()
+	began := time.Now()
+	for _, st := range streams {
+		if time.Since(began) < maxHeartbeatYield {
+			pacer.Step()
+		}
+		st.wakeForHeartbeat()
 	}
 }
 

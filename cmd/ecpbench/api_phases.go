@@ -124,7 +124,7 @@ func (r *scaleRun) timeRequests(ctx context.Context, p apiPhase) error {
 	r.addDeliveries()
 	r.addFailures(timings)
 	used, errMemory := r.usedMemory()
-	r.add("peak memory of a running node", "MB", float64(used.peak)/1e6)
+	r.add("peak memory of a node since its start", "MB", float64(used.peak)/1e6)
 	return errors.Join(err, errMemory)
 }
 
