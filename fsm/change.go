@@ -26,8 +26,9 @@ type revisionBuilder struct {
 	old, now sizes
 	// history is the part of old that the revision does not share.
 	history sizes
-	// revertOf is the revision whose changes this one undoes, or 0.
-	revertOf uint64
+	// reverted has the revisions whose changes this one undoes, while it keeps those of the others.
+	reverted []uint64
+	cause    undoCause
 }
 
 // revise begins the next revision of a fleet, after the checks that every
@@ -144,7 +145,10 @@ func (r *revisionBuilder) finish(message string, rollbackOf uint64) *Revision {
 	next.Info = &fsmpb.Revision{
 		Tenant: r.fleet.Tenant, Fleet: r.fleet.Name, Revision: r.fleet.Revision + 1,
 		Index: r.t.index, At: r.t.stamp, By: r.t.by,
-		Changed: Diff(r.base, next), Message: message, RollbackOf: rollbackOf, RevertOf: r.revertOf,
+		Changed: Diff(r.base, next), Message: message, RollbackOf: rollbackOf, Undo: r.undoRecord(rollbackOf),
+	}
+	if len(r.reverted) > 0 {
+		next.Info.RevertOf = r.reverted[0]
 	}
 	r.old, r.now, r.history = changeSizes(r.base, next)
 	next.replaced, next.size = r.history, r.now
@@ -212,6 +216,15 @@ func (t *transition) forgetRevisions(f *fsmpb.Fleet) {
 }
 
 func (t *transition) changeFleet(c *fsmpb.ChangeFleet) (*fsmpb.Result, *Error) {
+	var reverted []uint64
+	if c.GetRevertOf() > 0 && t.level >= LevelProbes {
+		reverted = []uint64{c.RevertOf}
+	}
+	return t.applyChange(c, reverted, undoCause{})
+}
+
+// applyChange makes a revision from a change. reverted has the revisions that the change undoes, if any.
+func (t *transition) applyChange(c *fsmpb.ChangeFleet, reverted []uint64, cause undoCause) (*fsmpb.Result, *Error) {
 	r, err := t.revise(c.GetTenant(), c.GetFleet(), c.ExpectRevision)
 	if err != nil {
 		return nil, err
@@ -234,9 +247,7 @@ func (t *transition) changeFleet(c *fsmpb.ChangeFleet) (*fsmpb.Result, *Error) {
 	for _, res := range c.Upsert {
 		r.upsert(res)
 	}
-	if t.level >= LevelProbes {
-		r.revertOf = c.RevertOf
-	}
+	r.reverted, r.cause = reverted, cause
 	next := r.finish(c.Message, 0)
 	if err := r.checkOwnership(c, next); err != nil {
 		return nil, err

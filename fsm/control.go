@@ -105,7 +105,7 @@ func (t *transition) abort(f *fsmpb.Fleet, r *fsmpb.Rollout, to uint64) *fsmpb.R
 	if t.level >= LevelSites {
 		t.degradeAfter(f, to, fsmpb.Rollout_ABORTED, why)
 	}
-	t.goBack(f, to, why)
+	t.goBack(f, to, undoCause{kind: fsmpb.Rollout_ABORTED, reason: why, proxy: r.Proxy})
 	now, _ := t.Revision(f.Tenant, f.Name, 0)
 	result.Revision, result.Restored, result.RevertedThrough = now.Info.Revision, r.Restored, r.RevertedThrough
 	if t.level >= LevelCanaries && now.Info.Revision > f.Revision {

@@ -86,8 +86,11 @@ const (
 	LevelEviction = 29
 	// LevelLostFleets evicts the newest record of a fleet without connected proxies after all others.
 	LevelLostFleets = 30
+	// LevelOutcomes records in a revision which earlier ones it undoes, and keeps more of the rollouts
+	// that are newer than the stable revision.
+	LevelOutcomes = 31
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 30
+	SupportedLevel = 31
 )
 
 // FeatureLevel returns the level that decides how commands behave.

@@ -25,7 +25,7 @@ func (t *transition) fail(f *fsmpb.Fleet, r *fsmpb.Rollout, cause fsmpb.Rollout_
 	hasPrevious := r.From > 0 && !onlyConfirms(r)
 	if hasPrevious && !r.Strategy.GetHold() {
 		t.degrade(f, r, cause, cutReason(why), r.From)
-		t.goBack(f, r.From, cutReason(why))
+		t.goBack(f, r.From, undoCause{kind: cause, reason: cutReason(why), proxy: r.Proxy})
 		return
 	}
 	if t.level >= LevelCanaries {
@@ -90,7 +90,7 @@ func DescribeRemovedPolicies(changes []*fsmpb.Change) string {
 
 // goBack rolls back by creating a revision with the content of one that proxies have or had. The
 // new revision needs no canary step, and no quota can block it.
-func (t *transition) goBack(f *fsmpb.Fleet, to uint64, why string) {
+func (t *transition) goBack(f *fsmpb.Fleet, to uint64, cause undoCause) {
 	target, ok := t.Revision(f.Tenant, f.Name, to)
 	if !ok {
 		return // only for a revision that was dropped below LevelRetention
@@ -99,8 +99,9 @@ func (t *transition) goBack(f *fsmpb.Fleet, to uint64, why string) {
 	t.by = rolloutSubject
 	defer func() { t.by = by }()
 	r := t.next(f)
+	r.cause = cause
 	r.copyFrom(target)
-	next := r.finish(fmt.Sprintf("back to %d: %s", to, t.withRemovedPolicies(why, f, to)), to)
+	next := r.finish(fmt.Sprintf("back to %d: %s", to, t.withRemovedPolicies(cause.reason, f, to)), to)
 	if len(next.Info.Changed) == 0 {
 		t.putProof(f, t.proofAfterReturn(f.Proof, to, f.Revision))
 		return
@@ -133,7 +134,7 @@ func (t *transition) failRevision(f *fsmpb.Fleet, revision uint64, cause fsmpb.R
 		return
 	}
 	t.degradeAfter(f, f.Proof.Stable, cause, why)
-	t.goBack(f, f.Proof.Stable, why)
+	t.goBack(f, f.Proof.Stable, undoCause{kind: cause, reason: why})
 }
 
 // degradeAfter ends all rollouts that a rollback to a revision is about to revert.
@@ -152,7 +153,10 @@ func (t *transition) rejectedBefore(f *fsmpb.Fleet, changed []*fsmpb.Change) *Er
 		return nil // only documents change
 	}
 	var digest []byte
-	for r := range t.Rollouts(f.Tenant, f.Name) {
+	for n, r := range t.newestRollouts(f.Tenant, f.Name) {
+		if n == maxRollouts && t.level >= LevelOutcomes {
+			break // keeping more rollouts must not refuse more changes
+		}
 		if len(r.Rejected) == 0 {
 			continue
 		}

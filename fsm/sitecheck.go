@@ -107,7 +107,7 @@ func (t *transition) applySiteVerdict(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) b
 	switch {
 	case reverts:
 		t.degradeAfter(f, check.LastGood, fsmpb.Rollout_TRAFFIC, check.Detail)
-		t.goBack(f, check.LastGood, check.Detail)
+		t.goBack(f, check.LastGood, undoCause{kind: fsmpb.Rollout_TRAFFIC, reason: check.Detail})
 	case broken && (isOpen(r) || r.Strategy.GetHold()):
 		r.Cause = fsmpb.Rollout_TRAFFIC
 		t.pause(r, check.Detail, false)

@@ -37,14 +37,13 @@ func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmp
 
 	newest, open := t.openRollout(f)
 	change := shallowCopy(v.Revert)
-	change.RevertOf = v.Faulty[0]
 	change.Message = fmt.Sprintf("revert of %s: %s", listRevisions(v.Faulty), check.Detail)
 	change.Force = true // the guards are for people
 	change.Strategy = quickStrategy(judged.Strategy)
 	if open && !stepOf(newest).Reach.All {
 		change.Strategy = newest.Strategy // the revert also carries changes that must not skip their steps
 	}
-	result, refusal := t.changeFleet(change)
+	result, refusal := t.applyChange(change, v.Faulty, undoCause{kind: fsmpb.Rollout_TRAFFIC, reason: check.Detail})
 	if refusal != nil {
 		return refusal
 	}

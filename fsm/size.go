@@ -114,6 +114,7 @@ func (r *storedResource) sizesBeside(next *storedResource) sizes {
 }
 
 // infoSizes returns what the description of a revision takes.
+// The Undo is small and is not counted, or a tenant at its quota could not roll back.
 func infoSizes(info *fsmpb.Revision) sizes {
 	whole := uint64(revisionBytes + max(messageBytes, len(info.Message)+len(info.By)))
 	for _, c := range info.Changed {

@@ -524,7 +524,7 @@ func (x EndpointsPart_Place) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use EndpointsPart_Place.Descriptor instead.
 func (EndpointsPart_Place) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20, 0}
 }
 
 type SourceStatus_State int32
@@ -577,7 +577,7 @@ func (x SourceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SourceStatus_State.Descriptor instead.
 func (SourceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25, 0}
 }
 
 type SourceServiceStatus_State int32
@@ -630,7 +630,7 @@ func (x SourceServiceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SourceServiceStatus_State.Descriptor instead.
 func (SourceServiceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // A higher role includes the lower ones.
@@ -683,7 +683,7 @@ func (x Grant_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Grant_Role.Descriptor instead.
 func (Grant_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46, 0}
 }
 
 type Member_Role int32
@@ -732,7 +732,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55, 0}
 }
 
 // Refuse configuration writes (block) or leave an explicit gap when the
@@ -780,7 +780,7 @@ func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ArchiveSettings_Overflow.Descriptor instead.
 func (ArchiveSettings_Overflow) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56, 0}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57, 0}
 }
 
 // Tenant owns everything below it; nothing crosses tenants.
@@ -2510,7 +2510,9 @@ type Revision struct {
 	// The revision whose content this one restored; 0 for none.
 	RollbackOf uint64 `protobuf:"varint,9,opt,name=rollback_of,json=rollbackOf,proto3" json:"rollback_of,omitempty"`
 	// The one revision whose changes this one undid; 0 for none. Needs LevelProbes.
-	RevertOf      uint64 `protobuf:"varint,10,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
+	RevertOf uint64 `protobuf:"varint,10,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
+	// Absent for an ordinary change, and for all revisions that were written below LevelOutcomes.
+	Undo          *Undo `protobuf:"bytes,11,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2615,6 +2617,95 @@ func (x *Revision) GetRevertOf() uint64 {
 	return 0
 }
 
+func (x *Revision) GetUndo() *Undo {
+	if x != nil {
+		return x.Undo
+	}
+	return nil
+}
+
+// Undo records which earlier revisions a revision undoes, and why.
+type Undo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At least one, in ascending order. They can include revisions that were already undone. Undoing
+	// a revision cancels its own Undo, as in the rollback of a rollback.
+	Revisions []*Undo_Range `protobuf:"bytes,1,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	// The fleet's complete revision at that time. The later ones had not reached all proxies.
+	Spread uint64 `protobuf:"varint,2,opt,name=spread,proto3" json:"spread,omitempty"`
+	// The remaining fields are set only after a failure or an abort.
+	Cause  Rollout_Cause `protobuf:"varint,3,opt,name=cause,proto3,enum=ecp.fsm.v1.Rollout_Cause" json:"cause,omitempty"`
+	Reason string        `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Set if a single proxy has caused the failure.
+	Proxy         string `protobuf:"bytes,5,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Undo) Reset() {
+	*x = Undo{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Undo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Undo) ProtoMessage() {}
+
+func (x *Undo) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Undo.ProtoReflect.Descriptor instead.
+func (*Undo) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Undo) GetRevisions() []*Undo_Range {
+	if x != nil {
+		return x.Revisions
+	}
+	return nil
+}
+
+func (x *Undo) GetSpread() uint64 {
+	if x != nil {
+		return x.Spread
+	}
+	return 0
+}
+
+func (x *Undo) GetCause() Rollout_Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Rollout_CAUSE_UNSPECIFIED
+}
+
+func (x *Undo) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Undo) GetProxy() string {
+	if x != nil {
+		return x.Proxy
+	}
+	return ""
+}
+
 // Endpoints is a tenant's ClusterLoadAssignment of one service: live data,
 // shared by its fleets, never staged.
 type Endpoints struct {
@@ -2639,7 +2730,7 @@ type Endpoints struct {
 
 func (x *Endpoints) Reset() {
 	*x = Endpoints{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2742,7 @@ func (x *Endpoints) String() string {
 func (*Endpoints) ProtoMessage() {}
 
 func (x *Endpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2755,7 @@ func (x *Endpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoints.ProtoReflect.Descriptor instead.
 func (*Endpoints) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Endpoints) GetTenant() string {
@@ -2757,7 +2848,7 @@ type EndpointsPart struct {
 
 func (x *EndpointsPart) Reset() {
 	*x = EndpointsPart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2769,7 +2860,7 @@ func (x *EndpointsPart) String() string {
 func (*EndpointsPart) ProtoMessage() {}
 
 func (x *EndpointsPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2782,7 +2873,7 @@ func (x *EndpointsPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsPart.ProtoReflect.Descriptor instead.
 func (*EndpointsPart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EndpointsPart) GetSource() string {
@@ -2854,7 +2945,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2957,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +2970,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Source) GetTenant() string {
@@ -2980,7 +3071,7 @@ type SourceSpec struct {
 
 func (x *SourceSpec) Reset() {
 	*x = SourceSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +3083,7 @@ func (x *SourceSpec) String() string {
 func (*SourceSpec) ProtoMessage() {}
 
 func (x *SourceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3096,7 @@ func (x *SourceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceSpec.ProtoReflect.Descriptor instead.
 func (*SourceSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SourceSpec) GetKind() string {
@@ -3138,7 +3229,7 @@ type SourceService struct {
 
 func (x *SourceService) Reset() {
 	*x = SourceService{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3150,7 +3241,7 @@ func (x *SourceService) String() string {
 func (*SourceService) ProtoMessage() {}
 
 func (x *SourceService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3163,7 +3254,7 @@ func (x *SourceService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceService.ProtoReflect.Descriptor instead.
 func (*SourceService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SourceService) GetName() string {
@@ -3267,7 +3358,7 @@ type Pair struct {
 
 func (x *Pair) Reset() {
 	*x = Pair{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3370,7 @@ func (x *Pair) String() string {
 func (*Pair) ProtoMessage() {}
 
 func (x *Pair) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3383,7 @@ func (x *Pair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pair.ProtoReflect.Descriptor instead.
 func (*Pair) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Pair) GetKey() string {
@@ -3324,7 +3415,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3427,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3440,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SourceStatus) GetState() SourceStatus_State {
@@ -3392,7 +3483,7 @@ type SourceServiceStatus struct {
 
 func (x *SourceServiceStatus) Reset() {
 	*x = SourceServiceStatus{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3495,7 @@ func (x *SourceServiceStatus) String() string {
 func (*SourceServiceStatus) ProtoMessage() {}
 
 func (x *SourceServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3508,7 @@ func (x *SourceServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceServiceStatus.ProtoReflect.Descriptor instead.
 func (*SourceServiceStatus) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SourceServiceStatus) GetName() string {
@@ -3476,7 +3567,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3488,7 +3579,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3501,7 +3592,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Secret) GetTenant() string {
@@ -3602,7 +3693,7 @@ type StoppedRenewal struct {
 
 func (x *StoppedRenewal) Reset() {
 	*x = StoppedRenewal{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3614,7 +3705,7 @@ func (x *StoppedRenewal) String() string {
 func (*StoppedRenewal) ProtoMessage() {}
 
 func (x *StoppedRenewal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3627,7 +3718,7 @@ func (x *StoppedRenewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoppedRenewal.ProtoReflect.Descriptor instead.
 func (*StoppedRenewal) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StoppedRenewal) GetFleet() string {
@@ -3668,7 +3759,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +3771,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +3784,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Account) GetTenant() string {
@@ -3753,7 +3844,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3856,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +3869,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Issuer) GetTenant() string {
@@ -3848,7 +3939,7 @@ type IssuerSpec struct {
 
 func (x *IssuerSpec) Reset() {
 	*x = IssuerSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +3951,7 @@ func (x *IssuerSpec) String() string {
 func (*IssuerSpec) ProtoMessage() {}
 
 func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +3964,7 @@ func (x *IssuerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSpec.ProtoReflect.Descriptor instead.
 func (*IssuerSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *IssuerSpec) GetDirectory() string {
@@ -3946,7 +4037,7 @@ type LocalCA struct {
 
 func (x *LocalCA) Reset() {
 	*x = LocalCA{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4049,7 @@ func (x *LocalCA) String() string {
 func (*LocalCA) ProtoMessage() {}
 
 func (x *LocalCA) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4062,7 @@ func (x *LocalCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalCA.ProtoReflect.Descriptor instead.
 func (*LocalCA) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LocalCA) GetDomains() []string {
@@ -4023,7 +4114,7 @@ type DNSProof struct {
 
 func (x *DNSProof) Reset() {
 	*x = DNSProof{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4035,7 +4126,7 @@ func (x *DNSProof) String() string {
 func (*DNSProof) ProtoMessage() {}
 
 func (x *DNSProof) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4048,7 +4139,7 @@ func (x *DNSProof) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSProof.ProtoReflect.Descriptor instead.
 func (*DNSProof) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DNSProof) GetServer() string {
@@ -4144,7 +4235,7 @@ type ManagedCertificate struct {
 
 func (x *ManagedCertificate) Reset() {
 	*x = ManagedCertificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4247,7 @@ func (x *ManagedCertificate) String() string {
 func (*ManagedCertificate) ProtoMessage() {}
 
 func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4260,7 @@ func (x *ManagedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManagedCertificate.ProtoReflect.Descriptor instead.
 func (*ManagedCertificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ManagedCertificate) GetTenant() string {
@@ -4238,7 +4329,7 @@ type CertificateSpec struct {
 
 func (x *CertificateSpec) Reset() {
 	*x = CertificateSpec{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4341,7 @@ func (x *CertificateSpec) String() string {
 func (*CertificateSpec) ProtoMessage() {}
 
 func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4354,7 @@ func (x *CertificateSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateSpec.ProtoReflect.Descriptor instead.
 func (*CertificateSpec) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CertificateSpec) GetNames() []string {
@@ -4322,7 +4413,7 @@ type CertificateProgress struct {
 
 func (x *CertificateProgress) Reset() {
 	*x = CertificateProgress{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4334,7 +4425,7 @@ func (x *CertificateProgress) String() string {
 func (*CertificateProgress) ProtoMessage() {}
 
 func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4347,7 +4438,7 @@ func (x *CertificateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateProgress.ProtoReflect.Descriptor instead.
 func (*CertificateProgress) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CertificateProgress) GetSealed() []byte {
@@ -4439,7 +4530,7 @@ type SecretInfo struct {
 
 func (x *SecretInfo) Reset() {
 	*x = SecretInfo{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4542,7 @@ func (x *SecretInfo) String() string {
 func (*SecretInfo) ProtoMessage() {}
 
 func (x *SecretInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4555,7 @@ func (x *SecretInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretInfo.ProtoReflect.Descriptor instead.
 func (*SecretInfo) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SecretInfo) GetKind() string {
@@ -4521,7 +4612,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4624,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4637,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Credential) GetCa() string {
@@ -4609,7 +4700,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4621,7 +4712,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4634,7 +4725,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Certificate) GetSubject() string {
@@ -4696,7 +4787,7 @@ type ProxyKey struct {
 
 func (x *ProxyKey) Reset() {
 	*x = ProxyKey{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +4799,7 @@ func (x *ProxyKey) String() string {
 func (*ProxyKey) ProtoMessage() {}
 
 func (x *ProxyKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +4812,7 @@ func (x *ProxyKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyKey.ProtoReflect.Descriptor instead.
 func (*ProxyKey) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ProxyKey) GetTenant() string {
@@ -4788,7 +4879,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4800,7 +4891,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4813,7 +4904,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Proxy) GetTenant() string {
@@ -4995,7 +5086,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5098,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5111,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Locality) GetRegion() string {
@@ -5069,7 +5160,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5081,7 +5172,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5094,7 +5185,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Stream) GetNode() string {
@@ -5175,7 +5266,7 @@ type Beginning struct {
 
 func (x *Beginning) Reset() {
 	*x = Beginning{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5187,7 +5278,7 @@ func (x *Beginning) String() string {
 func (*Beginning) ProtoMessage() {}
 
 func (x *Beginning) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5200,7 +5291,7 @@ func (x *Beginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beginning.ProtoReflect.Descriptor instead.
 func (*Beginning) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Beginning) GetStream() *Stream {
@@ -5242,7 +5333,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5254,7 +5345,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5267,7 +5358,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Rejection) GetTypeUrl() string {
@@ -5331,7 +5422,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +5434,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +5447,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Grant) GetRole() Grant_Role {
@@ -5399,7 +5490,7 @@ type Binding struct {
 
 func (x *Binding) Reset() {
 	*x = Binding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5411,7 +5502,7 @@ func (x *Binding) String() string {
 func (*Binding) ProtoMessage() {}
 
 func (x *Binding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5424,7 +5515,7 @@ func (x *Binding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Binding.ProtoReflect.Descriptor instead.
 func (*Binding) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Binding) GetName() string {
@@ -5501,7 +5592,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5513,7 +5604,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5526,7 +5617,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Token) GetName() string {
@@ -5598,7 +5689,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5610,7 +5701,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5623,7 +5714,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Revocation) GetFingerprint() string {
@@ -5690,7 +5781,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5702,7 +5793,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5715,7 +5806,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Origin) GetAddress() string {
@@ -5751,7 +5842,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5763,7 +5854,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5776,7 +5867,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeStart) GetNode() string {
@@ -5820,7 +5911,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5923,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5936,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Identity) GetClusterId() string {
@@ -5910,7 +6001,7 @@ type Revert struct {
 
 func (x *Revert) Reset() {
 	*x = Revert{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5922,7 +6013,7 @@ func (x *Revert) String() string {
 func (*Revert) ProtoMessage() {}
 
 func (x *Revert) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5935,7 +6026,7 @@ func (x *Revert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revert.ProtoReflect.Descriptor instead.
 func (*Revert) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Revert) GetAt() int64 {
@@ -5967,7 +6058,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6070,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6083,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Membership) GetLeader() string {
@@ -6031,7 +6122,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6043,7 +6134,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6056,7 +6147,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Member) GetNode() string {
@@ -6102,7 +6193,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6114,7 +6205,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6127,7 +6218,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReadOnly) GetIndex() uint64 {
@@ -6171,7 +6262,7 @@ type ArchiveSettings struct {
 
 func (x *ArchiveSettings) Reset() {
 	*x = ArchiveSettings{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6274,7 @@ func (x *ArchiveSettings) String() string {
 func (*ArchiveSettings) ProtoMessage() {}
 
 func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6287,7 @@ func (x *ArchiveSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSettings.ProtoReflect.Descriptor instead.
 func (*ArchiveSettings) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ArchiveSettings) GetEnabled() bool {
@@ -6243,7 +6334,7 @@ type Remembered struct {
 
 func (x *Remembered) Reset() {
 	*x = Remembered{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6255,7 +6346,7 @@ func (x *Remembered) String() string {
 func (*Remembered) ProtoMessage() {}
 
 func (x *Remembered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6268,7 +6359,7 @@ func (x *Remembered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remembered.ProtoReflect.Descriptor instead.
 func (*Remembered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Remembered) GetTenant() string {
@@ -6344,7 +6435,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6356,7 +6447,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6369,7 +6460,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Result) GetIndex() uint64 {
@@ -6494,7 +6585,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6506,7 +6597,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6519,7 +6610,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{59}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *FieldError) GetPath() string {
@@ -6568,7 +6659,7 @@ type Convergence struct {
 
 func (x *Convergence) Reset() {
 	*x = Convergence{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6580,7 +6671,7 @@ func (x *Convergence) String() string {
 func (*Convergence) ProtoMessage() {}
 
 func (x *Convergence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6593,7 +6684,7 @@ func (x *Convergence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convergence.ProtoReflect.Descriptor instead.
 func (*Convergence) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{60}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Convergence) GetTenant() string {
@@ -6697,7 +6788,7 @@ type Reached struct {
 
 func (x *Reached) Reset() {
 	*x = Reached{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6709,7 +6800,7 @@ func (x *Reached) String() string {
 func (*Reached) ProtoMessage() {}
 
 func (x *Reached) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6722,7 +6813,7 @@ func (x *Reached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reached.ProtoReflect.Descriptor instead.
 func (*Reached) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{61}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Reached) GetWithinMs() uint32 {
@@ -6749,7 +6840,7 @@ type SlowProxy struct {
 
 func (x *SlowProxy) Reset() {
 	*x = SlowProxy{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6761,7 +6852,7 @@ func (x *SlowProxy) String() string {
 func (*SlowProxy) ProtoMessage() {}
 
 func (x *SlowProxy) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6774,7 +6865,7 @@ func (x *SlowProxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowProxy.ProtoReflect.Descriptor instead.
 func (*SlowProxy) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{62}
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SlowProxy) GetProxy() string {
@@ -6804,7 +6895,7 @@ type SiteCheck_Finding struct {
 
 func (x *SiteCheck_Finding) Reset() {
 	*x = SiteCheck_Finding{}
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6816,7 +6907,7 @@ func (x *SiteCheck_Finding) String() string {
 func (*SiteCheck_Finding) ProtoMessage() {}
 
 func (x *SiteCheck_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_state_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6858,6 +6949,59 @@ func (x *SiteCheck_Finding) GetDetail() string {
 		return x.Detail
 	}
 	return ""
+}
+
+// Range includes both ends.
+type Undo_Range struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint64                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Undo_Range) Reset() {
+	*x = Undo_Range{}
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Undo_Range) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Undo_Range) ProtoMessage() {}
+
+func (x *Undo_Range) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_state_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Undo_Range.ProtoReflect.Descriptor instead.
+func (*Undo_Range) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{18, 0}
+}
+
+func (x *Undo_Range) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Undo_Range) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
 }
 
 var File_fsm_fsmpb_state_proto protoreflect.FileDescriptor
@@ -7081,7 +7225,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05ADDED\x10\x01\x12\v\n" +
 	"\aUPDATED\x10\x02\x12\v\n" +
-	"\aREMOVED\x10\x03\"\x90\x02\n" +
+	"\aREMOVED\x10\x03\"\xb6\x02\n" +
 	"\bRevision\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x1a\n" +
@@ -7094,7 +7238,17 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\vrollback_of\x18\t \x01(\x04R\n" +
 	"rollbackOf\x12\x1b\n" +
 	"\trevert_of\x18\n" +
-	" \x01(\x04R\brevertOf\"\xfc\x01\n" +
+	" \x01(\x04R\brevertOf\x12$\n" +
+	"\x04undo\x18\v \x01(\v2\x10.ecp.fsm.v1.UndoR\x04undo\"\xe6\x01\n" +
+	"\x04Undo\x124\n" +
+	"\trevisions\x18\x01 \x03(\v2\x16.ecp.fsm.v1.Undo.RangeR\trevisions\x12\x16\n" +
+	"\x06spread\x18\x02 \x01(\x04R\x06spread\x12/\n" +
+	"\x05cause\x18\x03 \x01(\x0e2\x19.ecp.fsm.v1.Rollout.CauseR\x05cause\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05proxy\x18\x05 \x01(\tR\x05proxy\x1a1\n" +
+	"\x05Range\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\"\xfc\x01\n" +
 	"\tEndpoints\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x12\n" +
@@ -7530,7 +7684,7 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
-var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(FleetSettings_Probe)(0),       // 0: ecp.fsm.v1.FleetSettings.Probe
 	(Rollout_State)(0),             // 1: ecp.fsm.v1.Rollout.State
@@ -7564,60 +7718,62 @@ var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(*Reference)(nil),              // 29: ecp.fsm.v1.Reference
 	(*Change)(nil),                 // 30: ecp.fsm.v1.Change
 	(*Revision)(nil),               // 31: ecp.fsm.v1.Revision
-	(*Endpoints)(nil),              // 32: ecp.fsm.v1.Endpoints
-	(*EndpointsPart)(nil),          // 33: ecp.fsm.v1.EndpointsPart
-	(*Source)(nil),                 // 34: ecp.fsm.v1.Source
-	(*SourceSpec)(nil),             // 35: ecp.fsm.v1.SourceSpec
-	(*SourceService)(nil),          // 36: ecp.fsm.v1.SourceService
-	(*Pair)(nil),                   // 37: ecp.fsm.v1.Pair
-	(*SourceStatus)(nil),           // 38: ecp.fsm.v1.SourceStatus
-	(*SourceServiceStatus)(nil),    // 39: ecp.fsm.v1.SourceServiceStatus
-	(*Secret)(nil),                 // 40: ecp.fsm.v1.Secret
-	(*StoppedRenewal)(nil),         // 41: ecp.fsm.v1.StoppedRenewal
-	(*Account)(nil),                // 42: ecp.fsm.v1.Account
-	(*Issuer)(nil),                 // 43: ecp.fsm.v1.Issuer
-	(*IssuerSpec)(nil),             // 44: ecp.fsm.v1.IssuerSpec
-	(*LocalCA)(nil),                // 45: ecp.fsm.v1.LocalCA
-	(*DNSProof)(nil),               // 46: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 47: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 48: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 49: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 50: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 51: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 52: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 53: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 54: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 55: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 56: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 57: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 58: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 59: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 60: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 61: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 62: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 63: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 64: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 65: ecp.fsm.v1.Identity
-	(*Revert)(nil),                 // 66: ecp.fsm.v1.Revert
-	(*Membership)(nil),             // 67: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 68: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 69: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 70: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 71: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 72: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 73: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 74: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 75: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 76: ecp.fsm.v1.SlowProxy
-	nil,                            // 77: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 78: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 79: ecp.fsm.v1.SiteCheck.Finding
-	nil,                            // 80: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 81: ecp.fsm.v1.Agent
+	(*Undo)(nil),                   // 32: ecp.fsm.v1.Undo
+	(*Endpoints)(nil),              // 33: ecp.fsm.v1.Endpoints
+	(*EndpointsPart)(nil),          // 34: ecp.fsm.v1.EndpointsPart
+	(*Source)(nil),                 // 35: ecp.fsm.v1.Source
+	(*SourceSpec)(nil),             // 36: ecp.fsm.v1.SourceSpec
+	(*SourceService)(nil),          // 37: ecp.fsm.v1.SourceService
+	(*Pair)(nil),                   // 38: ecp.fsm.v1.Pair
+	(*SourceStatus)(nil),           // 39: ecp.fsm.v1.SourceStatus
+	(*SourceServiceStatus)(nil),    // 40: ecp.fsm.v1.SourceServiceStatus
+	(*Secret)(nil),                 // 41: ecp.fsm.v1.Secret
+	(*StoppedRenewal)(nil),         // 42: ecp.fsm.v1.StoppedRenewal
+	(*Account)(nil),                // 43: ecp.fsm.v1.Account
+	(*Issuer)(nil),                 // 44: ecp.fsm.v1.Issuer
+	(*IssuerSpec)(nil),             // 45: ecp.fsm.v1.IssuerSpec
+	(*LocalCA)(nil),                // 46: ecp.fsm.v1.LocalCA
+	(*DNSProof)(nil),               // 47: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 48: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 49: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 50: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 51: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 52: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 53: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 54: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 55: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 56: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 57: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 58: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 59: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 60: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 61: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 62: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 63: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 64: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 65: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 66: ecp.fsm.v1.Identity
+	(*Revert)(nil),                 // 67: ecp.fsm.v1.Revert
+	(*Membership)(nil),             // 68: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 69: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 70: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 71: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 72: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 73: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 74: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 75: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 76: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 77: ecp.fsm.v1.SlowProxy
+	nil,                            // 78: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 79: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 80: ecp.fsm.v1.SiteCheck.Finding
+	(*Undo_Range)(nil),             // 81: ecp.fsm.v1.Undo.Range
+	nil,                            // 82: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 83: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	77, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	78, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	78, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	79, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
 	17, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
 	16, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
 	18, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
@@ -7633,7 +7789,7 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	21, // 14: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
 	3,  // 15: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
 	4,  // 16: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	79, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	80, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
 	23, // 18: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
 	19, // 19: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
 	25, // 20: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
@@ -7644,53 +7800,56 @@ var file_fsm_fsmpb_state_proto_depIdxs = []int32{
 	6,  // 25: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
 	7,  // 26: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
 	30, // 27: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
-	33, // 28: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
-	8,  // 29: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	35, // 30: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
-	38, // 31: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
-	36, // 32: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
-	37, // 33: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
-	9,  // 34: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	39, // 35: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	10, // 36: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	50, // 37: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
-	41, // 38: ecp.fsm.v1.Secret.stopped_renewal:type_name -> ecp.fsm.v1.StoppedRenewal
-	48, // 39: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	44, // 40: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	46, // 41: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	45, // 42: ecp.fsm.v1.IssuerSpec.local:type_name -> ecp.fsm.v1.LocalCA
-	48, // 43: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	49, // 44: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	52, // 45: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	56, // 46: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	55, // 47: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	80, // 48: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	58, // 49: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	57, // 50: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	52, // 51: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	56, // 52: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	56, // 53: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	11, // 54: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	59, // 55: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	59, // 56: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	66, // 57: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
-	68, // 58: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	12, // 59: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	13, // 60: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	72, // 61: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	73, // 62: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	73, // 63: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	30, // 64: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	72, // 65: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	81, // 66: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	75, // 67: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	76, // 68: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	4,  // 69: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	32, // 28: ecp.fsm.v1.Revision.undo:type_name -> ecp.fsm.v1.Undo
+	81, // 29: ecp.fsm.v1.Undo.revisions:type_name -> ecp.fsm.v1.Undo.Range
+	2,  // 30: ecp.fsm.v1.Undo.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	34, // 31: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
+	8,  // 32: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	36, // 33: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
+	39, // 34: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
+	37, // 35: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
+	38, // 36: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
+	9,  // 37: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	40, // 38: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	10, // 39: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
+	51, // 40: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	42, // 41: ecp.fsm.v1.Secret.stopped_renewal:type_name -> ecp.fsm.v1.StoppedRenewal
+	49, // 42: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	45, // 43: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	47, // 44: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	46, // 45: ecp.fsm.v1.IssuerSpec.local:type_name -> ecp.fsm.v1.LocalCA
+	49, // 46: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	50, // 47: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	53, // 48: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	57, // 49: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	56, // 50: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	82, // 51: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	59, // 52: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	58, // 53: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	53, // 54: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	57, // 55: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	57, // 56: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	11, // 57: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	60, // 58: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	60, // 59: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	67, // 60: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
+	69, // 61: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	12, // 62: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	13, // 63: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	73, // 64: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	74, // 65: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	74, // 66: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	30, // 67: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	73, // 68: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	83, // 69: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	76, // 70: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	77, // 71: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	4,  // 72: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	73, // [73:73] is the sub-list for method output_type
+	73, // [73:73] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7699,14 +7858,14 @@ func file_fsm_fsmpb_state_proto_init() {
 		return
 	}
 	file_fsm_fsmpb_agent_proto_init()
-	file_fsm_fsmpb_state_proto_msgTypes[22].OneofWrappers = []any{}
+	file_fsm_fsmpb_state_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
 			NumEnums:      14,
-			NumMessages:   67,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
