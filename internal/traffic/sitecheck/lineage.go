@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxSteps is the number of recent changes through which a rule is followed.
+	// maxSteps is the number of changes through which a rule is followed back from the oldest pending check.
 	maxSteps = 40
 	// settleTime lets the requests end that began before a proxy's ACK.
 	settleTime = time.Second
@@ -82,7 +82,7 @@ type lineage []step
 // lineageOf reuses the comparisons of an earlier lineage.
 func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l lineage) {
 	after, ok := st.Revision(f.Tenant, f.Name, f.Revision)
-	for ok && len(l) < maxSteps {
+	for limit := maxSteps + stepsToCheck(st, f); ok && len(l) < limit; {
 		s := step{from: after.Info.Revision - 1, to: after.Info.Revision, info: after.Info}
 		s.rollout, _ = st.Rollout(f.Tenant, f.Name, s.to)
 		if s.rollout != nil {
@@ -101,6 +101,16 @@ func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l l
 		l, after = append(l, s), before
 	}
 	return l
+}
+
+// stepsToCheck returns how many revisions have followed the oldest one whose check is pending.
+func stepsToCheck(st *fsm.State, f *fsmpb.Fleet) (steps int) {
+	for r := range st.Rollouts(f.Tenant, f.Name) {
+		if r.Sites != nil && r.Sites.Result == fsmpb.SiteCheck_PENDING {
+			steps = int(f.Revision - r.To)
+		}
+	}
+	return steps
 }
 
 func (c *Checker) lazyDiff(before, after *fsm.Revision) func() *diff {

@@ -170,3 +170,24 @@ func TestFleetWithoutMetrics(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckOutlastsManyChanges(t *testing.T) {
+	t.Parallel()
+	scenario(t, "sixty changes after a typo", func(w *world) {
+		var routes []route
+		for n := range 61 {
+			routes = []route{shop("closed"), wiki("old"), blog(fmt.Sprint("version ", n))}
+			if n == 0 {
+				routes = routes[:2]
+			}
+			revision := w.apply(routes...)
+			for w.rollout(revision).SpreadAt == 0 {
+				w.do(&fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{{
+					Tenant: tenant, Fleet: fleet, To: revision, Step: w.rollout(revision).Step, Action: fsmpb.RolloutVerdict_ADVANCE,
+				}}}}})
+			}
+		}
+		routes[0] = shop("old")
+		w.settlesOn(routes, 2)
+	})
+}
