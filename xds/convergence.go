@@ -12,6 +12,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/outcomes"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -81,12 +82,17 @@ func (cs *convergences) begin(info *fsmpb.Revision, streams int, now time.Time) 
 }
 
 // withdraw ends the convergences of revisions that the fleet has gone back from. Streams that have no
-// outcome yet never had them.
-func (cs *convergences) withdraw(failed func(revision uint64) bool) {
+// outcome yet never had them. If a revision was undone before it reached all proxies, its last summary
+// leaves those streams pending, because departed ones would let the report call it converged.
+func (cs *convergences) withdraw(failed, undelivered func(revision uint64) bool) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, c := range cs.open {
-		if c.pending > 0 && failed(c.info.Revision) {
+		switch {
+		case c.pending == 0:
+		case undelivered(c.info.Revision):
+			c.pending = 0
+		case failed(c.info.Revision):
 			c.departed, c.pending = c.departed+c.pending, 0
 		}
 	}
@@ -184,10 +190,6 @@ func (h *hub) followRevisions(f *fleet, old *content.View, r *fsm.Revision, now 
 	if streams == 0 || h.state.FeatureLevel() < fsm.LevelConvergence || !h.state.Archive().GetEnabled() {
 		return
 	}
-	f.convergences.withdraw(func(revision uint64) bool {
-		x, _ := h.state.Rollout(f.key.tenant, f.key.fleet, revision)
-		return x.GetState() == fsmpb.Rollout_DEGRADED
-	})
 	first := r.Info.GetRevision()
 	if old != nil && old.Revision < first {
 		first = max(old.Revision+1, first-min(first-1, maxConvergences-1))
@@ -203,6 +205,12 @@ func (h *hub) followRevisions(f *fleet, old *content.View, r *fsm.Revision, now 
 			h.countUnfollowed()
 		}
 	}
+	f.convergences.withdraw(func(revision uint64) bool {
+		x, _ := h.state.Rollout(f.key.tenant, f.key.fleet, revision)
+		return x.GetState() == fsmpb.Rollout_DEGRADED
+	}, func(revision uint64) bool {
+		return outcomes.Of(h.state, f.key.tenant, f.key.fleet, revision).Withdrawn()
+	})
 }
 
 // followRejected follows a revision that came when the fleet had no stream on this node, if a new
