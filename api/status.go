@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/orphan"
+	"github.com/org/envoy-control-plane/internal/revision/outcomes"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 
 // fleetStatus shows how far a fleet is with a revision, or without one with what each proxy should have: during
 // a rollout not all get the newest. With wait it answers when all connected proxies are synced, when one
-// rejects the revision, or when time is up.
+// rejects the revision, when the revision is undone, or when time is up.
 //
 // What proxies have acknowledged is not replicated, so the node asks all nodes. Equal requests share the answers
 // (coalescer.go): any number of waits costs as much as one.
@@ -63,8 +64,9 @@ type watch struct {
 	until time.Time
 }
 
-// run looks until the revision has converged, is rejected, or time is up.
+// run looks until the revision has converged, is rejected or undone, or time is up.
 func (w *watch) run(ctx context.Context) (any, error) {
+	undoneUntil := time.Now().Add(undoneWait)
 	for {
 		began := time.Now()
 		status, err := w.s.statuses.do(ctx, w.target, w.look)
@@ -74,7 +76,11 @@ func (w *watch) run(ctx context.Context) (any, error) {
 		if isPartial(ctx, len(status.Missing)) {
 			status.Converged = false
 		}
+		if w.cannotConverge(&status) && undoneUntil.Before(w.until) {
+			w.until = undoneUntil
+		}
 		if status.Converged || status.Proxies.Rejected > 0 || time.Until(w.until) <= 0 {
+			w.awaitRollback(ctx, &status)
 			if status.MissingSecrets, err = w.s.lacking.do(ctx, w.target, w.findMissingSecrets); err != nil {
 				return nil, err
 			}
@@ -151,25 +157,24 @@ func (w *watch) look(ctx context.Context) wire.FleetStatus {
 			live[p.GetProxy()] = fsm.WorseSync(live[p.GetProxy()], p)
 		}
 	}
-	if r, ok := st.Rollout(w.tenant, w.fleet, w.revision); ok && w.revision > 0 && r.GetState() == fsmpb.Rollout_DEGRADED {
-		withdraw(live, r)
+	if w.revision > 0 && st.FeatureLevel() >= fsm.LevelOutcomes {
+		st = w.catchUp(ctx, live)
 	}
+	f, _ := st.Fleet(w.tenant, w.fleet)
+	o := outcomes.Of(st, w.tenant, w.fleet, cmp.Or(w.revision, f.GetRevision()))
+	w.discountUndone(st, live, o)
 	out := w.sum(st, live, missing(failed))
+	isConfirmed := !isPartial(ctx, len(failed)) && allHave(live, o.Carrier)
+	if o.Kind == outcomes.Pending && isConfirmed {
+		o.Kind = outcomes.Delivered // the leader records that a little later
+	}
+	if out.Revision > 0 {
+		w.setOutcome(ctx, st, &out, o)
+	}
 	for i, r := range out.Rejections {
 		out.Rejections[i].Detail = w.s.blame(ctx, st, w.target, r.Type, r.Detail)
 	}
 	return out
-}
-
-// withdraw corrects what proxies say about a revision that the fleet has gone back from: they have a newer
-// one, but never had that.
-func withdraw(live map[string]*fsmpb.ProxySync, r *fsmpb.Rollout) {
-	for id := range live {
-		live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_PENDING, WaitingFor: "nothing: the fleet has gone back from this revision"}
-	}
-	if id := r.GetProxy(); id != "" {
-		live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_REJECTED, RejectedDetail: r.GetReason()}
-	}
 }
 
 // sum counts the proxies. One that is connected in the state, but that no node reports,

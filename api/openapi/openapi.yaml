@@ -949,7 +949,7 @@ paths:
           in: query
           description: |
             How long to wait, such as `30s`; at most 5 minutes. The node responds when all connected proxies are synced, one
-            rejects the revision, or the time expires.
+            rejects the revision, the revision is undone, or the time expires. It does not wait for the outcome `stable`.
           schema: {type: string}
         - *min_index
         - *epoch
@@ -967,7 +967,7 @@ paths:
       operationId: listRollouts
       tags: [rollouts]
       summary: List a fleet's rollouts, newest first
-      description: The latest 20 are kept.
+      description: The latest 20 are kept, or up to 100 if they are newer than the stable revision.
       parameters: [*limit, *cursor, *min_index, *epoch, *consistency]
       responses:
         '200':
@@ -5353,7 +5353,16 @@ components:
         fleet: {$ref: '#/components/schemas/OwnName'}
         revision: {$ref: '#/components/schemas/Index'}
         proxies: {$ref: '#/components/schemas/ProxyCounts'}
-        converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing; their proxies are pending until they reconnect or a minute has passed. It is false if a request without `wait` has given up on a node after one second}
+        converged: {type: boolean, description: All connected proxies are synced. Nodes may be missing; their proxies are pending until they reconnect or a minute has passed. It is false if a request without `wait` has given up on a node after one second. It is also false if the revision was undone before it reached all proxies}
+        outcome:
+          type: string
+          enum: [pending, delivered, stable, undone, unknown]
+          description: |
+            What has become of the revision's change; absent if the fleet has no revision. `pending`: it has not reached all
+            proxies, or there is none to receive it. `delivered`: it has, but can still be rolled back automatically. `stable`:
+            the stable revision includes it. `undone`: a rollback or a revert has removed it; an ordinary later edit does not
+            count. `unknown`: the history no longer tells, or the feature level is below 31.
+        undone: {$ref: '#/components/schemas/Undone'}
         orphaned: {type: array, maxItems: 100, items: {type: string}, description: 'The proxies that lost their node, have not reconnected and are no longer pending. They may still serve an older revision'}
         rejections: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/Rejection'}}
         pending: {type: array, maxItems: 100, items: {$ref: '#/components/schemas/PendingProxy'}}
@@ -5361,6 +5370,17 @@ components:
         unused: {type: array, maxItems: 100, description: Resources in the revision that no proxy requests. They do not prevent proxies from being synced, items: {$ref: '#/components/schemas/UnusedResource'}}
         missing_secrets: {type: array, maxItems: 100, description: Secrets that the newest revision needs and the proxies cannot get. A revision converges without a secret unless it adds a use of it, items: {$ref: '#/components/schemas/MissingSecret'}}
         needs_rejected: {$ref: '#/components/schemas/Dependents'}
+    Undone:
+      type: object
+      additionalProperties: false
+      description: Present if the outcome is `undone`. `revision` is the one that has removed the change
+      required: [revision, cause, reason, delivered]
+      properties:
+        revision: {$ref: '#/components/schemas/Index'}
+        cause: {type: string, enum: [rejected, lost, restarted, crashed, traffic, aborted, rollback, revert], description: 'The cause of a failed rollout, or `rollback` or `revert` if a client has requested it'}
+        reason: {type: string, description: It can describe the failure of another change that was undone together with this one}
+        proxy: {type: string, description: Present if a single proxy has caused the failure}
+        delivered: {type: boolean, description: A rollout had brought the change to all proxies before}
     Dependents:
       type: object
       additionalProperties: false
@@ -5836,7 +5856,7 @@ components:
         synced: {type: integer, minimum: 0}
         rejected: {type: integer, minimum: 0}
         departed: {type: integer, minimum: 0, description: Streams that closed before receiving the revision}
-        pending: {type: integer, minimum: 0}
+        pending: {type: integer, minimum: 0, description: Streams that have not received the revision. They stay pending if it was undone first}
         converged: {type: boolean, description: All remaining streams have the revision}
         p50_ms: {type: integer, minimum: 0, description: Overestimates by at most 1/16}
         p99_ms: {type: integer, minimum: 0}

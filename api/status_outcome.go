@@ -1,0 +1,156 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/outcomes"
+)
+
+const (
+	// stateLag is how long a status waits for this node's state to reflect what the proxies have reported.
+	stateLag = time.Second
+	// undoneWait replaces the wait for a revision that can no longer converge. It is not zero, because
+	// clients that do not know the outcome repeat their request without a pause.
+	undoneWait = 250 * time.Millisecond
+)
+
+// awaitState returns this node's state as soon as it meets a condition, or after the limit.
+func (w *watch) awaitState(ctx context.Context, limit time.Duration, done func(*fsm.State) bool) *fsm.State {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	st := w.s.deps.Cluster.State()
+	for !done(st) && ctx.Err() == nil {
+		next, err := w.s.deps.Cluster.WaitApplied(ctx, st.Index()+1)
+		if err != nil {
+			break
+		}
+		st = next
+	}
+	return st
+}
+
+// catchUp returns a state with all revisions that the proxies have reported, because any of those may
+// have undone the watched one. Proxies that stay ahead of this node become pending.
+func (w *watch) catchUp(ctx context.Context, live map[string]*fsmpb.ProxySync) *fsm.State {
+	var reported uint64
+	for _, p := range live {
+		reported = max(reported, p.GetRevision())
+	}
+	st := w.awaitState(ctx, stateLag, func(st *fsm.State) bool {
+		f, exists := st.Fleet(w.tenant, w.fleet)
+		return !exists || f.GetRevision() >= reported
+	})
+	if f, _ := st.Fleet(w.tenant, w.fleet); f.GetRevision() < reported {
+		markPending(live, "this node to catch up with the cluster", func(has uint64) bool { return has > f.GetRevision() })
+	}
+	return st
+}
+
+// markPending makes the synced proxies pending whose revision meets a condition.
+func markPending(live map[string]*fsmpb.ProxySync, waitingFor string, matches func(revision uint64) bool) {
+	for id, p := range live {
+		if p.GetState() == fsmpb.ProxySync_SYNCED && matches(p.GetRevision()) {
+			live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_PENDING, Revision: p.GetRevision(), WaitingFor: waitingFor}
+		}
+	}
+}
+
+// failedRollout returns the rollout of the watched revision if that has failed, and otherwise nil.
+func (w *watch) failedRollout(st *fsm.State) *fsmpb.Rollout {
+	if r, _ := st.Rollout(w.tenant, w.fleet, w.revision); w.revision > 0 && r.GetState() == fsmpb.Rollout_DEGRADED {
+		return r
+	}
+	return nil
+}
+
+// discountUndone corrects the proxies that are synced only because they have a later revision, although
+// that lacks the watched change.
+func (w *watch) discountUndone(st *fsm.State, live map[string]*fsmpb.ProxySync, o outcomes.Outcome) {
+	isRestored := w.revision > 0 && o.Kind == outcomes.Pending && o.Carrier > w.revision
+	switch failed := w.failedRollout(st); {
+	case failed != nil:
+		withdraw(live, failed.GetProxy(), failed.GetReason())
+	case o.Withdrawn():
+		undo := o.UndoneBy.GetUndo()
+		withdraw(live, undo.GetProxy(), undo.GetReason())
+	case isRestored && !o.WasDelivered:
+		markPending(live, fmt.Sprintf("revision %d, which restores this one", o.Carrier), func(has uint64) bool { return has < o.Carrier })
+	}
+}
+
+// withdraw makes all proxies pending, except for the one that has rejected the rollout, if any.
+func withdraw(live map[string]*fsmpb.ProxySync, rejecting, reason string) {
+	for id := range live {
+		live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_PENDING, WaitingFor: "nothing: the fleet has gone back from this revision"}
+	}
+	if rejecting != "" {
+		live[rejecting] = &fsmpb.ProxySync{Proxy: rejecting, State: fsmpb.ProxySync_REJECTED, RejectedDetail: reason}
+	}
+}
+
+// allHave reports whether there are proxies, and all are synced with a revision or a later one.
+func allHave(live map[string]*fsmpb.ProxySync, revision uint64) bool {
+	for _, p := range live {
+		if p.GetState() != fsmpb.ProxySync_SYNCED || p.GetRevision() < revision {
+			return false
+		}
+	}
+	return len(live) > 0
+}
+
+// setOutcome adds an outcome to a status.
+func (w *watch) setOutcome(ctx context.Context, st *fsm.State, status *wire.FleetStatus, o outcomes.Outcome) {
+	status.Outcome = string(o.Kind)
+	if o.Kind != outcomes.Undone {
+		return
+	}
+	if o.Withdrawn() {
+		status.Converged = false // even without proxies
+	}
+	by, undo := o.UndoneBy, o.UndoneBy.GetUndo()
+	out := &wire.Undone{Revision: by.GetRevision(), Proxy: undo.GetProxy(), Delivered: o.WasDelivered}
+	switch {
+	case undo.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED:
+		out.Cause = strings.ToLower(undo.GetCause().String())
+		out.Reason = undo.GetReason()
+	case by.GetRollbackOf() > 0:
+		out.Cause = wire.CauseRollback
+		out.Reason = fmt.Sprintf("rollback to revision %d by %s", by.GetRollbackOf(), by.GetBy())
+	default:
+		out.Cause = wire.CauseRevert
+		out.Reason = fmt.Sprintf("revert of revision %d by %s", by.GetRevertOf(), by.GetBy())
+	}
+	if out.Proxy != "" {
+		out.Reason = w.s.blame(ctx, st, target{w.tenant, w.fleet, by.GetRevision() - 1}, "", out.Reason)
+	}
+	status.Undone = out
+}
+
+// cannotConverge reports whether a status is that of an undone revision for which no proxy counts as synced.
+func (w *watch) cannotConverge(status *wire.FleetStatus) bool {
+	if status.Undone == nil {
+		return false
+	}
+	return !status.Undone.Delivered || w.failedRollout(w.s.deps.Cluster.State()) != nil
+}
+
+// awaitRollback updates the outcome of a wait that ends with a rejection. The nodes see a NACK shortly
+// before the rollback is committed.
+func (w *watch) awaitRollback(ctx context.Context, status *wire.FleetStatus) {
+	isUndecided := status.Proxies.Rejected > 0 && status.Outcome == wire.OutcomePending
+	if w.revision == 0 || !isUndecided {
+		return
+	}
+	st := w.awaitState(ctx, min(stateLag, time.Until(w.until)), func(st *fsm.State) bool {
+		r, _ := st.Rollout(w.tenant, w.fleet, 0)
+		mayRollBack := r.GetFrom() > 0 && r.GetState() == fsmpb.Rollout_PROGRESSING
+		return !mayRollBack || outcomes.Of(st, w.tenant, w.fleet, w.revision).Kind != outcomes.Pending
+	})
+	w.setOutcome(ctx, st, status, outcomes.Of(st, w.tenant, w.fleet, w.revision))
+}

@@ -1,0 +1,104 @@
+//go:build full
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+)
+
+const (
+	jobCluster = `{"upsert": [{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": %q, "type": "STATIC" %s}]}`
+	// missingCAFile makes Envoy reject a cluster.
+	missingCAFile = `, "transport_socket": {"name": "tls", "typed_config": {
+  "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
+  "common_tls_context": {"validation_context": {"trusted_ca": {"filename": "/nonexistent/ca.pem"}}}}}`
+)
+
+// deployJob adds one cluster through one node.
+type deployJob struct {
+	api      *client.Client
+	cluster  string
+	bad      bool
+	revision uint64
+}
+
+func (j *deployJob) write(t *testing.T) error {
+	extra := ""
+	if j.bad {
+		extra = missingCAFile
+	}
+	var set wire.ChangeSet
+	if err := json.Unmarshal(fmt.Appendf(nil, jobCluster, j.cluster, extra), &set); err != nil {
+		return err
+	}
+	changed, err := j.api.Change(t.Context(), "edge", set, client.ChangeOptions{})
+	if err == nil {
+		j.revision = changed.Revision
+	}
+	return err
+}
+
+// check compares the job's outcome with the clusters of the Envoys.
+func (j *deployJob) check(t *testing.T, f *edgeFleet) error {
+	status, err := j.api.FleetStatus(t.Context(), "edge", client.StatusQuery{Revision: j.revision, Wait: time.Second})
+	if err != nil {
+		return err
+	}
+	undone := status.Outcome == wire.OutcomeUndone
+	if (undone || j.bad) && status.Converged {
+		t.Errorf("%s has converged: %+v", j.cluster, status)
+	}
+	if undone && status.Proxies.Rejected == 0 {
+		t.Errorf("no proxy rejects %s: %+v", j.cluster, status)
+	}
+	if !undone && !status.Converged {
+		return fmt.Errorf("%+v", status)
+	}
+	for _, envoy := range f.proxies {
+		clusters, err := read("http://" + envoy.Admin + "/clusters")
+		if err != nil {
+			return err
+		}
+		if served := strings.Contains(clusters, j.cluster+"::"); served == undone {
+			return fmt.Errorf("the outcome is %s, but the presence of the cluster is %v", status.Outcome, served)
+		}
+	}
+	return nil
+}
+
+func TestOutcomesOfConcurrentWriters(t *testing.T) {
+	t.Parallel()
+	f := startEdgeFleet(t, 3, "", "")
+	f.converged(2)
+	var jobs []*deployJob
+	// The good rounds push the first round's rollouts out of the list.
+	for round, hasBadJob := range []bool{true, false, false, true, false} {
+		var writers sync.WaitGroup
+		for n := range 10 {
+			api, err := client.New(client.Options{Servers: []string{f.urls[n%len(f.urls)]}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			job := &deployJob{api: api, cluster: fmt.Sprintf("job-%d-%d", round, n), bad: hasBadJob && n == 5}
+			jobs = append(jobs, job)
+			writers.Go(func() {
+				if err := job.write(t); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		writers.Wait()
+		for _, job := range jobs {
+			testkit.Eventually(t, "the outcome of "+job.cluster+" agrees with the proxies", func() error { return job.check(t, f) })
+		}
+	}
+}
