@@ -82,6 +82,11 @@ func WatchRollout(ctx context.Context, env *cli.Env, c *client.Client, fleet str
 			return follow(r.To) // this returns its failure
 		}
 	}
+	if last.To != revision || last.State == "" { // the revision's own rollout was superseded or deleted
+		if _, err := failIfWithdrawn(ctx, c, fleet, revision); err != nil {
+			return nil, err
+		}
+	}
 	return last, nil
 }
 

@@ -70,6 +70,9 @@ func await(
 	if err != nil {
 		return nil, err
 	}
+	if status, err = checkOutcome(ctx, c, fleet, status, own, changed, until); err != nil {
+		return status, err
+	}
 	if status.Converged && own.needsRejected(status, changed) {
 		return failForRejection(ctx, env, c, fleet)
 	}
@@ -204,7 +207,7 @@ func rolloutLine(r *wire.Rollout) string {
 }
 
 // converge waits until a fleet's connected proxies have a revision and the secrets that own needs, one
-// rejects the revision or a resource that own needs, or the time is up.
+// rejects the revision or a resource that own needs, the revision is undone, or the time is up.
 func converge(
 	ctx context.Context, c *client.Client, fleet string, revision uint64, own Scope, changed *wire.Changed, until time.Time,
 ) (*wire.FleetStatus, error) {
@@ -215,6 +218,9 @@ func converge(
 		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision, Wait: hold.Round(time.Millisecond)})
 		if err != nil {
 			return nil, fmt.Errorf("waiting for revision %d: %w", revision, err)
+		}
+		if isWithdrawn(status) {
+			return status, nil
 		}
 		complete := status.Converged && own.missingSecrets(status) == nil
 		if status.Converged && own.needsRejected(status, changed) {
