@@ -42,13 +42,18 @@ func (w *watch) catchUp(ctx context.Context, live map[string]*fsmpb.ProxySync) *
 	for _, p := range live {
 		reported = max(reported, p.GetRevision())
 	}
-	st := w.awaitState(ctx, stateLag, func(st *fsm.State) bool {
-		f, exists := st.Fleet(w.tenant, w.fleet)
-		return !exists || f.GetRevision() >= reported
-	})
-	if f, _ := st.Fleet(w.tenant, w.fleet); f.GetRevision() < reported {
-		markPending(live, "this node to catch up with the cluster", func(has uint64) bool { return has > f.GetRevision() })
+	st := w.s.deps.Cluster.State()
+	f, _ := st.Fleet(w.tenant, w.fleet)
+	if reported <= f.GetRevision() {
+		return st
 	}
+	// Waiting for that revision would not do, because a restore may have removed it.
+	ctx, cancel := context.WithTimeout(ctx, stateLag)
+	defer cancel()
+	if fresh, err := w.s.confirmed(ctx); err == nil {
+		return fresh
+	}
+	markPending(live, "this node to catch up with the cluster", func(has uint64) bool { return has > f.GetRevision() })
 	return st
 }
 

@@ -68,7 +68,7 @@ func (j *deployJob) check(t *testing.T, f *edgeFleet) error {
 		if err != nil {
 			return err
 		}
-		if served := strings.Contains(clusters, j.cluster+"::"); served == undone {
+		if served := strings.Contains(string(clusters), j.cluster+"::"); served == undone {
 			return fmt.Errorf("the outcome is %s, but the presence of the cluster is %v", status.Outcome, served)
 		}
 	}
