@@ -2,13 +2,9 @@ package main
 
 import (
 	"fmt"
-	"net/http"
-	"strings"
-	"sync"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
@@ -34,22 +30,16 @@ func TestWaitChecksTheOutcome(t *testing.T) {
 			p.run(clusterNamed("first"), applyToEdge).exits(cli.ExitDone)
 			p.spread()
 			p.run(clusterNamed("second"), applyToEdge).exits(cli.ExitDone)
-			interfere := sync.OnceFunc(func() {
+			got := p.at(c.path, func() {
 				p.run("", c.undo+" --fleet edge").exits(cli.ExitDone)
 				for n := range c.further {
 					p.run(clusterNamed(fmt.Sprint("c", n)), applyToEdge).exits(cli.ExitDone)
 				}
-			})
-			got := p.behind(func(r *http.Request) wire.Code {
-				if strings.HasSuffix(r.URL.Path, c.path) {
-					interfere()
-				}
-				return ""
 			}).run(clusterNamed(c.cluster), applyToEdge+"--wait")
 			if c.complaint == "" {
 				got.exits(cli.ExitDone)
 			} else {
-				got.exits(cli.ExitRejected).complains("revision 3 was undone by revision 4", c.complaint)
+				got.exits(cli.ExitRejected).complains("revision 4 has reverted revision 3", c.complaint)
 			}
 		})
 	}

@@ -33,7 +33,7 @@ func TestWaitFailsIfItsRequestIsReverted(t *testing.T) {
 		"innocent setting":  {expose + "--compress", "revert 2", cli.ExitDone, "-> 10.0.0.5:80", ""},
 		"another site":      {expose + typo, "revert 3", cli.ExitDone, "-> 10.0.0.5:81", ""},
 		"another document":  {apply, "revert 3", cli.ExitDone, "", ""},
-		"rollback":          {expose + "--compress", "rollback --fleet edge --to 3", cli.ExitDone, "", "warning: revision 5 has rolled"},
+		"rollback":          {expose + "--compress", "rollback --fleet edge --to 3", cli.ExitRejected, "", "rollback to revision 3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -44,6 +44,24 @@ func TestWaitFailsIfItsRequestIsReverted(t *testing.T) {
 			documents := p.run("", "get documents Service/default/a.test --fleet edge -o json").exits(cli.ExitDone).out
 			p.meanwhile(c.other).run(documents, c.line).exits(c.code).prints(c.output).complains(c.warning)
 		})
+	}
+}
+
+func TestWaitForAChangeThatIsUndoneAfterDelivery(t *testing.T) {
+	t.Parallel()
+	for undo, want := range map[string]struct {
+		code    int
+		message string
+	}{
+		"revert 2":                     {cli.ExitRejected, "revision 3 has reverted revision 2 during the wait"},
+		"rollback --fleet edge --to 1": {cli.ExitDone, "warning: revision 3 has rolled"},
+	} {
+		p := newPipeline(t)
+		p.run("", "expose --no-tls a.test 10.0.0.5:80").exits(cli.ExitDone)
+		p.at("/rollout", func() {
+			p.spread()
+			p.run("", undo).exits(cli.ExitDone)
+		}).run("", "expose a.test --fleet edge --wait=healthy --compress").exits(want.code).complains(want.message)
 	}
 }
 

@@ -66,7 +66,7 @@ func failIfWithdrawn(ctx context.Context, c *client.Client, fleet string, revisi
 	if undone.Proxy != "" {
 		reason = fmt.Sprintf("the rollout failed on proxy %s: %s", undone.Proxy, reason)
 	}
-	err = fmt.Errorf("revision %d was undone by revision %d before it reached all proxies: %s", revision, undone.Revision, cli.Clean(reason))
+	err = fmt.Errorf("revision %d has reverted revision %d before it reached all proxies: %s", undone.Revision, revision, cli.Clean(reason))
 	return status, &cli.ExitError{
 		Code: cli.ExitRejected, Err: err, RolledBackTo: revision - 1, BrokeSite: undone.Cause == wire.CauseTraffic,
 	}
