@@ -57,7 +57,8 @@ var limitSections = []struct {
 		"fsm.maxAccessRows", "fsm.maxTenantsRows",
 	}},
 	{"Retention", []string{
-		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.pastContents", "fsm.pastHours", "--proxy-retention",
+		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts",
+		"fsm.pastContents", "fsm.pastHours", "--proxy-retention",
 		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
 	}},
 	{"Rollouts", []string{"xds/session.maxIgnoredSecrets", "api/internal/revert.maxSearchedRevisions"}},
