@@ -518,6 +518,10 @@ while read -r path; do ask "$path"; done <"$work/stored"
 ask /api/v1/tenants/default/fleets/deleted/revisions/1/diff
 [ "$level" -lt 12 ] || ask /api/v1/tenants/default/fleets/deleted-sites/revisions/1/diff
 [ "$level" -lt 15 ] || ask /api/v1/tenants/default/fleets/upgraded/upgrade
+if [ "$level" -ge 31 ]; then # One of these revisions was aborted, and the other reverted.
+  ask '/api/v1/tenants/default/fleets/fragile/status?revision=2'
+  ask '/api/v1/tenants/default/fleets/reverted/status?revision=2'
+fi
 within 60 "the archive has everything" archived
 pg_dump --inserts --rows-per-insert=1000 --no-owner "$DATABASE_URL" |
   grep -vE '^(SET transaction_timeout|\\(un)?restrict)' >"$work/archive.sql" # which older versions do not know
