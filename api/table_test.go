@@ -105,7 +105,7 @@ func shapes() map[string]any {
 		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": partialList[wire.Expiry]{}, "ProxyList": partialList[wire.Proxy]{}, "Locality": wire.Locality{},
 		"Status": wire.Status{}, "StatusProblem": wire.StatusProblem{}, "StatusChecked": wire.StatusChecked{},
 		"Stream": wire.Stream{}, "TypeStatus": wire.TypeStatus{}, "Rejected": wire.Rejected{},
-		"FleetStatus": wire.FleetStatus{}, "ProxyCounts": wire.ProxyCounts{}, "Rejection": wire.Rejection{},
+		"FleetStatus": wire.FleetStatus{}, "Undone": wire.Undone{}, "ProxyCounts": wire.ProxyCounts{}, "Rejection": wire.Rejection{},
 		"RejectionGroup": wire.RejectionGroup{}, "RejectionGroupList": wire.List[wire.RejectionGroup]{}, "FleetChange": wire.FleetChange{}, "PendingProxy": wire.PendingProxy{}, "MissingNode": wire.MissingNode{}, "History": wire.History{},
 		"Event": wire.Event{}, "EventPosition": wire.EventPosition{}, "Cluster": wire.Cluster{}, "Node": wire.Node{}, "ArchiveStatus": wire.ArchiveStatus{},
 		"Archive": wire.Archive{}, "ArchiveOutbox": wire.ArchiveOutbox{}, "ArchiveMonth": wire.ArchiveMonth{},
