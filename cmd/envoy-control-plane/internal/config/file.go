@@ -49,6 +49,14 @@ func readConfigFile(flags *pflag.FlagSet) (*File, error) {
 
 // ParseFile parses a YAML configuration file whose keys are the names of flags.
 func ParseFile(raw []byte, flags *pflag.FlagSet) (*File, []error) {
+	file, wrong := parseSettings(raw, flags)
+	if len(wrong) > 0 { // a valid file may have the same characters in its values
+		wrong = append(pasteErrors(raw), wrong...)
+	}
+	return file, wrong
+}
+
+func parseSettings(raw []byte, flags *pflag.FlagSet) (*File, []error) {
 	var document yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(raw))
 	if err := decoder.Decode(&document); err != nil && !errors.Is(err, io.EOF) {
@@ -139,6 +147,9 @@ func (f *File) set(name string, value *yaml.Node, flags *pflag.FlagSet) error {
 	if !ok {
 		return fmt.Errorf("%s: expected a value or a list, not a mapping; put text that contains braces or \": \" in quotes", name)
 	}
+	if isUnquoted := value.Style == 0; isUnquoted && strings.Trim(text, noBreakSpaces) != text {
+		f.warnings = append(f.warnings, fmt.Sprintf("config file: line %d: %s", value.Line, noBreakSpaceAdvice))
+	}
 	// --voter is a string flag only because it also accepts "initial".
 	if text != "" && (kind == "bool" || kind == "int" || kind == "duration" || name == "voter") {
 		text = f.untyped[name]
@@ -193,7 +204,29 @@ func untypedText(value any) string {
 var (
 	jsonObject     = regexp.MustCompile(`^\s*\{\s*"`)
 	tabIndentation = regexp.MustCompile(`(?m)^ *\t\s*[^\s#]`)
+	yamlComment    = regexp.MustCompile(`(^|\s)#.*`)
+	codeFence      = regexp.MustCompile("^\\s*(```|~~~)")
 )
+
+const (
+	noBreakSpaces      = "\u00a0\u2007\u202f\u3000"
+	noBreakSpaceAdvice = "found a no-break space: use an ordinary space"
+)
+
+// pasteErrors returns an error for each line with characters that are left over from a web page.
+func pasteErrors(raw []byte) (wrong []error) {
+	text := strings.TrimPrefix(string(raw), "\ufeff")
+	for i, line := range strings.Split(text, "\n") {
+		line = yamlComment.ReplaceAllString(line, "")
+		switch {
+		case codeFence.MatchString(line):
+			wrong = append(wrong, fmt.Errorf("line %d: this is a Markdown code fence: remove the line", i+1))
+		case strings.ContainsAny(line, noBreakSpaces):
+			wrong = append(wrong, fmt.Errorf("line %d: %s", i+1, noBreakSpaceAdvice))
+		}
+	}
+	return wrong
+}
 
 // syntaxError improves on the error of the YAML parser, which names neither the right line nor the
 // cause for JSON, and does not mention tabs.

@@ -95,6 +95,28 @@ func TestConfigFileMessagesNameTheCause(t *testing.T) {
 	}
 }
 
+func TestConfigFileFromAWebPage(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, c := range []struct{ text, want string }{
+		{"```yaml\nzone: a\n```\n", "line 1: this is a Markdown code fence"},
+		{"zone: a\r\n~~~\r\n", "line 2: this is a Markdown code fence"},
+		{"zone:\u00a0a", "line 1: found a no-break space"},
+		{"zone: a\n\u00a0node-id: b", "line 2: found a no-break space"},
+		{"join:\n\u00a0\u00a0- a\n", "line 2: found a no-break space"},
+		{"zone: a\u00a0", "line 1: found a no-break space"},
+		{"http-port: \u00a08080", "line 1: found a no-break space"},
+	} {
+		if _, stderr := runConfig(t, c.text); !strings.Contains(stderr, c.want) {
+			t.Errorf("%q: got %q, want %q", c.text, stderr, c.want)
+		}
+	}
+	for _, text := range []string{"data-dir: a\u00a0b", "data-dir: 'a\u00a0'", "zoen: a # rack\u00a01"} {
+		if _, stderr := runConfig(t, text); strings.Contains(stderr, "no-break") {
+			t.Errorf("%q: %s", text, stderr)
+		}
+	}
+}
+
 func TestMisreadIdentityIsKept(t *testing.T) {
 	const members = "node-id: 01\ninitial-members: [01, 02, 03]\njoin: a\nvoter: initial"
 	for name, c := range map[string]struct {
