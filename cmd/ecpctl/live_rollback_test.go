@@ -39,7 +39,7 @@ func TestTheWayBackFromAnEmptyService(t *testing.T) {
 		ecpctl(t, s, "", "endpoints", "get", "web").exits(cli.ExitDone).prints("127.0.0.1:")
 	}
 	ecpctl(t, s, "", "endpoints", "history", "web").exits(cli.ExitDone).prints("NUMBER  ENDPOINTS", "5       1", "2       0")
-	ecpctl(t, s, "", "endpoints", "diff", "web", "--to", "2").exits(cli.ExitDone).prints("from the present content to 2", "  -  - endpoint:")
+	ecpctl(t, s, "", "endpoints", "diff", "web", "--to", "2").exits(cli.ExitDone).prints("from the current version to version 2", "  -  - endpoint:")
 	ecpctl(t, s, "", "endpoints", "rollback", "web", "--to", "2").exits(cli.ExitDone).complains(webIsEmptied, "rollback web --to 6")
 	ecpctl(t, s, "", "endpoints", "diff", "web", "-o", "json").exits(cli.ExitDone).prints(`"after": {`)
 	ecpctl(t, s, "", "endpoints", "rollback", "web").exits(cli.ExitDone).prints("back to 6")

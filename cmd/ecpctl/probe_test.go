@@ -162,6 +162,30 @@ func TestPersonIsAsked(t *testing.T) {
 	}
 }
 
+func TestQuestionSaysIfTheFleetWillRefuse(t *testing.T) {
+	t.Setenv("CI", "")
+	for _, line := range []string{moveShop, "endpoints put web 10.0.0.5:8088 --add"} {
+		for mode, want := range map[string]bool{wire.ProbeReport: false, wire.ProbeRefuse: true} {
+			n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeRefuse)
+			fleet := wire.Fleet{Name: "edge", Settings: wire.FleetSettings{Probe: mode}}
+			n.on("GET /tenants/default/fleets", 200, cli.AsList([]wire.Fleet{fleet}))
+			n.on("GET /tenants/default/fleets/edge", 200, fleet)
+			tty := pty.Open(t)
+			codes := make(chan int, 1)
+			go func() {
+				codes <- run(t.Context(), strings.Fields(line+" --server "+n.url), tty.File, io.Discard, tty.File)
+			}()
+			screen := tty.Await("Apply anyway? [y/N] ")
+			tty.Type("n\n")
+			r := &result{t: t, code: <-codes, stderr: screen}
+			r.exits(cli.ExitFailed).complains("unless the fleet's probe mode forbids it")
+			if strings.Contains(screen, "will refuse the change") != want {
+				t.Errorf("with the mode %s, %q asks:\n%s", mode, line, screen)
+			}
+		}
+	}
+}
+
 func TestPersonWhoWaitsIsAskedAboutOtherFindings(t *testing.T) {
 	t.Setenv("CI", "")
 	for code, modes := range map[wire.Code][]string{

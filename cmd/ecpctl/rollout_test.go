@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -160,4 +161,15 @@ func TestWaitFollowsTheNewerRevision(t *testing.T) {
 	ecpctl(t, s, strings.Replace(text, "1s", "3s", 1), "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone)
 	l.verdict(t, fsmpb.RolloutVerdict_FAIL, "no such filter")
 	(<-waits).exits(cli.ExitRejected).complains("revision 3 failed on proxy p1: no such filter")
+}
+
+func TestPauseByARestoreIsExplained(t *testing.T) {
+	t.Parallel()
+	const reason = "a restore came in between"
+	s := newCanned(t)
+	s.on("GET /tenants/default/fleets/edge/rollout", 200, wire.Rollout{State: wire.RolloutPaused, Reason: reason})
+	s.on("GET /tenants/default/fleets/edge", 200, wire.Fleet{State: wire.RolloutPaused, Reason: reason})
+	ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge").prints(reason, "the restored backup")
+	ecpctl(t, s.url, "", "fleets", "get", "edge").prints(reason, "the restored backup", "rollout resume")
+	ecpctl(t, s.url, "", "fleets", "get", "edge", "-o", "json").prints(reason).omits("the restored backup")
 }

@@ -27,7 +27,9 @@ Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait tim
 paused, a site stays broken or status found a problem, 4 rejected by a proxy, rolled back or a new
 backend stays down, 5 diff --exit-code found a difference.`
 
-const rootExamples = `  ecpctl sites list
+const rootExamples = `  ecpctl expose shop.example.com 10.0.0.5:8080 --accept-terms
+  ecpctl status
+  ecpctl sites list
   ecpctl apply -f edge/ --fleet edge --wait
   ecpctl proxies list --fleet edge
   ecpctl --server http://cp-0:8080,http://cp-1:8080,http://cp-2:8080 cluster`

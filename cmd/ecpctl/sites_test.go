@@ -51,3 +51,24 @@ func TestNoSites(t *testing.T) {
 	ecpctl(t, s, "", "sites", "-o", "json").exits(cli.ExitDone).prints(`"items": []`, `"missing": []`)
 	ecpctl(t, s, "", "sites", "--fleet", "typo").exits(cli.ExitFailed).complains("typo")
 }
+
+func TestSitesGiveACauseOnce(t *testing.T) {
+	t.Parallel()
+	const probed = "10.0.0.5:80 refused the connection"
+	s := newCanned(t)
+	for logged, want := range map[string]string{
+		"the backend refused the connection": probed,
+		"the backend broke off its response": "the backend broke off its response; " + probed,
+	} {
+		traffic := wire.SiteTraffic{Health: wire.TrafficFailing, Reason: logged + "; " + probed}
+		s.on("GET /tenants/default/sites", 200, wire.Sites{Items: []wire.Site{
+			{Host: "shop.test", Fleet: "edge", Traffic: traffic, Rules: []wire.SiteRule{{Match: "/", Traffic: traffic}}},
+		}})
+		for _, line := range []string{"sites", "sites shop.test"} {
+			r := ecpctl(t, s.url, "", strings.Fields(line)...).exits(cli.ExitDone).prints(want)
+			if strings.Count(r.out, "refused the connection") != 1 {
+				t.Errorf("%s prints\n%s", line, r.out)
+			}
+		}
+	}
+}

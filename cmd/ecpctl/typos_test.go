@@ -12,6 +12,8 @@ func TestTyposGetSuggestions(t *testing.T) {
 	s := newCanned(t)
 	for line, want := range map[string]string{
 		"tpo --fleet edge":    `"ecpctl top"`,
+		"health":              `"ecpctl status"`,
+		"doctor":              `"ecpctl status"`,
 		"aply":                `"ecpctl apply"`,
 		"Sites":               `"ecpctl sites"`,
 		"agnets list":         `"ecpctl agents"`,

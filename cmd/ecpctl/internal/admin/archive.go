@@ -39,28 +39,30 @@ func archiveStatus(t *cli.Table, is *wire.Archive) {
 	for _, alarm := range is.Alarms {
 		t.Line("ALARM: %s", cli.Clean(alarm))
 	}
-	t.Line("archive %s, %d of %s, the oldest that waits is %s old", cli.Clean(is.State), is.ArchivedSeq,
+	t.Line("archive %s, %d of %s, lag %s", cli.Clean(is.State), is.ArchivedSeq,
 		cli.Plural(is.LastSeq, "event"), seconds(is.LagSeconds))
 	o := is.Outbox
-	t.Line("outbox %d of %d bytes, of proxies %d of %d; at the bound: %s; stored events stay for %s, the oldest is %d",
-		o.Bytes, o.MaxBytes, o.ProxyBytes, o.MaxProxyBytes, cli.Clean(o.Overflow), seconds(o.ReplayWindowSeconds), o.FirstSeq)
+	t.Line("outbox %d of %d bytes, proxy events %d of %d bytes; overflow policy: %s",
+		o.Bytes, o.MaxBytes, o.ProxyBytes, o.MaxProxyBytes, cli.Clean(o.Overflow))
+	t.Line("the nodes keep archived events for %s; their oldest event is number %d", seconds(o.ReplayWindowSeconds), o.FirstSeq)
 	if e := is.LastError; e != nil {
 		t.Line("last error %s: %s", cli.FormatTime(e.At), cli.Clean(e.Error))
 	}
-	keeps := "for ever"
+	keeps := "indefinitely"
 	if is.RetentionSeconds > 0 {
-		keeps = seconds(float64(is.RetentionSeconds)) + " after their end"
+		keeps = "for " + seconds(float64(is.RetentionSeconds)) + " after the month ends"
 	}
-	t.Line("months are made %d ahead%s and stay %s%s", is.MonthsAhead, nextMonth(is.NextMade), keeps, nextMonth(is.NextDropped))
+	t.Line("monthly partitions are created %s in advance%s and kept %s%s",
+		cli.Plural(int(is.MonthsAhead), "month"), nextMonth(is.NextMade, "created"), keeps, nextMonth(is.NextDropped, "dropped"))
 	db := is.Database
 	if db == nil {
 		t.Line("database: %s", cli.Clean(cmp.Or(is.DatabaseError, "none")))
 		return
 	}
 	if c := db.Cursor; c != nil {
-		t.Line("cursor %d, by %s in term %d, %s", c.Seq, cli.Clean(c.Node), c.Term, cli.FormatTime(c.UpdatedAt))
+		t.Line("cursor %d, written by %s in term %d at %s", c.Seq, cli.Clean(c.Node), c.Term, cli.FormatTime(c.UpdatedAt))
 	}
-	t.Line("%s missing, in %s; %d set aside", cli.Plural(db.GapEvents, "event"), cli.Plural(db.Gaps, "gap"), db.Quarantined)
+	t.Line("%s missing, in %s; %d rejected by Postgres and quarantined", cli.Plural(db.GapEvents, "event"), cli.Plural(db.Gaps, "gap"), db.Quarantined)
 	if db.ReportsAsOf != nil {
 		t.Line("reports as of %s", cli.FormatTime(*db.ReportsAsOf))
 	}
@@ -81,11 +83,11 @@ func archiveStatus(t *cli.Table, is *wire.Archive) {
 }
 
 // nextMonth formats the next month that is created or dropped, and when.
-func nextMonth(m *wire.ArchiveMonth) string {
+func nextMonth(m *wire.ArchiveMonth, action string) string {
 	if m == nil {
 		return ""
 	}
-	return fmt.Sprintf(" (next %s, %s)", cli.Clean(m.Month), m.At.Format(time.DateOnly))
+	return fmt.Sprintf(" (%s will be %s on %s)", cli.Clean(m.Month), action, m.At.Format(time.DateOnly))
 }
 
 func seconds(s float64) string {

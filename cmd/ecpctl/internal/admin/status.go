@@ -22,7 +22,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:        "status",
-		SuggestFor: []string{"problems"},
+		SuggestFor: []string{"problems", "health", "doctor"},
 		Short:      "List everything that is wrong, with the command to run next",
 		Long: `Check the nodes, backups, the archive, certificates, service discovery, proxies, rollouts and sites,
 and list each problem with its cause. The list covers all tenants that you may see, unless you pass
@@ -91,8 +91,9 @@ func problemLines(t *cli.Table, problems []wire.StatusProblem) {
 		subjectWidth = max(subjectWidth, len(p.Subject))
 	}
 	for _, p := range problems {
+		cause := cli.ExplainRestore(p.Cause)
 		t.Line("%-8s  %-*s  %-*s  %s",
-			cli.Clean(p.Severity), codeWidth, cli.Clean(p.Code), subjectWidth, cli.Clean(p.Subject), cli.Clean(p.Cause))
+			cli.Clean(p.Severity), codeWidth, cli.Clean(p.Code), subjectWidth, cli.Clean(p.Subject), cli.Clean(cause))
 		t.Row(cli.Advice("          next: " + p.Next))
 	}
 }

@@ -174,7 +174,7 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 // writeBundle writes a whole plan as one command, and records the results in done.
 func writeBundle(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, done *Result) error {
 	var w *wire.Applied
-	err := f.Probed(ctx, env, func(probe string) (err error) {
+	err := f.Probed(ctx, env, c, func(probe string) (err error) {
 		if f.Strategy == "now" && !f.HasChangeSet(p) { // only a change set tells the node that it must not refuse
 			probe = wire.ProbeOff
 		}

@@ -142,6 +142,11 @@ func SayDiff(env *cli.Env, changes []wire.Change) {
 // SayLines prints a heading, and below it the lines of a diff, none of which may be empty.
 func SayLines(env *cli.Env, heading string, lines []string) {
 	sayLine(env, cli.Clean(heading), "\x1b[1m")
+	SayDiffLines(env, lines)
+}
+
+// SayDiffLines prints the lines of a diff, indented and without a heading.
+func SayDiffLines(env *cli.Env, lines []string) {
 	for _, line := range lines {
 		sayLine(env, "  "+cli.Clean(line), colourOf(line))
 	}

@@ -32,7 +32,7 @@ func AddProbeFlag(cmd *cobra.Command, f *Flags) {
 // Probed performs a write whose new backends a proxy probes. It calls write with a value for
 // [client.ChangeOptions.Probe], and again after each refusal that a person or time has overcome. A
 // refused attempt must write nothing.
-func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe string) error) error {
+func (f *Flags) Probed(ctx context.Context, env *cli.Env, c *client.Client, write func(probe string) error) error {
 	mode := f.probeMode(env)
 	wait := backendWait{limit: cmp.Or(f.Wait.Limit, backendTimeout)}
 	for {
@@ -57,7 +57,7 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe strin
 			mode = wire.ProbeWait
 			continue
 		case mode == wire.ProbeRefuse:
-			mode, err = f.ask(ctx, env, refusal)
+			mode, err = f.ask(ctx, env, c, refusal)
 		default:
 			err = notApplied(refusal, `the fleet's probe mode is "refuse"`)
 		}
@@ -151,8 +151,11 @@ func notApplied(refusal *client.Error, reason string) error {
 }
 
 // ask lets a person decide about a refused write, and returns the mode of the next attempt.
-func (f *Flags) ask(ctx context.Context, env *cli.Env, refusal *client.Error) (mode string, err error) {
+func (f *Flags) ask(ctx context.Context, env *cli.Env, c *client.Client, refusal *client.Error) (mode string, err error) {
 	env.Note("Without an answer in %s, the change is applied, unless the fleet's probe mode forbids it.", answerTimeout)
+	if fleet := f.refusingFleet(ctx, env, c); fleet != "" {
+		env.Note(`Fleet %s has the probe mode "refuse", so it will refuse the change unless you answer y.`, cli.Clean(fleet))
+	}
 	answer, err := env.Confirm(ctx, "Apply anyway?", answerTimeout)
 	switch {
 	case err != nil:
@@ -164,6 +167,22 @@ func (f *Flags) ask(ctx context.Context, env *cli.Env, refusal *client.Error) (m
 	}
 	env.Note("no answer; continuing as a script")
 	return f.scriptMode(), nil
+}
+
+// refusingFleet returns the write's fleet if its probe mode is known to be "refuse", or else "".
+func (f *Flags) refusingFleet(ctx context.Context, env *cli.Env, c *client.Client) string {
+	name := f.Fleet
+	if name == "" { // endpoints belong to no fleet
+		name, _ = env.OnlyFleet(ctx, c) // with several fleets, the affected ones are unknown
+	}
+	if name == "" {
+		return ""
+	}
+	fleet, err := c.GetFleet(ctx, name)
+	if err != nil || fleet.Settings.Probe != wire.ProbeRefuse {
+		return ""
+	}
+	return name
 }
 
 // backendWait paces the attempts at a write whose backend is down.

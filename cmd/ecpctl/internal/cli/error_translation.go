@@ -123,3 +123,10 @@ func flagOf(cmd *cobra.Command, parameter string) string {
 	}
 	return strings.ReplaceAll(parameter, "_", " ")
 }
+
+// ExplainRestore adds an explanation to a text that quotes the reason of a rollout that a restore has
+// paused. That reason has no code, and is replicated state, so the nodes cannot reword it.
+func ExplainRestore(text string) string {
+	const reason = "a restore came in between"
+	return strings.Replace(text, reason, reason+" (the restored backup was taken before this revision was stable)", 1)
+}

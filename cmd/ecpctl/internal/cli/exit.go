@@ -111,7 +111,7 @@ func (env *Env) report(cmd *cobra.Command, err error) int {
 			e.Detail = summarized.summary
 		}
 	}
-	for i, line := range strings.Split(ErrorSummary(err), "\n") {
+	for i, line := range strings.Split(ExplainRestore(ErrorSummary(err)), "\n") {
 		if i == 0 {
 			env.Note("ecpctl: %s", Clean(line))
 		} else {

@@ -31,6 +31,12 @@ func (env *Env) IsInteractive() bool {
 	return os.Getenv("CI") == "" && isForeground(in)
 }
 
+// HasHumanReader reports whether a person seems to be reading standard output too. Only then may a
+// command omit advice that a script could be matching.
+func (env *Env) HasHumanReader() bool {
+	return env.IsInteractive() && terminal(env.Out) != nil
+}
+
 // terminal returns the stream's file if it is a terminal, or else nil.
 func terminal(stream any) *os.File {
 	if f, ok := stream.(*os.File); ok && term.IsTerminal(int(f.Fd())) {

@@ -76,6 +76,7 @@ resources are out of date after an upgrade; see "ecpctl retranslate".`,
 }
 
 func fleetReason(f wire.Fleet) string {
+	f.Reason = cli.ExplainRestore(f.Reason)
 	if f.State == wire.RolloutPaused && f.Rejected == 0 {
 		return strings.TrimPrefix(f.Reason+`; to continue, run "ecpctl --tenant `+f.Tenant+` rollout resume --fleet `+f.Name+`"`, "; ")
 	}

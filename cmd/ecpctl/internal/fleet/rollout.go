@@ -76,7 +76,8 @@ Healthy and Degraded describe the rollout, not the fleet's traffic. For that, us
 }
 
 func rolloutDetail(ctx context.Context, env *cli.Env, c *client.Client, t *cli.Table, fleet string, r *wire.Rollout) {
-	t.Line("fleet %s: revision %d to %d, %s, %s%s", fleet, r.From, r.To, strategyName(r.Strategy), r.State, cli.Prefixed(": ", r.Reason))
+	reason := cli.ExplainRestore(r.Reason)
+	t.Line("fleet %s: revision %d to %d, %s, %s%s", fleet, r.From, r.To, strategyName(r.Strategy), r.State, cli.Prefixed(": ", reason))
 	if len(r.Reverted) > 0 {
 		t.Line("%s", change.RevertedLine(ctx, c, fleet, r))
 	}
@@ -134,7 +135,7 @@ are newer than the stable revision. For older rollouts, use "ecpctl reports conv
 			t.Optional("STARTED", "STRATEGY", "BY", "ENDED")
 			t.Row("FROM", "TO", "STATE", "PROXIES", "STRATEGY", "STARTED", "ENDED", "BY", "REASON")
 			for _, r := range items {
-				reason := r.Reason
+				reason := cli.ExplainRestore(r.Reason)
 				if r.SupersededBy > 0 {
 					reason = fmt.Sprintf("superseded by %d", r.SupersededBy)
 				}

@@ -63,7 +63,7 @@ func endpointsDiff(env *cli.Env) *cobra.Command {
 		if !env.WantsTable() {
 			return env.Show(diff, nil)
 		}
-		env.Say("endpoints %s: from the present content to %d", cli.Clean(args[0]), past.N)
+		env.Say("endpoints %s: from the current version to version %d", cli.Clean(args[0]), past.N)
 		change.SayDiff(env, []wire.Change{diff})
 		return nil
 	})

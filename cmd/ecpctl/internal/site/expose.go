@@ -4,11 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
-	"net/url"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +13,6 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/sitefile"
 	"github.com/org/envoy-control-plane/internal/site"
 )
@@ -154,6 +149,8 @@ func (e *exposure) run(ctx context.Context) error {
 		e.NoteUnknownFleet(ctx, e.c, e.Fleet)
 		noteSimilarSite(ctx, e.Env, e.c, e.Fleet, e.Host)
 	}
+	// During the wait, a revert of somebody else's change may alter the spec.
+	changedSettings := diffSettings(sitefile.Settings(done.Previous), sitefile.Settings(done.Spec))
 	if e.f.Wait.On && done.Change != nil {
 		own := change.Scope{}
 		own.AddSite(e.Host, done.Spec)
@@ -165,6 +162,9 @@ func (e *exposure) run(ctx context.Context) error {
 		return err
 	}
 	e.sayRoutes()
+	if done.Previous != nil && e.HasHumanReader() {
+		change.SayDiffLines(e.Env, changedSettings)
+	}
 	if e.f.namesAccessLog {
 		noteAccessLog(e.Env, done.Spec.AccessLog)
 	}
@@ -188,7 +188,7 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		e.Patch.SiteChangeOptions = options
 		issuer := e.issuer(ctx)
 		discover(ctx, e.Env, e.Patch, issuer)
-		err = e.f.Probed(ctx, e.Env, func(probe string) (err error) {
+		err = e.f.Probed(ctx, e.Env, e.c, func(probe string) (err error) {
 			query.Probe = probe
 			done, err = e.patchSite(ctx, issuer, query)
 			return err
@@ -260,48 +260,6 @@ func (e *exposure) sayActions() {
 		e.Say("%s", cli.Clean(action))
 	}
 	e.said = len(e.Result.Actions)
-}
-
-// sayNextSteps prints what remains to be done before the site is reachable, and how to check it.
-func (e *exposure) sayNextSteps(ctx context.Context) {
-	spec, example := e.Result.Spec, strings.Replace(e.Result.URL, "*", "www", 1)
-	u, err := url.Parse(example)
-	if !e.WantsTable() || err != nil || example == "" {
-		return
-	}
-	e.Say("\nNext steps:")
-	if fleet, err := e.c.GetFleet(ctx, e.Fleet); err == nil && fleet.Connected == 0 {
-		e.Say("  Start a proxy, since fleet %s has none connected: ecpctl bootstrap --help", e.Fleet)
-	}
-	// The URL's port includes the Gateway's offset.
-	port, _ := strconv.Atoi(cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
-	httpPort := int(spec.HTTPPort) + port - int(cmp.Or(spec.HTTPSPort, spec.HTTPPort))
-	ports := "port " + strconv.Itoa(port)
-	if spec.HTTPPort != 0 && spec.HTTPSPort != 0 {
-		ports = fmt.Sprintf("ports %d and %d", httpPort, port)
-	}
-	if ip, _ := netip.ParseAddr(spec.Bind); ip.IsLoopback() {
-		address := spec.Bind
-		if ip.Is6() {
-			address = "[" + address + "]"
-		}
-		e.Say("  Send a request from the proxy's machine: curl --resolve %s %s",
-			wire.ShellWord(fmt.Sprintf("%s:%d:%s", u.Hostname(), port, address)), example)
-	} else if isPortSite(e.Host) {
-		e.Say("  Open %s on the proxies.", ports)
-	} else {
-		e.Say("  Point the DNS record for %s at the proxies, and open %s.", e.Host, ports)
-	}
-	if issuer := e.localIssuer(ctx); issuer != "" {
-		e.Say("  Install the local CA's root on the clients, unless they have it: %s", secret.RootCommand(e.Env, issuer))
-	} else if x := e.Result.Certificate; x != nil && x.Status.State != wire.CertificateValid {
-		if spec.HTTPPort != 0 && httpPort != 80 {
-			e.Say("  Forward port 80 to port %d, unless the issuer uses DNS-01: the CA sends its challenge to port 80.", httpPort)
-		}
-		e.Say("  Watch the certificate, which is self-signed until the CA issues it: ecpctl certificates list")
-		e.Say("  If validation fails, fix the cause and retry: ecpctl certificates renew %s", wire.ShellWord(e.Host))
-	}
-	e.Say("  See how a request is routed: ecpctl explain %s --fleet %s", example, e.Fleet)
 }
 
 // printSite prints the documents that expose would write to an empty fleet.

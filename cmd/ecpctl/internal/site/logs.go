@@ -83,17 +83,17 @@ func LogsCommand(env *cli.Env) *cobra.Command {
 		case err != nil:
 			return asFlagError(err)
 		case follow:
-			noteScope(cmd.Context(), env, c, fleet, o.Host)
+			noteScope(cmd.Context(), env, c, fleet, o.Host, log)
 			return followLog(cmd.Context(), env, c, fleet, o, log)
 		}
-		defer noteScope(cmd.Context(), env, c, fleet, o.Host)
+		defer noteScope(cmd.Context(), env, c, fleet, o.Host, log)
 		return showLog(env, log, o)
 	})
 	return cmd
 }
 
 // noteScope says what the log does not have: successful requests, and perhaps a site for the host.
-func noteScope(ctx context.Context, env *cli.Env, c *client.Client, fleet, host string) {
+func noteScope(ctx context.Context, env *cli.Env, c *client.Client, fleet, host string, log *wire.RequestLog) {
 	var site *wire.Site
 	var sites *wire.Sites
 	if host != "" {
@@ -108,8 +108,12 @@ func noteScope(ctx context.Context, env *cli.Env, c *client.Client, fleet, host 
 	case sites != nil:
 		noteUnknownHost(env, sites, fleet, host)
 	}
-	if env.WantsTable() {
+	switch {
+	case !env.WantsTable():
+	case !env.HasHumanReader():
 		noteSuccessfulRequests(env, fleet, site)
+	case len(log.Items) == 0: // the reader may be looking for a successful request
+		env.Note(`Successful requests are only in the access log; see "ecpctl logs --help".`)
 	}
 }
 

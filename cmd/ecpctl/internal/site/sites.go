@@ -295,6 +295,9 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 		if r.Traffic.Health == wire.TrafficNoData && x.Health == wire.TrafficNoData {
 			detail = "" // the remedy is above
 		}
+		if len(s.Rules) == 1 && string(detail) == trafficReason(x) {
+			detail = "" // the cause is above
+		}
 		match := strings.Join(append([]string{r.Match}, r.Conditions...), ", ")
 		t.Row(slices.Concat([]any{match}, trafficCells(&r.Traffic), []any{backendAddresses(backends, 2), detail})...)
 	}
@@ -336,10 +339,25 @@ func share(percent *float64, of *wire.SiteTraffic) string {
 }
 
 func trafficReason(x *wire.SiteTraffic) string {
+	reason := distinctCauses(x.Reason)
 	if x.LoggedFailures > 0 {
-		return cli.Plural(int(x.LoggedFailures), "logged failure") + ": " + x.Reason
+		return cli.Plural(int(x.LoggedFailures), "logged failure") + ": " + reason
 	}
-	return x.Reason
+	return reason
+}
+
+// distinctCauses omits a cause from the request log if a probe's result repeats it with the backend's
+// address. The API has only the joined text, whose beginning released clients may match.
+func distinctCauses(reason string) string {
+	causes := strings.Split(reason, "; ")
+	var distinct []string
+	for i, cause := range causes {
+		failure := strings.TrimPrefix(cause, "the backend ")
+		if !slices.ContainsFunc(causes[i+1:], func(later string) bool { return strings.HasSuffix(later, failure) }) {
+			distinct = append(distinct, cause)
+		}
+	}
+	return strings.Join(distinct, "; ")
 }
 
 func trafficDetail(x *wire.SiteTraffic) cli.Advice {
