@@ -129,6 +129,8 @@ func (b *browser) fitsPhone() {
 	b.t.Helper()
 	b.resize(390)
 	b.does("fit a phone", `document.documentElement.scrollWidth <= innerWidth ? "" : document.documentElement.scrollWidth + " pixels"`)
+	b.does("show the whole menu", `[...document.querySelectorAll("body > header nav a")]
+		.filter((a) => a.getBoundingClientRect().right > innerWidth).map((a) => a.textContent).join()`)
 	b.resize(1440)
 }
 
