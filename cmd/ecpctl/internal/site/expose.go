@@ -149,8 +149,6 @@ func (e *exposure) run(ctx context.Context) error {
 		e.NoteUnknownFleet(ctx, e.c, e.Fleet)
 		noteSimilarSite(ctx, e.Env, e.c, e.Fleet, e.Host)
 	}
-	// During the wait, a revert of somebody else's change may alter the spec.
-	changedSettings := diffSettings(sitefile.Settings(done.Previous), sitefile.Settings(done.Spec))
 	if e.f.Wait.On && done.Change != nil {
 		own := change.Scope{}
 		own.AddSite(e.Host, done.Spec)
@@ -162,9 +160,6 @@ func (e *exposure) run(ctx context.Context) error {
 		return err
 	}
 	e.sayRoutes()
-	if done.Previous != nil && e.HasHumanReader() {
-		change.SayDiffLines(e.Env, changedSettings)
-	}
 	if e.f.namesAccessLog {
 		noteAccessLog(e.Env, done.Spec.AccessLog)
 	}
@@ -247,6 +242,9 @@ func (e *exposure) sayChange() error {
 		return change.ShowPreview(e.Env, e.c, &e.f.Flags, &change.Plan{}, applied)
 	}
 	change.SayApplied(e.Env, e.Fleet, applied)
+	if isUpdate := done.Previous != nil && done.Spec != nil; isUpdate && e.HasHumanReader() {
+		change.SayDiffLines(e.Env, diffSettings(sitefile.Settings(done.Previous), sitefile.Settings(done.Spec)))
+	}
 	e.sayPasswords()
 	return nil
 }
