@@ -155,10 +155,14 @@ traefik: $(TRAEFIK) ## Install Traefik, a baseline for ecpbench, and print its p
 caddy: $(CADDY) ## Install Caddy, a baseline for benchmarks, and print its path
 	@echo $(CADDY)
 
+.PHONY: releases
+releases: ## Build the earlier releases that the long tests run and print their directories; needs the git history
+	@$(LAZY_GC) $(GO) run ./internal/test/internal/releases/prebuild $(lastword $(shell cat deploy/released/releases.txt))
+
 .PHONY: tools test-tools
 tools: $(GOLANGCI_LINT) $(BUF) $(ESBUILD) $(ACTIONLINT) $(HADOLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) test-tools ## Install the tools that .ci/run needs
 
-test-tools: envoys $(OIDC_PROVIDER)/node_modules/.package-lock.json $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS)
+test-tools: envoys releases $(OIDC_PROVIDER)/node_modules/.package-lock.json $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS)
 
 $(CONSOLE_LIBRARIES): api/console/package-lock.json | $(NODE)
 	@npm ci --prefix api/console --silent

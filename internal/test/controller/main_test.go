@@ -18,6 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 // pathsVariable passes paths, as JSON, to the process inside the namespaces.
@@ -31,7 +32,7 @@ const podNetwork = "10.244.0.1/16"
 var paths struct {
 	Binary, Envoy, Servers string
 	Definitions            []string
-	// BeforePolicies is the directory with the binaries of beforePoliciesCommit.
+	// BeforePolicies is the directory with the binaries of releases.BeforeSites.
 	BeforePolicies string
 	// NextDefinitions has a directory for each channel of the next Gateway API version.
 	NextDefinitions string
@@ -83,7 +84,7 @@ func findPrograms(ctx context.Context) error {
 	// This channel has fields that the nodes refuse.
 	paths.Definitions, errs[1] = local.GatewayAPIDefinitions(ctx, "experimental")
 	_, errs[2] = local.FindDebian(ctx, "etcd", "etcd-server")
-	paths.BeforePolicies, errs[3] = local.Released(ctx, beforePoliciesCommit)
+	paths.BeforePolicies, errs[3] = local.Released(ctx, releases.BeforeSites)
 	return errors.Join(errs[:]...)
 }
 

@@ -20,9 +20,6 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// beforePoliciesCommit is a release at feature level 13, whose controller ignores policies.
-const beforePoliciesCommit = "2b546ee073f8fca016d4e2b1be581bf67795b354"
-
 // testUpgradeToPolicies follows the documented order under requests: nodes, finalize, controller.
 func testUpgradeToPolicies(t *testing.T) {
 	options := nodeOptions(t.TempDir())

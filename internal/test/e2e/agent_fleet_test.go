@@ -26,6 +26,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/namespace"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 // agentFleet is the fleet edge, whose machines each have a network namespace. The nodes and the
@@ -64,7 +65,7 @@ func newAgentFleet(t *testing.T, nodes int) *agentFleet {
 	found := filepath.SplitList(os.Getenv(paths))
 	if len(found) == 0 {
 		ends := oldestAndNewest(t)
-		found = []string{ends[0].version, ends[0].path, ends[1].version, ends[1].path, releasedBin(t, beforeSitesCommit)}
+		found = []string{ends[0].version, ends[0].path, ends[1].version, ends[1].path, releasedBin(t, releases.BeforeSites)}
 	}
 	if !namespace.Enter(t, func() error { return nil }, "ECP_BUILT=1", paths+"="+strings.Join(found, ":")) {
 		return nil

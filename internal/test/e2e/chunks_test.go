@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 // TestLargeRouteConfiguration takes a route configuration that is large enough for chunks through an
@@ -20,7 +21,7 @@ import (
 func TestLargeRouteConfiguration(t *testing.T) {
 	// Not parallel: its large writes need enough CPU to finish within the API's timeouts.
 	c, k := newCluster(t, 3, local.TestDatabase(t)), newKubernetesDirectory(t)
-	c.options[2].Bin = filepath.Join(releasedBin(t, beforeSitesCommit), "envoy-control-plane")
+	c.options[2].Bin = filepath.Join(releasedBin(t, releases.BeforeSites), "envoy-control-plane")
 	c.start()
 	var routes strings.Builder
 	for i := range 700 {

@@ -13,16 +13,14 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
-
-// beforeDocumentsCommit is a released version that does not know documents.
-const beforeDocumentsCommit = "a874b7c27d7b955cf8d6625818409517594b8cde"
 
 // TestReleasedClientSparesDocuments checks that no command of a released ecpctl changes documents or
 // the resources generated from them, except for a rollback, which restores both.
 func TestReleasedClientSparesDocuments(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(releasedBin(t, beforeDocumentsCommit), "ecpctl")
+	program := filepath.Join(releasedBin(t, releases.BeforeDocuments), "ecpctl")
 	k := newKubernetesDirectory(t)
 	pebble, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: k.port})
 	if err != nil {
@@ -103,7 +101,7 @@ func TestPruningPolicies(t *testing.T) {
 	c.ecpctl(0, routes+policy, apply[:6]...)
 	outputHas(t, c.ecpctl(0, routes+policy, apply...), "no difference")
 
-	released := exec.CommandContext(t.Context(), filepath.Join(releasedBin(t, beforeSitesCommit), "ecpctl"), append(apply, "--server", c.servers())...)
+	released := exec.CommandContext(t.Context(), filepath.Join(releasedBin(t, releases.BeforeSites), "ecpctl"), append(apply, "--server", c.servers())...)
 	released.Stdin = strings.NewReader(routes)
 	out, err := released.CombinedOutput()
 	if err != nil {

@@ -12,16 +12,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-)
 
-// beforeSitesCommit is a released version whose ecpctl plans the changes of expose itself.
-const beforeSitesCommit = "2b546ee073f8fca016d4e2b1be581bf67795b354"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+)
 
 // TestExposeMatchesRelease runs the same commands with the released ecpctl and node, and with the
 // current ecpctl on a released and on a current node. Output, exit codes and documents must agree.
 func TestExposeMatchesRelease(t *testing.T) {
 	t.Parallel()
-	released := releasedBin(t, beforeSitesCommit)
+	released := releasedBin(t, releases.BeforeSites)
 	ca := httptest.NewTLSServer(http.NotFoundHandler()) // no order needs to succeed
 	t.Cleanup(ca.Close)
 	var runs []func(string) (string, int)
@@ -81,7 +80,7 @@ func TestExposeMatchesRelease(t *testing.T) {
 // each site must keep its policies, and these must still apply.
 func TestReleasedExposeKeepsPolicies(t *testing.T) {
 	t.Parallel()
-	released := filepath.Join(releasedBin(t, beforeSitesCommit), "ecpctl")
+	released := filepath.Join(releasedBin(t, releases.BeforeSites), "ecpctl")
 	c := startCluster(t, 1, "", "--secrets-key-file", secretsKey(t))
 	cert, key := certificate(t, "all", func(x *x509.Certificate) { x.DNSNames = []string{"*.example.com"} })
 	c.ecpctl(0, "", "secrets", "put", "all", "--cert", cert, "--key", key)

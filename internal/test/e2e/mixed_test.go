@@ -9,13 +9,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/local"
-)
-
-// Released versions, with which this one must work together.
-const (
-	releasedCommit = "60ef390810b7fe043d34b7796066ff5d85819608"
-	// earlierCommit is the one before, whose nodes an ecpctl of today must be able to back up and update.
-	earlierCommit = "bc64406a914d4c80c061c47946403f009590c93a"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 func releasedBin(t *testing.T, commit string) string {
@@ -31,10 +25,10 @@ func releasedBin(t *testing.T, commit string) string {
 // ecpctl of today, and the other way round.
 func TestReleasedGuides(t *testing.T) {
 	t.Parallel()
-	old, guides := releasedBin(t, releasedCommit), t.TempDir()
+	old, guides := releasedBin(t, releases.Baseline), t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "sh", "-ec",
-		`git -C ../../.. archive "$0" README.md docs | tar -x -C "$1"`, releasedCommit, guides).CombinedOutput(); err != nil {
-		t.Fatalf("read the guides of %s: %v\n%s", releasedCommit, err, out)
+		`git -C ../../.. archive "$0" README.md docs | tar -x -C "$1"`, releases.Baseline, guides).CombinedOutput(); err != nil {
+		t.Fatalf("read the guides of %s: %v\n%s", releases.Baseline, err, out)
 	}
 	files, err := filepath.Glob(filepath.Join(guides, "docs", "*.md"))
 	if err != nil {
@@ -64,7 +58,7 @@ func TestReleasedGuides(t *testing.T) {
 // TestUpdateBegins runs the first steps of an update with the new ecpctl, while all nodes still have an earlier version.
 func TestUpdateBegins(t *testing.T) {
 	t.Parallel()
-	c := local.TestCluster(t, local.ClusterOptions{Bin: filepath.Join(releasedBin(t, earlierCommit), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir()})
+	c := local.TestCluster(t, local.ClusterOptions{Bin: filepath.Join(releasedBin(t, releases.Oldest), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir()})
 	ecpctl := func(line string) (said string, err error) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "ecpctl"), strings.Fields("--server "+c.URLs()[0]+" "+line)...)
 		out, err := cmd.CombinedOutput()

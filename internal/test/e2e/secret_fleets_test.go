@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 // TestFleetsOfSecretsOnOlderNodes: nodes of released versions make a secret one for all fleets unless a request names
@@ -16,7 +17,7 @@ import (
 func TestFleetsOfSecretsOnOlderNodes(t *testing.T) {
 	t.Parallel()
 	c := local.TestCluster(t, local.ClusterOptions{
-		Bin: filepath.Join(releasedBin(t, releasedCommit), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir(),
+		Bin: filepath.Join(releasedBin(t, releases.Baseline), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir(),
 		Each: func(_ int, o *local.NodeOptions) { o.Args = append(o.Args, "--secrets-key-file", secretsKey(t)) },
 	})
 	for _, step := range []struct{ args, fleets []string }{

@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/released"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 // runs restarts a node with another binary and the same data.
@@ -73,8 +74,8 @@ func (c *cluster) same(when string, before past, until time.Time) {
 // old version. The latest release also creates a site with options, and its ecpctl manages the new nodes.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, from := range []string{"bc64406", "60ef390"} {
-		t.Run(from, func(t *testing.T) { upgrade(t, from, false) })
+	for _, from := range []string{releases.Oldest, releases.Baseline} {
+		t.Run(from[:7], func(t *testing.T) { upgrade(t, from, false) })
 	}
 	t.Run("latest", func(t *testing.T) { upgrade(t, latestRelease(t), true) })
 }
