@@ -140,9 +140,9 @@ test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages u
 	@$(RACE_TEST) -run SideBySide ./fsm
 
 .PHONY: flakes
-flakes: build envoy ## Repeat the quick tests beside a CPU load and list the failures (PACKAGES, RUNS=10, TESTS=regexp, LOAD=threads)
+flakes: build envoy $(if $(LONG),test-tools) ## Repeat tests beside a CPU load and list the failures (PACKAGES, RUNS=10, TESTS=regexp, LOAD=threads, LONG=1)
 	@MAKEFLAGS= $(GO) run ./internal/test/flakes -runs $(RUNS) -tests '$(value TESTS)' $(if $(LOAD),-load $(LOAD)) \
-	  $(addprefix ./,$(PACKAGES:./%=%))
+	  $(if $(LONG),-long) $(addprefix ./,$(PACKAGES:./%=%))
 
 # These long tests are left to make test-rare. They repeat another test's subject at a larger scale,
 # compare with other programs, or cover rare operations, and their load starves the tests beside them.
@@ -160,7 +160,7 @@ RARE_NAMES := ^Test($(subst $() ,|,$(RARE_TESTS)))$$
 # both cores. The costly random tests run again, with more seeds than in make test.
 # The tests in SOAK_FILES are left to make soak.
 SOAK_FILES   := cmd/ecpbench/% internal/test/e2e/install_test.go internal/test/gateway/ingress_parity_record_test.go
-LONG_FILES    = $(filter-out $(SOAK_FILES),$(shell git grep -lE --untracked '^//go:build (linux && )?full' -- '*_test.go'))
+LONG_FILES    = $(filter-out $(SOAK_FILES),$(shell git grep -lE --untracked '^//go:build (linux && )?full' -- '*_test.go' ':!*/testdata/*'))
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
 LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip 'TestGoAPICompatibility|$(RARE_NAMES)' -timeout 60m

@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,14 +23,32 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// parallelPackages is the number of test binaries that run together, as in "make test".
-const parallelPackages = 3
-
 type options struct {
 	packages   []string
 	runs, load int
 	tests      string
 	output     string
+	long       bool
+}
+
+// tier holds the settings that differ between the quick and the long tests.
+type tier struct {
+	buildFlags, testFlags []string
+	// parallelPackages is the number of test binaries that run together.
+	parallelPackages int
+}
+
+// tier returns the settings of "make test" or "make test-long". Long suites run one at a time,
+// because some of them need the whole machine.
+func (o options) tier() tier {
+	if o.long {
+		return tier{
+			buildFlags:       []string{"-tags=full,grpcnotrace"},
+			testFlags:        []string{"-test.parallel=4", "-test.timeout=60m"},
+			parallelPackages: 1,
+		}
+	}
+	return tier{testFlags: []string{"-test.parallel=8", "-test.timeout=20m"}, parallelPackages: 3}
 }
 
 // suite is the compiled tests of one package.
@@ -41,6 +60,7 @@ func main() {
 	flag.IntVar(&o.load, "load", runtime.NumCPU(), "number of busy threads beside the tests")
 	flag.StringVar(&o.tests, "tests", "", "run only the tests that match this regular expression")
 	flag.StringVar(&o.output, "output", "dist/flakes", "directory for the output of failed runs")
+	flag.BoolVar(&o.long, "long", false, "include the long tests, which have the build tag full")
 	flag.Parse()
 	o.packages = flag.Args()
 
@@ -63,14 +83,14 @@ func run(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(binaries)
-	suites, err := compile(ctx, o.packages, binaries)
+	suites, err := compile(ctx, o.tier(), o.packages, binaries)
 	if err != nil {
 		return err
 	}
 
 	results := newReport(filepath.Join(o.output, time.Now().Format("20060102-150405")), out)
 	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(parallelPackages)
+	group.SetLimit(o.tier().parallelPackages)
 	for range o.load {
 		go func() {
 			for running.Err() == nil { // keeps a CPU busy
@@ -81,7 +101,7 @@ func run(ctx context.Context, o options, out io.Writer) error {
 		results.progress(round, o.runs)
 		for _, s := range suites {
 			group.Go(func() error {
-				output, failure := s.run(running, o.tests)
+				output, failure := s.run(running, o.tier(), o.tests)
 				if running.Err() != nil {
 					return context.Cause(running)
 				}
@@ -94,9 +114,9 @@ func run(ctx context.Context, o options, out io.Writer) error {
 }
 
 // compile builds a binary in dir for each of the packages that has tests.
-func compile(ctx context.Context, packages []string, dir string) ([]suite, error) {
+func compile(ctx context.Context, t tier, packages []string, dir string) ([]suite, error) {
 	const format = "{{if or .TestGoFiles .XTestGoFiles}}{{.Module.Path}}\t{{.ImportPath}}\t{{.Dir}}{{end}}"
-	list, err := goCommand(ctx, append([]string{"list", "-f", format}, packages...)...)
+	list, err := t.goCommand(ctx, "list", append([]string{"-f", format}, packages...)...)
 	if err != nil {
 		return nil, fmt.Errorf("list the packages: %w", err)
 	}
@@ -108,7 +128,7 @@ func compile(ctx context.Context, packages []string, dir string) ([]suite, error
 			name: strings.TrimPrefix(path, module+"/"), dir: fields[2],
 			binary: filepath.Join(dir, strconv.Itoa(len(suites)), filepath.Base(path)+".test"),
 		}
-		if _, err := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", s.binary, path); err != nil {
+		if _, err := t.goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", s.binary, path); err != nil {
 			return nil, fmt.Errorf("compile the tests of %s: %w", s.name, err)
 		}
 		suites = append(suites, s)
@@ -116,17 +136,17 @@ func compile(ctx context.Context, packages []string, dir string) ([]suite, error
 	return suites, nil
 }
 
-func goCommand(ctx context.Context, args ...string) ([]byte, error) {
+func (t tier) goCommand(ctx context.Context, verb string, args ...string) ([]byte, error) {
+	args = slices.Concat([]string{verb}, t.buildFlags, args)
 	cmd := exec.CommandContext(ctx, "go", args...) //nolint:gosec // the developer names the packages
 	cmd.Stderr = os.Stderr
 	return cmd.Output()
 }
 
 // run starts a new process, so that a panic or a timeout ends only one run.
-func (s suite) run(ctx context.Context, tests string) ([]byte, error) {
-	//nolint:gosec // compile has built the binary
-	cmd := exec.CommandContext(ctx, s.binary,
-		"-test.paniconexit0", "-test.parallel=8", "-test.timeout=20m", "-test.run="+tests)
+func (s suite) run(ctx context.Context, t tier, tests string) ([]byte, error) {
+	args := append([]string{"-test.paniconexit0", "-test.run=" + tests}, t.testFlags...)
+	cmd := exec.CommandContext(ctx, s.binary, args...) //nolint:gosec // compile has built the binary
 	cmd.Dir = s.dir
 	cmd.WaitDelay = time.Minute // a process that a test has leaked can keep the output open
 	return cmd.CombinedOutput()

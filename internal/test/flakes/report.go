@@ -79,7 +79,7 @@ func (r *report) summarize() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.runs) == 0 {
-		return errors.New("no test has run; check PACKAGES and TESTS")
+		return errors.New("no test has run; check PACKAGES and TESTS, and set LONG=1 for long tests")
 	}
 	if len(r.failures) == 0 {
 		fmt.Fprintf(r.out, "no failures (packages: %d, runs of each: %d)\n",

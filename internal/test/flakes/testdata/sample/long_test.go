@@ -1,0 +1,7 @@
+//go:build full
+
+package sample
+
+import "testing"
+
+func TestTagged(t *testing.T) { t.Fatal("the long test has run") }
