@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Config is the content of the file.
@@ -51,14 +52,18 @@ type Login struct {
 	RefreshAt time.Time `yaml:"refresh-at,omitempty"`
 }
 
-var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN\pM._@:/-]{0,127}$`)
+// maxNameLength counts characters. As a repetition in validName, the limit would allocate 5 MB at
+// every start of ecpctl.
+const maxNameLength = 128
+
+var validName = regexp.MustCompile(`^[\pL\pN][\pL\pN\pM._@:/-]*$`)
 
 // CheckName returns an error unless name is valid for a new context. Valid names need no quoting
 // in a shell and cannot be mistaken for a flag.
 func CheckName(name string) error {
-	if !validName.MatchString(name) {
-		return fmt.Errorf("invalid context name %q: use up to 128 letters, digits and . _ - @ : /, "+
-			"starting with a letter or digit", name)
+	if utf8.RuneCountInString(name) > maxNameLength || !validName.MatchString(name) {
+		return fmt.Errorf("invalid context name %q: use up to %d letters, digits and . _ - @ : /, "+
+			"starting with a letter or digit", name, maxNameLength)
 	}
 	return nil
 }
