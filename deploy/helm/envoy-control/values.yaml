@@ -34,7 +34,7 @@ generateKeys: false
 # bootstrap the cluster and vote. Other pods serve xDS, REST and local reads as non-voters, so
 # removing them never affects quorum. An upgrade that lowers this number fails if a voter to be
 # demoted is unreachable: run "ecpctl cluster remove" for that node first. For evaluation, 1 is
-# accepted with replicaCount 1 and autoscaling disabled. See also networkPolicy.retryHooks.
+# accepted with replicaCount 1 and autoscaling disabled.
 voters: 3
 # Number of pods when autoscaling is disabled.
 replicaCount: 3
@@ -309,10 +309,8 @@ gatewayController:
 # All ingress and egress traffic is denied unless it is allowed here.
 networkPolicy:
   enabled: true
-  # Makes the hook that demotes voters retry for 30 seconds, and helm test for four minutes. Set this
-  # before you reduce voters: some network plugins admit a pod only after it has started, and a hook
-  # that cannot connect demotes nobody, which can cost the quorum. In return, the upgrade of a
-  # cluster that is down takes 30 seconds longer.
+  # Makes helm test retry for four minutes, because some network plugins admit a pod only after it
+  # has started. The hook that demotes voters always retries.
   retryHooks: false
   # NetworkPolicy peers that may call the REST API (in addition to the release's own pods), scrape
   # metrics, and connect to xDS. Without identity.enabled, any xDS client can read private keys, so

@@ -163,7 +163,7 @@ func TestChartRetriesHooks(t *testing.T) {
 	for _, want := range []bool{false, true} {
 		all := render(t, "helm/cases/default.yaml", fmt.Sprintf("networkPolicy.retryHooks=%t", want))
 		args := only[batchv1.Job](t, all, "Job/envoy-control-voters").Spec.Template.Spec.Containers[0].Args
-		if slices.Contains(args, "--timeout=30s") != want {
+		if !slices.Contains(args, "--timeout=30s") {
 			t.Errorf("with retryHooks=%t, the voters hook has the arguments %v", want, args)
 		}
 		policy := only[corev1.Pod](t, all, "Pod/envoy-control-test").Spec.RestartPolicy

@@ -21,9 +21,9 @@ identity.enabled there is no CA to verify HTTPS with, so restTLS must be turned 
   {{- end }}
 {{- end }}
 # Before the number of voters is reduced, this hook demotes the surplus voters one at a time, while
-# all pods are still running. It skips absent nodes and non-voters. If no node responds, it does
-# nothing: Argo CD also runs the hook before the first installation, and it must not block the
-# repair of a cluster that is down.
+# all pods are still running. It skips absent nodes and non-voters. If no node responds for 30
+# seconds, it does nothing: Argo CD also runs the hook before the first installation, and it must
+# not block the repair of a cluster that is down.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -100,9 +100,9 @@ spec:
             {{- if $secure }}
             - --ca=/run/authority/nodes.crt
             {{- end }}
-            {{- if .Values.networkPolicy.retryHooks }}
+            # With this flag, refused connections are retried. Some network plugins admit a pod only
+            # after it has started, and skipping the demotion could cost the quorum.
             - --timeout=30s
-            {{- end }}
             - cluster
             - demote
             - --ignore-not-found
