@@ -54,7 +54,8 @@ var rewordings = []rewording{
 	{
 		fsm.CodeInUse,
 		"%s %q of fleet %q needs it, in revision %d",
-		"still in use by %s %s of fleet %s (revision %s)",
+		"still in use by %s %s of fleet %s (revision %s); " +
+			"if a later revision removes the reference, the use ends once that revision is stable",
 	},
 	{
 		fsm.CodeInUse,

@@ -59,7 +59,11 @@ func TestRewordLeavesUserTextAlone(t *testing.T) {
 		code         fsm.Code
 		detail, want string
 	}{
-		{fsm.CodeInUse, quoted, `still in use by cluster "web" of fleet "edge" (revision 3)`},
+		{
+			fsm.CodeInUse, quoted,
+			`still in use by cluster "web" of fleet "edge" (revision 3); ` +
+				"if a later revision removes the reference, the use ends once that revision is stable",
+		},
 		{fsm.CodeInUse, quoted + " and more", quoted + " and more"},
 		{fsm.CodeReadOnly, "the cluster is read-only: " + quoted, "the cluster is read-only: " + quoted},
 		{
