@@ -3149,6 +3149,9 @@ components:
             wrapper or a `route_config` key. Endpoints and secrets are rejected (`not_staged`) because they have their own API
             paths.
 
+            Items from `listResources` and `getResource` are accepted too. Their `type`, `version` and `index` are ignored; use
+            `expect_revision` as the precondition. If you edit the domains of a virtual host, omit its `aliases`.
+
             Any notation that Envoy 1.40 accepts in a file is accepted. An extension of a type unknown to this build becomes a
             TypedStruct, with a warning; given as `@type` and a base64 `value`, it is sent unchanged. Inline secrets are rejected
             (`inline_secret`), except in fields that offer no alternative, where they cause a warning.

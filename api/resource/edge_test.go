@@ -81,6 +81,8 @@ func TestEdges(t *testing.T) {
 		"nulls":                   {`{"name": "web", "ttl": null, "aliases": null, "resource": ` + cluster(`, "type": null`) + `}`, nil},
 		"ttl in Go's notation":    {`{"name": "web", "ttl": "1ms", "resource": ` + cluster("") + `}`, []string{"invalid_resource u[0].ttl"}},
 		"ttl that would vanish":   {`{"name": "web", "ttl": "0.0001s", "resource": ` + cluster("") + `}`, []string{"invalid_resource u[0].ttl"}},
+		"a listed item's ttl":     {`{"type": "cluster", "ttl": "1us", "resource": ` + cluster("") + `}`, []string{"invalid_resource u[0].ttl"}},
+		"a listed item's typo":    {`{"type": "cluster", "alias": [], "resource": ` + cluster("") + `}`, []string{"unknown_field u[0].alias"}},
 		"negative ttl":            {`{"name": "web", "ttl": "-1s", "resource": ` + cluster("") + `}`, []string{"invalid_resource u[0].ttl"}},
 		"an alias that is none":   {`{"name": "web", "aliases": ["a", ""], "resource": ` + cluster("") + `}`, []string{"invalid_name u[0].aliases[1]"}},
 		"only the form has it":    {`{"name": "l", "resource": {"@type": "` + fsm.TypeListener + `", "address": {"socket_address": {"address": "::1", "port_value": 1}}}}`, []string{"invalid_name u[0].name"}},

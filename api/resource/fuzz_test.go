@@ -47,6 +47,7 @@ func FuzzDecode(f *testing.F) {
 		listener(rds, `{"name": "own", "typed_config": {"@type": "type.googleapis.com/acme.Filter", "value": "CgF4"}},`),
 		listener(routes(`"route": {"cluster": "a", "timeout": "1.5s"}`), ""),
 		cluster(`, "type": "EDS", "connectTimeout": "0.25s"`),
+		`{"type": "cluster", "name": "web", "version": "1-a", "index": 1, "ttl": "1m30s", "resource": ` + cluster("") + `}`,
 		`{"name": "x", "ttl": "5s", "aliases": ["y"], "resource": {"@type": "a/b.C", "value": ""}}`,
 		extension(`{"@type": "type.googleapis.com/google.protobuf.Empty", "value": {}}`),
 		extension(`{"@type": "type.googleapis.com/google.protobuf.Any", "value": {"@type": "type.googleapis.com/google.protobuf.Duration", "value": "1s"}}`),

@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,8 @@ type item struct {
 	ttl      time.Duration
 	// routeConfig is the route configuration of a virtual host without the Resource form.
 	routeConfig string
+	// listed is true for an item in the form that a GET returns, [wire.Resource].
+	listed bool
 }
 
 // item parses an entry. It returns nil when it cannot.
@@ -84,9 +87,22 @@ func (d *Decoder) typeOf(path string, v value, ps *problems) (string, bool) {
 	return full, true
 }
 
-// wrapped parses the Resource form.
+// readOnlyKeys are the fields that a listed item has in addition to those of the Resource form.
+var readOnlyKeys = []string{"type", "version", "index"}
+
+// isListed reports whether a wrapped resource has the form that a GET returns.
+func isListed(v value) bool {
+	has := func(key string) bool {
+		_, ok := v.member(key)
+		return ok
+	}
+	return !has(keyType) && slices.ContainsFunc(readOnlyKeys, has)
+}
+
+// wrapped parses the Resource form, or a listed item.
 func (d *Decoder) wrapped(path string, v value, ps *problems) *item {
 	it := &item{path: path, body: join(path, "resource"), namePath: join(path, "name"), apart: []string{keyType}}
+	it.listed = isListed(v)
 	seen, holds := map[string]bool{}, false
 	for key, e := range v.members() {
 		at := member(key).below(path)
@@ -95,7 +111,8 @@ func (d *Decoder) wrapped(path string, v value, ps *problems) *item {
 			continue
 		}
 		seen[key] = true
-		if e.kind() == 'n' {
+		readOnly := it.listed && slices.Contains(readOnlyKeys, key)
+		if readOnly || e.kind() == 'n' {
 			continue
 		}
 		ok := true
@@ -107,6 +124,9 @@ func (d *Decoder) wrapped(path string, v value, ps *problems) *item {
 			it.aliases, ok = texts(e)
 		case "ttl":
 			it.ttl, ok = ttlOf(e)
+			if !ok && it.listed {
+				it.ttl, ok = listedTTL(e)
+			}
 		case "resource":
 			it.value, ok = e, e.kind() == '{'
 			holds = ok
@@ -164,6 +184,13 @@ func ttlOf(v value) (time.Duration, bool) {
 	return got, got == 0 || got >= time.Millisecond
 }
 
+// listedTTL reads a duration in Go's notation, such as "1m30s", which responses use.
+func listedTTL(v value) (time.Duration, bool) {
+	text, _ := v.text()
+	ttl, err := time.ParseDuration(text)
+	return ttl, err == nil && ttl >= time.Millisecond
+}
+
 // isBareExtension reports whether an item is the configuration of a filter or another extension, without what names it.
 func (it *item) isBareExtension(md protoreflect.MessageDescriptor) bool {
 	return it.body == it.path && md.Fields().ByName("name") == nil && strings.HasPrefix(string(md.FullName()), "envoy.extensions.")
@@ -203,11 +230,17 @@ func (it *item) virtualHost(own string, m protoreflect.Message, ps *problems) {
 			ps.add(it.namePath, wire.CodeInvalidName, "the wrapper of virtual host %q must be named <route configuration>/%s, not %q", own, own, it.name)
 		}
 	}
-	if it.aliases != nil {
-		return
-	}
+	var defaults []string
 	domains := m.Get(m.Descriptor().Fields().ByName("domains")).List()
 	for i := range domains.Len() {
-		it.aliases = append(it.aliases, config+"/"+domains.Get(i).String())
+		defaults = append(defaults, config+"/"+domains.Get(i).String())
+	}
+	switch {
+	case it.aliases == nil:
+		it.aliases = defaults
+	case it.listed && !slices.Equal(slices.Sorted(slices.Values(it.aliases)), slices.Sorted(slices.Values(defaults))):
+		// A GET also returns default aliases, which a client that edits the domains can overlook.
+		ps.warn(join(it.path, "aliases"), "", "the aliases differ from the domains, and proxies that load virtual hosts "+
+			"on demand find them by alias; omit the aliases to get one for each domain")
 	}
 }

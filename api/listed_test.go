@@ -1,0 +1,35 @@
+package api_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+const separateHost = `{"@type":"type.googleapis.com/envoy.config.route.v3.VirtualHost",
+	"route_config":"edge","name":"shop","domains":["shop.test"]}`
+
+func TestUpsertAcceptsListedItems(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy).withFleet()
+	r.change(separateHost, `{"ttl":"90s","aliases":["w"],"resource":`+web+`}`)
+	var dump []string
+	for _, item := range decoded[wire.List[json.RawMessage]](r.get(fleetPath+"/resources"), 200).Items {
+		dump = append(dump, string(item))
+	}
+	again := r.post(changePath, upserts(dump...))
+	if got := decoded[wire.Changed](again, 200); len(dump) != 2 || len(got.Changed) != 0 {
+		t.Fatalf("applying %q has changed %+v", dump, got.Changed)
+	}
+	const warning = "the aliases differ from the domains"
+	if strings.Contains(string(again.raw), warning) {
+		t.Errorf("an unedited dump got a warning: %s", again.raw)
+	}
+
+	edited := strings.Replace(upserts(dump...), `"shop.test"`, `"shop.test","new.test"`, 1)
+	if got := r.post(changePath, edited).is(201); !strings.Contains(string(got.raw), warning) {
+		t.Errorf("a domain without an alias got no warning: %s", got.raw)
+	}
+}
