@@ -13,6 +13,7 @@ func listDocuments(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.setRevisionHeader(rev)
 	statuses, err := s.translations.Statuses(c.ctx, st, rev)
 	if err != nil {
 		return nil, err
@@ -29,6 +30,7 @@ func getDocument(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.setRevisionHeader(rev)
 	id := c.param("id")
 	res, ok := rev.Resource(fsm.TypeDocument, id)
 	if !ok {

@@ -33,3 +33,26 @@ func TestUpsertAcceptsListedItems(t *testing.T) {
 		t.Errorf("a domain without an alias got no warning: %s", got.raw)
 	}
 }
+
+func TestReadsNameTheirRevision(t *testing.T) {
+	t.Parallel()
+	r := newRig(t).withFleet()
+	check := func(path string, status int, want string) {
+		t.Helper()
+		if got := r.get(fleetPath + path).is(status).header.Get(wire.HeaderRevision); got != want {
+			t.Errorf("%s names revision %q, want %s", path, got, want)
+		}
+	}
+	check("/resources", 200, "0")
+	check("/resources/cluster/a", 404, "0")
+	r.change(cluster("a", ""))
+	r.change(cluster("b", ""))
+	check("/resources/cluster/a", 200, "2")
+	check("/resources/cluster/a?revision=1", 200, "1")
+	check("/documents", 200, "2")
+	check("/documents/HTTPRoute%2Fdefault%2Fshop", 404, "2")
+
+	first := decoded[wire.List[wire.Resource]](r.get(fleetPath+"/resources?limit=1"), 200)
+	r.change(cluster("c", ""))
+	check("/resources?cursor="+first.Next, 200, "2")
+}

@@ -48,6 +48,16 @@ func (s *Server) queriedRevision(c *call, st *fsm.State) (*fsm.Revision, error) 
 	return s.revisionOf(c, st, n)
 }
 
+// setRevisionHeader names the revision that a response shows; rev is nil for an empty fleet. A separate
+// read of the fleet could return a later revision, and expect_revision would then miss a change.
+func (c *call) setRevisionHeader(rev *fsm.Revision) {
+	var n uint64
+	if rev != nil {
+		n = rev.Info.GetRevision()
+	}
+	c.w.Header().Set(wire.HeaderRevision, strconv.FormatUint(n, 10))
+}
+
 func (s *Server) resourceJSON(res *fsmpb.Resource) (wire.Resource, error) {
 	message, err := s.message(res)
 	if err != nil {
@@ -86,6 +96,7 @@ func listResources(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.setRevisionHeader(rev)
 	return resourcePage(p, rev, func(t string) bool { return fsm.IsServed(t) && (url == "" || t == url) }, s.resourceJSON)
 }
 
@@ -156,6 +167,7 @@ func getResource(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.setRevisionHeader(rev)
 	res, ok := rev.Resource(url, c.param("name"))
 	if !ok || !fsm.IsServed(url) {
 		return nil, refuse(wire.CodeResourceNotFound, "fleet %q has no %s %q",

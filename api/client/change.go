@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
@@ -83,8 +84,30 @@ func (c *Client) Resources(ctx context.Context, fleet string, q ResourceQuery) i
 func (c *Client) GetResource(
 	ctx context.Context, fleet string, key wire.ResourceKey, revision uint64,
 ) (*wire.Resource, error) {
-	path := c.ofTenant("fleets", fleet, "resources", strings.TrimPrefix(key.Type, typePrefix), key.Name)
-	return fetch[wire.Resource](ctx, c, path, queryOf("revision", number(revision)))
+	return fetch[wire.Resource](ctx, c, c.resource(fleet, key), queryOf("revision", number(revision)))
+}
+
+// GetCurrentResource returns a resource and the fleet's revision from a single read. Pass the revision
+// as [wire.ChangeSet.ExpectRevision] to write an edit back safely. The revision is also valid if the
+// error has [wire.CodeResourceNotFound]. The call fails on older nodes, which do not report it.
+func (c *Client) GetCurrentResource(ctx context.Context, fleet string, key wire.ResourceKey) (*wire.Resource, uint64, error) {
+	var header string
+	r := &request{method: http.MethodGet, path: c.resource(fleet, key)}
+	r.onHeader = func(h http.Header) { header = h.Get(wire.HeaderRevision) }
+	var out *wire.Resource
+	err := c.do(ctx, r, &out)
+	if err != nil && CodeOf(err) != wire.CodeResourceNotFound {
+		return nil, 0, err
+	}
+	revision, parseErr := strconv.ParseUint(header, 10, 64)
+	if parseErr != nil {
+		return nil, 0, fmt.Errorf("the response has no valid %s header; upgrade the control plane nodes", wire.HeaderRevision)
+	}
+	return out, revision, err
+}
+
+func (c *Client) resource(fleet string, key wire.ResourceKey) string {
+	return c.ofTenant("fleets", fleet, "resources", strings.TrimPrefix(key.Type, typePrefix), key.Name)
 }
 
 // Revisions lists a fleet's revisions, newest first.

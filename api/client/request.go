@@ -51,6 +51,8 @@ type request struct {
 	acceptStale bool
 	// omitGenerated sets [wire.HeaderOmitGenerated].
 	omitGenerated bool
+	// onHeader, if set, receives the header of each response that is read.
+	onHeader func(http.Header)
 }
 
 // changesState reports whether the request is a write other than a dry run or a diff.

@@ -210,6 +210,9 @@ func (s *session) try(ctx context.Context, server string, r *request, out any) e
 		return fmt.Errorf("read the response from %s: %w", server, err)
 	}
 	s.saw(answer.Header)
+	if r.onHeader != nil {
+		r.onHeader(answer.Header)
+	}
 	if answer.StatusCode/100 != 2 && (!r.once || strings.HasPrefix(answer.Header.Get("Content-Type"), wire.MediaProblem)) {
 		e := answerError(server, answer, body)
 		if e.Code == wire.CodeEpochChanged {

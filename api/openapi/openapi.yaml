@@ -499,7 +499,11 @@ paths:
       responses:
         '200':
           description: A page
-          headers: *headers
+          headers: &revisionHeaders
+            Ecp-Index: {$ref: '#/components/headers/Ecp-Index'}
+            Ecp-Epoch: {$ref: '#/components/headers/Ecp-Epoch'}
+            Ecp-Revision: {$ref: '#/components/headers/Ecp-Revision'}
+            X-Request-Id: {$ref: '#/components/headers/X-Request-Id'}
           content: {application/json: {schema: {$ref: '#/components/schemas/ResourceList'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/resources/{type}/{name}:
@@ -517,7 +521,7 @@ paths:
       responses:
         '200':
           description: The resource
-          headers: *headers
+          headers: *revisionHeaders
           content: {application/json: {schema: {$ref: '#/components/schemas/Resource'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/documents:
@@ -533,7 +537,7 @@ paths:
       responses:
         '200':
           description: A page
-          headers: *headers
+          headers: *revisionHeaders
           content: {application/json: {schema: {$ref: '#/components/schemas/DocumentList'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/documents/{id}:
@@ -550,7 +554,7 @@ paths:
       responses:
         '200':
           description: The document
-          headers: *headers
+          headers: *revisionHeaders
           content: {application/json: {schema: {$ref: '#/components/schemas/Document'}}}
         default: *problem
   /api/v1/tenants/{tenant}/fleets/{fleet}/revisions:
@@ -2733,6 +2737,11 @@ components:
       description: |
         Epoch of the index. Absent before the cluster has an epoch, or if this node has not yet applied the acknowledged write.
       schema: {type: string}
+    Ecp-Revision:
+      description: |
+        The fleet's revision that the response shows. Pass it as `expect_revision` to write an edit back safely. A read that fails with
+        `resource_not_found` or `document_not_found` has this header too.
+      schema: {type: integer, minimum: 0}
     X-Request-Id:
       description: The request's ID, or a generated one; it appears in the node's log
       required: true

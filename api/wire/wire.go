@@ -11,6 +11,9 @@ const (
 	// HeaderStale is "true" if the node is cut off from the leader or behind it, so that a read may
 	// be out of date.
 	HeaderStale = "Ecp-Stale"
+	// HeaderRevision is the fleet's revision from which resources or documents were read, also if the
+	// requested one was not found. It is the value for [ChangeSet.ExpectRevision].
+	HeaderRevision = "Ecp-Revision"
 	// HeaderIdempotencyKey makes a retried write apply once.
 	HeaderIdempotencyKey = "Idempotency-Key"
 	// HeaderReplayed is "true" if a write gets the answer to its first attempt.

@@ -1,0 +1,46 @@
+package client_test
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+)
+
+func TestGetCurrentResource(t *testing.T) {
+	c, _, _, _ := rig(t)
+	ctx := t.Context()
+	_, err := c.PutFleet(ctx, "edge", wire.FleetPut{})
+	must(t, err)
+	_, err = c.Change(ctx, "edge", wire.ChangeSet{Upsert: []json.RawMessage{cluster("a", "")}}, client.ChangeOptions{})
+	must(t, err)
+
+	got, revision, err := c.GetCurrentResource(ctx, "edge", wire.ResourceKey{Type: "cluster", Name: "a"})
+	must(t, err)
+	if got.Name != "a" || revision != 1 {
+		t.Errorf("got %+v at revision %d", got, revision)
+	}
+	_, revision, err = c.GetCurrentResource(ctx, "edge", wire.ResourceKey{Type: "cluster", Name: "b"})
+	if client.CodeOf(err) != wire.CodeResourceNotFound || revision != 1 {
+		t.Errorf("a missing resource: %v at revision %d", err, revision)
+	}
+}
+
+func TestGetCurrentResourceFromOlderNode(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"type":"cluster","name":"a"}`)
+	}))
+	defer node.Close()
+	c, err := client.New(client.Options{Servers: []string{node.URL}})
+	must(t, err)
+	defer c.Close()
+	_, _, err = c.GetCurrentResource(t.Context(), "edge", wire.ResourceKey{Type: "cluster", Name: "a"})
+	if err == nil || !strings.Contains(err.Error(), "upgrade") {
+		t.Errorf("got %v, want advice to upgrade", err)
+	}
+}
