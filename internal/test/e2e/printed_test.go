@@ -104,6 +104,9 @@ func (r *reader) placeholders() *strings.Replacer {
 		"edge-1.yaml && envoy -c edge-1.yaml", "edge-7.yaml && envoy -c edge-7.yaml",
 		"bootstrap edge-1 --fleet edge >", "bootstrap edge-7 --fleet edge >",
 		"bootstrap edge-1 --fleet edge --pki pki --out edge-1 && envoy -c edge-1/", "bootstrap edge-7 --fleet edge --pki pki --out edge-7 && envoy -c edge-7/",
+		"edge-1 --fleet edge --live-metrics >", "edge-7 --fleet edge --live-metrics >",
+		"edge-1 --fleet edge --live-metrics --pki pki --out edge-1 && envoy -c edge-1/",
+		"edge-7 --fleet edge --live-metrics --pki pki --out edge-7 && envoy -c edge-7/",
 		"${fpath[1]}", ".", // a variable of zsh
 		// The nodes allow no other authority than the test's.
 		"--accept-terms", "--accept-terms --directory-ca root.pem",
