@@ -54,6 +54,9 @@ func (s *Server) putCredential(c *call, raw []byte) (*answer, error) {
 	command.Hash = s.deps.Secrets.Digest(command.Hash, []byte(in.For))
 	command.Info = &fsmpb.SecretInfo{Kind: kindCredential, For: in.For}
 	clear(plain)
+	if command.ExpectVersion, err = s.expectedVersion(c); err != nil {
+		return nil, err
+	}
 	sum, err := s.keyedSum(raw)
 	if err != nil {
 		return nil, err

@@ -143,6 +143,9 @@ func (s *Server) putEndpoints(c *call) (*answer, error) {
 	if command.Place, err = c.place(); err != nil {
 		return nil, err
 	}
+	if command.ExpectVersion, err = s.expectedVersion(c); err != nil {
+		return nil, err
+	}
 	warnings, err := s.decodeEndpoints(c.ctx, raw, command)
 	if err != nil {
 		return nil, err

@@ -203,12 +203,12 @@ func liveRoutes() []Route {
 	return []Route{
 		{get, servicesPath, "listEndpoints", viewer, ScopeWithin, KindPlain, with(listing, "deleted", "used_by"), read(listEndpoints)},
 		{get, servicePath, "getEndpoints", viewer, ScopeWithin, KindPlain, reading, read(getEndpoints)},
-		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part", "probe"}, (*Server).putEndpoints},
+		{put, servicePath, "putEndpoints", operator, ScopeWithin, KindPlain, []string{"dry_run", "part", "probe", "expect_version"}, (*Server).putEndpoints},
 		{del, servicePath, "deleteEndpoints", operator, ScopeWithin, KindPlain, []string{"force"}, (*Server).deleteEndpoints},
 
 		{get, secretsPath, "listSecrets", viewer, ScopeWithin, KindPlain, with(listing, "used_by"), sealing(read(listSecrets))},
 		{get, secretPath, "getSecret", viewer, ScopeWithin, KindPlain, reading, sealing(read(getSecret))},
-		{put, secretPath, "putSecret", operator, ScopeWithin, KindPlain, []string{"fleets", "dry_run", "force"}, sealing((*Server).putSecret)},
+		{put, secretPath, "putSecret", operator, ScopeWithin, KindPlain, []string{"fleets", "dry_run", "force", "expect_version"}, sealing((*Server).putSecret)},
 		{del, secretPath, "deleteSecret", operator, ScopeWithin, KindPlain, []string{"force"}, sealing((*Server).deleteSecret)},
 	}
 }

@@ -165,6 +165,9 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 	if err := s.setFleets(c, command); err != nil {
 		return nil, err
 	}
+	if command.ExpectVersion, err = s.expectedVersion(c); err != nil {
+		return nil, err
+	}
 	sum, err := s.keyedSum(raw)
 	if err != nil {
 		return nil, err

@@ -141,7 +141,11 @@ func (c *call) simulate(before *fsm.State, commands ...*fsmpb.Command) (after *f
 // needLevel refuses a command that the cluster's feature level does not know. Apply
 // would refuse it as unknown, without the reason.
 func (s *Server) needLevel(c *call, command *fsmpb.Command) error {
-	need := fsm.RequiredLevel(command)
+	return s.requireLevel(c, fsm.RequiredLevel(command))
+}
+
+// requireLevel refuses a request unless the cluster has reached a feature level.
+func (s *Server) requireLevel(c *call, need uint32) error {
 	if s.deps.Cluster.State().FeatureLevel() >= need {
 		return nil
 	}

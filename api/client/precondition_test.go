@@ -44,3 +44,19 @@ func TestGetCurrentResourceFromOlderNode(t *testing.T) {
 		t.Errorf("got %v, want advice to upgrade", err)
 	}
 }
+
+func TestPutSecretIfVersion(t *testing.T) {
+	c, _, _, _ := rig(t)
+	ctx := t.Context()
+	_, err := c.PutSecret(ctx, "key", json.RawMessage(`{"n":1}`))
+	must(t, err)
+	first, err := c.GetSecret(ctx, "key")
+	must(t, err)
+	_, err = c.PutSecretIfVersion(ctx, "key", first.Version, json.RawMessage(`{"n":2}`))
+	must(t, err)
+	for version, want := range map[string]wire.Code{first.Version: wire.CodeRevisionConflict, "": wire.CodeInvalidParameter} {
+		if _, err := c.PutSecretIfVersion(ctx, "key", version, json.RawMessage(`{"n":3}`)); client.CodeOf(err) != want {
+			t.Errorf("version %q: got %v, want %s", version, err, want)
+		}
+	}
+}

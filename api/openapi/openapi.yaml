@@ -1095,6 +1095,13 @@ paths:
         - *dry_run
         - &part {name: part, in: query, description: '`add` supplements the discovered endpoints; `instead` overrides them until these endpoints are deleted', schema: {type: string, enum: [add, instead]}}
         - *probe
+        - &expectVersion
+          name: expect_version
+          in: query
+          description: |
+            The write fails with 409 `revision_conflict` unless this is the current `version`. A secret that already has the
+            requested content and fleets is reported as `unchanged`, even if its version is newer.
+          schema: {type: string, minLength: 1, maxLength: 64}
       requestBody:
         required: true
         content:
@@ -1226,6 +1233,7 @@ paths:
           schema: {type: string}
         - *key
         - *dry_run
+        - *expectVersion
       requestBody:
         required: true
         content:

@@ -42,7 +42,7 @@ const (
 	CodeTenantProtected     Code = "tenant_protected"      // the tenant "default" cannot be deleted
 	CodeFleetNotFound       Code = "fleet_not_found"       // the fleet does not exist
 	CodeFleetHasProxies     Code = "fleet_has_proxies"     // the fleet has connected proxies or agents; force deletes it anyway
-	CodeRevisionConflict    Code = "revision_conflict"     // the fleet is not at the expected revision
+	CodeRevisionConflict    Code = "revision_conflict"     // the fleet is not at the expected revision, or the endpoints or secret are not at the expected version
 	CodeRevisionNotFound    Code = "revision_not_found"    // the revision does not exist or is no longer kept
 	CodeResourceNotFound    Code = "resource_not_found"    // the resource does not exist in the fleet
 	CodeWouldEmpty          Code = "would_empty"           // the fleet would lose its last listener or cluster; force allows it

@@ -1,0 +1,71 @@
+package api_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+)
+
+// forEachConditionalWrite runs a test for each kind of PUT that takes expect_version.
+func forEachConditionalWrite(t *testing.T, level uint32, test func(w conditionalWrite)) {
+	for name, w := range map[string]conditionalWrite{
+		"endpoints": {
+			path: "/api/v1/tenants/default/endpoints/web",
+			format: `{"endpoints":[{"lb_endpoints":[{"endpoint":{"address":
+				{"socket_address":{"address":"127.0.0.1","port_value":%d}}}}]}]}`,
+		},
+		"secret":     {path: secretsPath + "/key", format: `{"generic_secret":{"secret":{"inline_string":"%d"}}}`},
+		"credential": {path: secretsPath + "/consul", format: `{"for":"https://consul.test","token":"%d"}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w.rig = newRigOn(t, newNode(newLedgerAt(level)), withEnvoy, withSealer)
+			test(w)
+		})
+	}
+}
+
+// conditionalWrite is a path, and the format of a body that contains a number.
+type conditionalWrite struct {
+	rig          *rig
+	path, format string
+}
+
+func (w conditionalWrite) put(n int, query string, header ...string) *reply {
+	return w.rig.put(w.path+query, fmt.Sprintf(w.format, n), header...)
+}
+
+// ifCurrent returns a query that expects the current version.
+func (w conditionalWrite) ifCurrent() string {
+	version := decoded[map[string]json.RawMessage](w.rig.get(w.path), 200)["version"]
+	return "?expect_version=" + strings.Trim(string(version), `"`)
+}
+
+func TestExpectVersion(t *testing.T) {
+	t.Parallel()
+	forEachConditionalWrite(t, fsm.LevelPreconditions, func(w conditionalWrite) {
+		w.put(1, "?expect_version=1-a").refused(wire.CodeRevisionConflict)
+		w.put(1, "").is(201)
+		ifFirst := w.ifCurrent()
+		w.put(2, ifFirst, wire.HeaderIdempotencyKey, "k").is(200)
+		ifSecond := w.ifCurrent()
+		w.put(3, ifFirst).refused(wire.CodeRevisionConflict)
+		w.put(3, ifFirst+"&dry_run=true").refused(wire.CodeRevisionConflict)
+		w.put(3, "?expect_version=").refused(wire.CodeInvalidParameter, "query.expect_version")
+		w.put(3, "?expect_version="+strings.Repeat("1", 65)).refused(wire.CodeInvalidParameter, "query.expect_version")
+		w.put(3, ifSecond).is(200)
+		w.put(2, ifFirst, wire.HeaderIdempotencyKey, "k").is(200) // a retry gets its first result
+	})
+}
+
+func TestExpectVersionBeforeFinalize(t *testing.T) {
+	t.Parallel()
+	forEachConditionalWrite(t, fsm.LevelPreconditions-1, func(w conditionalWrite) {
+		w.put(1, "?expect_version=1-a").refused(wire.CodeNotFinalized)
+		w.put(1, "?expect_version=1-a&dry_run=true").refused(wire.CodeNotFinalized)
+		w.put(1, "").is(201)
+	})
+}
