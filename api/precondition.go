@@ -17,7 +17,10 @@ func (s *Server) expectedVersion(c *call) (string, error) {
 	}
 	version := c.query.Get(name)
 	if version == "" || len(version) > maxVersionBytes {
-		return "", refuseParameter(name, "must be the version from a GET, not %.100q", version)
+		return "", refuseParameter(name, "must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
+	}
+	if version == fsm.VersionNone {
+		return version, s.requireLevel(c, fsm.LevelCreateOnly)
 	}
 	return version, s.requireLevel(c, fsm.LevelPreconditions)
 }

@@ -69,3 +69,21 @@ func TestExpectVersionBeforeFinalize(t *testing.T) {
 		w.put(1, "").is(201)
 	})
 }
+
+func TestExpectVersionNone(t *testing.T) {
+	t.Parallel()
+	forEachConditionalWrite(t, fsm.LevelCreateOnly, func(w conditionalWrite) {
+		w.put(1, "?expect_version=none").is(201)
+		w.put(1, "?expect_version=none").refused(wire.CodeRevisionConflict)
+		w.put(2, "?expect_version=none").refused(wire.CodeRevisionConflict)
+		w.rig.delete(w.path).is(200)
+		w.put(2, "?expect_version=none").is(201)
+	})
+}
+
+func TestExpectVersionNoneBeforeFinalize(t *testing.T) {
+	t.Parallel()
+	forEachConditionalWrite(t, fsm.LevelCreateOnly-1, func(w conditionalWrite) {
+		w.put(1, "?expect_version=none").refused(wire.CodeNotFinalized)
+	})
+}

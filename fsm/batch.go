@@ -72,9 +72,28 @@ func (t *transition) requireOwnership(tenant string, fleets, services []string) 
 	return nil
 }
 
+const (
+	// LevelCreateOnly is the feature level from which a write can expect [VersionNone]. At lower
+	// levels, that is an ordinary version, which nothing has.
+	LevelCreateOnly = 31
+	// VersionNone is the expected version of endpoints or a secret that must not exist yet.
+	VersionNone = "none"
+)
+
+// isCreateOnly reports whether a write with this expected version requires its target to be absent.
+func (t *transition) isCreateOnly(expected string) bool {
+	return t.level >= LevelCreateOnly && expected == VersionNone
+}
+
 // requireVersion rejects a conditional write of endpoints or a secret whose version has changed.
 // Below LevelPreconditions the condition is ignored, as it is by older binaries.
 func (t *transition) requireVersion(what, name, expected, actual string) *Error {
+	if t.isCreateOnly(expected) {
+		if actual != "" {
+			return Refusal(CodeRevisionConflict, "%s %q already exists", what, name)
+		}
+		return nil
+	}
 	if t.level < LevelPreconditions || expected == "" || expected == actual {
 		return nil
 	}

@@ -139,6 +139,19 @@ func TestExpectedVersion(t *testing.T) {
 	old.ok(secret)
 }
 
+func TestExpectedAbsence(t *testing.T) {
+	t.Parallel()
+	endpoints, secret := putEndpoints("web", "1"), putSecret("s", "1")
+	endpoints.GetPutEndpoints().ExpectVersion = fsm.VersionNone
+	secret.GetPutSecret().ExpectVersion = fsm.VersionNone
+	for _, create := range []*fsmpb.Command{endpoints, secret} {
+		m := founded(t, fsm.LevelCreateOnly)
+		m.ok(create)
+		m.refused(fsm.CodeRevisionConflict, create)
+		founded(t, fsm.LevelCreateOnly-1).refused(fsm.CodeRevisionConflict, create) // as on older binaries
+	}
+}
+
 // Below its level, a batch leaves the same state as on a binary that does not know the command.
 func TestBatchBelowItsLevel(t *testing.T) {
 	t.Parallel()

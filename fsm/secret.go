@@ -25,7 +25,8 @@ func (t *transition) putSecret(c *fsmpb.PutSecret) (*fsmpb.Result, *Error) {
 	}
 	// Earlier releases recorded no key names, so storing such a secret again must add them.
 	described := t.level < LevelCanaries || slices.Equal(old.GetInfo().GetKeys(), c.Info.GetKeys())
-	if exists && described && bytes.Equal(old.Hash, c.Hash) && old.KeyId == c.KeyId && slices.Equal(old.Fleets, fleets) {
+	same := exists && described && bytes.Equal(old.Hash, c.Hash) && old.KeyId == c.KeyId && slices.Equal(old.Fleets, fleets)
+	if same && !t.isCreateOnly(c.ExpectVersion) {
 		return unchanged(), nil
 	}
 	if taken {

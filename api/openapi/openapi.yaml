@@ -1101,6 +1101,8 @@ paths:
           description: |
             The write fails with 409 `revision_conflict` unless this is the current `version`. A secret that already has the
             requested content and fleets is reported as `unchanged`, even if its version is newer.
+
+            With `none`, the write fails if the endpoints or the secret exist. That value requires feature level 31.
           schema: {type: string, minLength: 1, maxLength: 64}
       requestBody:
         required: true

@@ -202,6 +202,9 @@ type Resource struct {
 	Resource json.RawMessage `json:"resource"`
 }
 
+// VersionNone is the expected version of endpoints or a secret that must not exist yet.
+const VersionNone = "none"
+
 // Endpoints is a tenant's ClusterLoadAssignment of one service.
 type Endpoints struct {
 	Service string    `json:"service"`
