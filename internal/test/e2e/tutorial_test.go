@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -172,18 +173,29 @@ func readsEvents(command string) bool {
 	return strings.Contains(command, "events")
 }
 
+// savedScript matches the name and the text of a script that a guide tells its reader to save.
+var savedScript = regexp.MustCompile("(?s)`(\\w+\\.sh)`:\n\n```bash\n(.*?)```")
+
 // TestPrintedCommandsOfRESTGuide follows the REST guide on a new cluster like that of `make run`.
 func TestPrintedCommandsOfRESTGuide(t *testing.T) {
 	t.Parallel()
+	if _, err := local.FindDebian(t.Context(), "jq", "jq"); err != nil {
+		t.Fatal(err)
+	}
 	if !onDefaultPorts(t) {
 		return
 	}
 	runDevAt(t, 0, exec.Command(filepath.Join(bin, "envoy-control-plane")))
 	s := &terminal{t: t, dir: t.TempDir(), env: os.Environ()}
+	for _, script := range savedScript.FindAllStringSubmatch(readText(t, restGuide), -1) {
+		if err := os.WriteFile(filepath.Join(s.dir, script[1]), []byte(script[2]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for _, step := range guideSteps(t, restGuide) {
 		switch {
 		case readsEvents(step.command):
-		case curlWrite.MatchString(step.command):
+		case curlWrite.MatchString(step.command), strings.Contains(step.command, "register.sh"):
 			if err := s.try(step, 0); err != nil {
 				t.Fatal(err)
 			}
