@@ -295,7 +295,7 @@ domains: [example.org]
 ---
 # without @type
 name: layer
-ttl: 30s
+ttl: 90s
 resource: {"@type": type.googleapis.com/envoy.service.runtime.v3.Runtime, name: layer, layer: {a: 1, b: 2.5}}
 `
 	ecpctl(t, s, in, "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone)

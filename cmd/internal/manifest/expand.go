@@ -8,7 +8,9 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"sync"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 )
@@ -148,9 +150,19 @@ func rewrap(raw json.RawMessage, e *envelope) (json.RawMessage, error) {
 		wrapper["aliases"] = e.Aliases
 	}
 	if e.TTL != "" {
-		wrapper["ttl"] = e.TTL
+		wrapper["ttl"] = inSeconds(e.TTL)
 	}
 	return json.Marshal(wrapper)
+}
+
+// inSeconds converts a printed duration, such as "1m30s", to the notation that a wrapper needs. It
+// leaves an invalid one for the API to report.
+func inSeconds(printed string) string {
+	d, err := time.ParseDuration(printed)
+	if err != nil || d < time.Millisecond {
+		return printed
+	}
+	return strconv.FormatFloat(float64(d.Milliseconds())/1000, 'f', -1, 64) + "s"
 }
 
 // staticLists are the lists of resources in a bootstrap, by type.
