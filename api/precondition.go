@@ -20,7 +20,7 @@ func (s *Server) expectedVersion(c *call) (string, error) {
 		return "", refuseParameter(name, "must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
 	}
 	if version == fsm.VersionNone {
-		return version, s.requireLevel(c, fsm.LevelCreateOnly)
+		return version, s.requireLevel(c, fsm.LevelOutcomes)
 	}
 	return version, s.requireLevel(c, fsm.LevelPreconditions)
 }

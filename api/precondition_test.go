@@ -72,7 +72,7 @@ func TestExpectVersionBeforeFinalize(t *testing.T) {
 
 func TestExpectVersionNone(t *testing.T) {
 	t.Parallel()
-	forEachConditionalWrite(t, fsm.LevelCreateOnly, func(w conditionalWrite) {
+	forEachConditionalWrite(t, fsm.LevelOutcomes, func(w conditionalWrite) {
 		w.put(1, "?expect_version=none").is(201)
 		w.put(1, "?expect_version=none").refused(wire.CodeRevisionConflict)
 		w.put(2, "?expect_version=none").refused(wire.CodeRevisionConflict)
@@ -83,7 +83,7 @@ func TestExpectVersionNone(t *testing.T) {
 
 func TestExpectVersionNoneBeforeFinalize(t *testing.T) {
 	t.Parallel()
-	forEachConditionalWrite(t, fsm.LevelCreateOnly-1, func(w conditionalWrite) {
+	forEachConditionalWrite(t, fsm.LevelOutcomes-1, func(w conditionalWrite) {
 		w.put(1, "?expect_version=none").refused(wire.CodeNotFinalized)
 	})
 }

@@ -72,17 +72,13 @@ func (t *transition) requireOwnership(tenant string, fleets, services []string) 
 	return nil
 }
 
-const (
-	// LevelCreateOnly is the feature level from which a write can expect [VersionNone]. At lower
-	// levels, that is an ordinary version, which nothing has.
-	LevelCreateOnly = 31
-	// VersionNone is the expected version of endpoints or a secret that must not exist yet.
-	VersionNone = "none"
-)
+// VersionNone is the expected version of endpoints or a secret that must not exist yet. Below
+// [LevelOutcomes], it is an ordinary version, which nothing has.
+const VersionNone = "none"
 
 // isCreateOnly reports whether a write with this expected version requires its target to be absent.
 func (t *transition) isCreateOnly(expected string) bool {
-	return t.level >= LevelCreateOnly && expected == VersionNone
+	return t.level >= LevelOutcomes && expected == VersionNone
 }
 
 // requireVersion rejects a conditional write of endpoints or a secret whose version has changed.

@@ -145,10 +145,10 @@ func TestExpectedAbsence(t *testing.T) {
 	endpoints.GetPutEndpoints().ExpectVersion = fsm.VersionNone
 	secret.GetPutSecret().ExpectVersion = fsm.VersionNone
 	for _, create := range []*fsmpb.Command{endpoints, secret} {
-		m := founded(t, fsm.LevelCreateOnly)
+		m := founded(t, fsm.LevelOutcomes)
 		m.ok(create)
 		m.refused(fsm.CodeRevisionConflict, create)
-		founded(t, fsm.LevelCreateOnly-1).refused(fsm.CodeRevisionConflict, create) // as on older binaries
+		founded(t, fsm.LevelOutcomes-1).refused(fsm.CodeRevisionConflict, create) // as on older binaries
 	}
 }
 

@@ -87,7 +87,7 @@ const (
 	// LevelLostFleets evicts the newest record of a fleet without connected proxies after all others.
 	LevelLostFleets = 30
 	// LevelOutcomes records in a revision which earlier ones it undoes, and keeps more of the rollouts
-	// that are newer than the stable revision.
+	// that are newer than the stable revision. It also lets a write expect VersionNone.
 	LevelOutcomes = 31
 	// SupportedLevel is the highest that this binary knows.
 	SupportedLevel = 31
