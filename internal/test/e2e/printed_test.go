@@ -503,6 +503,9 @@ func (r *reader) try(p printed) {
 		code = x.code
 	}
 	r.tried[text] = true
+	if strings.Contains(text, "envoy -c") { // the help repeats the guides' examples without this flag
+		r.tried[strings.Replace(text, " --live-metrics", "", 1)] = true
+	}
 	if startsNodes.MatchString(text) {
 		r.tryOnAnotherHost(p, text)
 		return
