@@ -62,7 +62,7 @@ Requests are sent at a fixed rate, and timed from when they were due. Like a loa
 the client uses the nodes that pass /ready, and tries another if a connection is refused.
 It never repeats a request that got an error response. /health does no work, so its latency
 shows how busy the machine is. A fleet's status waits for ACKs, so the GET routes are reported
-with and without it. Requests for a route that --release lacks are not counted.
+with and without it. Requests for a route that --release lacks count as failed.
 
 Each of these is reported as a violation, and makes the exit code 1: a p99 of 100 ms or more
 while all nodes are up, a failed request that was not in flight on the killed node, an
