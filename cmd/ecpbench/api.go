@@ -62,7 +62,7 @@ Requests are sent at a fixed rate, and timed from when they were due. Like a loa
 the client uses the nodes that pass /ready, and tries another if a connection is refused.
 It never repeats a request that got an error response. /health does no work, so its latency
 shows how busy the machine is. A fleet's status waits for ACKs, so the GET routes are reported
-with and without it. Requests for a route that --release lacks count as failed.
+with and without it.
 
 Each of these is reported as a violation, and makes the exit code 1: a p99 of 100 ms or more
 while all nodes are up, a failed request that was not in flight on the killed node, an
@@ -90,6 +90,7 @@ than twice as long as on the smallest archive is a violation.`,
 	f.DurationVar(&o.load.metrics, "metrics-interval", 0, "how often each proxy sends live metrics of all clusters; 0: never")
 	f.DurationVar(&o.limit, "phase-timeout", 10*time.Minute, "time in which each phase must converge")
 	f.StringVar(&o.release, "release", "", releaseUsage+"; in a checkout, a commit hash also works")
+	f.BoolVar(&o.skipMissingRoutes, "skip-missing-routes", false, "do not count requests for a route that --release lacks as failed")
 	f.StringVar(&o.load.profile, "profile", "", "write the nodes' CPU profiles of each phase to `DIR`; this slows the nodes")
 	f.StringSliceVar(&o.ecpArgs, "serve-args", nil, "additional flags for envoy-control-plane serve")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.measureAPI(cmd.Context(), o) }

@@ -119,12 +119,20 @@ func (r *scaleRun) timeRequests(ctx context.Context, p apiPhase) error {
 	}
 	stop()
 	err = errors.Join(err, group.Wait())
+	if r.options.skipMissingRoutes {
+		timings = slices.DeleteFunc(timings, r.lacksRoute)
+	}
 	r.addLatencies(timings, p.steady)
 	r.addDeliveries()
 	r.addFailures(timings)
 	used, errMemory := r.usedMemory()
 	r.add("peak memory of a node since its start", "MB", float64(used.peak)/1e6)
 	return errors.Join(err, errMemory)
+}
+
+// lacksRoute reports whether a request went to a release that predates its route.
+func (r *scaleRun) lacksRoute(t apiTiming) bool {
+	return r.kind == release && errors.Is(t.err, errNoRoute)
 }
 
 // recordProfiles writes consecutive CPU profiles of a node until ctx ends.

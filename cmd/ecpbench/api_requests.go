@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -86,6 +87,9 @@ type apiTiming struct {
 
 // errResponse marks the failures that a node reported itself.
 var errResponse = errors.New("error response")
+
+// errNoRoute is the errResponse of a node that does not have a request's route.
+var errNoRoute = fmt.Errorf("%w (unknown route)", errResponse)
 
 // balancer spreads requests over the ready nodes.
 type balancer struct {
@@ -172,7 +176,12 @@ func (b *balancer) send(ctx context.Context, server string, r apiRequest, n int)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("%s %s: %w: %s", r.method, r.path, errResponse, strings.TrimSpace(string(text)))
+		cause := errResponse
+		var problem wire.Problem
+		if json.Unmarshal(text, &problem) == nil && problem.Code == wire.CodeUnknownPath {
+			cause = errNoRoute
+		}
+		return fmt.Errorf("%s %s: %w: %s", r.method, r.path, cause, strings.TrimSpace(string(text)))
 	}
 	return err
 }

@@ -6,12 +6,15 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 )
 
@@ -50,6 +53,24 @@ func TestAPI(t *testing.T) {
 	}
 	if f := r.Servers[0].figure("20 proxies, rest: failed requests"); f == nil || f.Value > 0 {
 		t.Errorf("requests failed at rest: %v", r.Violations)
+	}
+}
+
+func TestOnlyAReleaseMayLackRoutes(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, `{"code":"`+r.URL.Path[1:]+`"}`, http.StatusNotFound)
+	}))
+	defer node.Close()
+	for _, c := range []struct {
+		kind string
+		code wire.Code
+		want bool
+	}{{release, wire.CodeUnknownPath, true}, {release, wire.CodeFleetNotFound, false}, {"ecp", wire.CodeUnknownPath, false}} {
+		r := &scaleRun{scaleCluster: scaleCluster{kind: c.kind}}
+		err := newBalancer(nil).send(t.Context(), node.URL, apiRequest{method: http.MethodGet, path: "/" + string(c.code)}, 0)
+		if got := r.lacksRoute(apiTiming{err: err}); got != c.want {
+			t.Errorf("%s, %s: got %t", c.kind, c.code, got)
+		}
 	}
 }
 

@@ -48,6 +48,8 @@ type scaleOptions struct {
 	load                options // of the full size
 	baseline, processes int
 	rest, bake, limit   time.Duration
+	// skipMissingRoutes omits the requests for routes that a release lacks.
+	skipMissingRoutes bool
 }
 
 func (a *app) clusterCommand() *cobra.Command {
