@@ -27,6 +27,11 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 		return nil, Refusal(CodeRevisionConflict, "the rollout of fleet %q is at step %d, not %d", f.Name, step, c.ExpectStep)
 	}
 	r, open := t.openRollout(f)
+	started := open && t.startQueued(r) // a command applies to all unfinished revisions
+	if started {
+		r, _ = t.openRollout(f)
+		last = r
+	}
 	r = proto.CloneOf(r)
 	promotes := c.Action == fsmpb.ControlRollout_PROMOTE || c.Action == fsmpb.ControlRollout_PROMOTE_FULL
 	held := proto.CloneOf(t.HeldRollout(f.Tenant, f.Name))
@@ -36,6 +41,7 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 		return t.retryRollout(f, last, last.To)
 	case c.Action == fsmpb.ControlRollout_RETRY && reverted != nil && !paused:
 		return t.retryRollout(f, reverted, f.Revision-1)
+	case started && c.Action == fsmpb.ControlRollout_PROMOTE: // the batch's next step is its first
 	case held != nil && !open:
 		return t.controlHeld(f, held, c.Action), nil
 	case c.Action == fsmpb.ControlRollout_ABORT && last.GetTo() == f.Revision && last.EndedAt == 0 && f.Proof.Stable > 0:
@@ -76,7 +82,7 @@ func (t *transition) controlRollout(c *fsmpb.ControlRollout) (*fsmpb.Result, *Er
 	case c.Action == fsmpb.ControlRollout_PROMOTE_FULL && t.level >= LevelCanaries && f.Proof.Stable > 0:
 		t.skipStable(r)
 	case c.Action == fsmpb.ControlRollout_PAUSE || c.Action == fsmpb.ControlRollout_RESUME:
-		return &fsmpb.Result{Unchanged: true, Revision: f.Revision}, nil
+		return &fsmpb.Result{Unchanged: !started, Revision: f.Revision}, nil
 	default:
 		return nil, Refusal(CodeNoRollout, "the change of fleet %q has reached all proxies already", f.Name)
 	}

@@ -89,8 +89,11 @@ const (
 	// LevelOutcomes records in a revision which earlier ones it undoes, and keeps more of the rollouts
 	// that are newer than the stable revision. It also lets a write expect VersionNone.
 	LevelOutcomes = 31
+	// LevelQueues lets revisions queue behind an overdue rollout. It adds the fleet setting for independent
+	// changes, with which a rejection undoes only some of the unfinished revisions.
+	LevelQueues = 32
 	// SupportedLevel is the highest that this binary knows.
-	SupportedLevel = 31
+	SupportedLevel = 32
 )
 
 // FeatureLevel returns the level that decides how commands behave.
@@ -219,6 +222,8 @@ func knownFrom(c *fsmpb.Command) uint32 {
 // fleetKnownFrom is like knownFrom, for the settings of a fleet.
 func fleetKnownFrom(c *fsmpb.PutFleet) uint32 {
 	switch settings := c.GetSettings(); {
+	case settings.GetChanges() != fsmpb.FleetSettings_CHANGES_UNSPECIFIED:
+		return LevelQueues
 	case settings.GetProbe() != fsmpb.FleetSettings_PROBE_UNSPECIFIED:
 		return LevelProbes
 	case settings.GetSiteCheck() != fsmpb.SiteCheck_MODE_UNSPECIFIED:

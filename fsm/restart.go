@@ -128,7 +128,8 @@ func (t *transition) judgeRestart(p *fsmpb.Proxy, since int64) {
 		// A rollback discards every revision since the stable one. The restart is therefore no
 		// evidence if the proxy was assigned another revision, or the fleet got a new one, while
 		// the proxy was down. That revision may even be the fix.
-		if p.LastOffered != revision || p.LastTarget != f.Revision {
+		sawNewest := t.newestStarted(f) <= p.LastTarget && p.LastTarget <= f.Revision
+		if p.LastOffered != revision || !sawNewest {
 			return
 		}
 		p.RestartedWith = revision

@@ -115,7 +115,7 @@ func (t *transition) rewindRollouts() {
 		}
 	})
 	t.rollouts = editRows(t.rollouts, func(r *fsmpb.Rollout) {
-		t.capTimes(&r.StartedAt, &r.SpreadAt, &r.EndedAt)
+		t.capTimes(&r.StartedAt, &r.SpreadAt, &r.EndedAt, &r.PendingSince)
 		for _, step := range r.Steps {
 			t.capTimes(&step.Since)
 		}

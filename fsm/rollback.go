@@ -25,6 +25,10 @@ func (t *transition) fail(f *fsmpb.Fleet, r *fsmpb.Rollout, cause fsmpb.Rollout_
 	hasPrevious := r.From > 0 && !onlyConfirms(r)
 	if hasPrevious && !r.Strategy.GetHold() {
 		t.degrade(f, r, cause, cutReason(why), r.From)
+		if queued := proto.CloneOf(t.queuedRollout(f)); queued != nil {
+			queued.Proxy = r.Proxy
+			t.degrade(f, queued, cause, cutReason(why), r.From)
+		}
 		t.goBack(f, r.From, undoCause{kind: cause, reason: cutReason(why), proxy: r.Proxy})
 		return
 	}
@@ -102,7 +106,10 @@ func (t *transition) goBack(f *fsmpb.Fleet, to uint64, cause undoCause) {
 	r.cause = cause
 	r.copyFrom(target)
 	next := r.finish(fmt.Sprintf("back to %d: %s", to, t.withRemovedPolicies(cause.reason, f, to)), to)
-	if len(next.Info.Changed) == 0 {
+	// A revision that waits cannot stand for the rollback, because no proxy receives it.
+	newest, _ := t.Rollout(f.Tenant, f.Name, f.Revision)
+	waits := newest.GetWaits() && t.level >= LevelQueues
+	if len(next.Info.Changed) == 0 && !waits {
 		t.putProof(f, t.proofAfterReturn(f.Proof, to, f.Revision))
 		return
 	}

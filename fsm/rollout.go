@@ -40,6 +40,8 @@ import (
 //     on. It becomes stable as soon as one proxy has accepted it.
 //   - A newer change takes over the proxies that the previous rollout had reached (takeOver), so at
 //     most three revisions are being delivered at a time.
+//   - Newer changes wait for a rollout that has been superseded for too long (queue.go).
+//   - Among independent changes, a rejection undoes only some revisions (partialundo.go).
 //   - A revision that changes only documents takes the place of the previous one, however far that
 //     has come (inherit).
 //   - A change that needs a missing secret waits for it (waiting.go). Meanwhile, no proxy receives
@@ -116,8 +118,21 @@ func (t *transition) beginRollout(f *fsmpb.Fleet, next *Revision, s *fsmpb.Strat
 		Tenant: f.Tenant, Fleet: f.Name, From: proof.Spread, To: f.Revision, Strategy: s,
 		StartedAt: t.stamp, By: t.by, Sites: t.newSiteCheck(f, next, s),
 	}
+	if t.level >= LevelQueues {
+		r.PendingSince = t.stamp
+	}
 	before, open := t.Rollout(f.Tenant, f.Name, f.Revision-1)
-	if open = open && isOpen(before); open {
+	if IsQueued(before) {
+		r.PendingSince = before.PendingSince
+		t.supersede(before, r.To)
+		before = t.effective(before)
+	}
+	if open && isOpen(before) {
+		if t.mustQueue(f, r, before, next) {
+			t.enqueue(r, before)
+			return
+		}
+		inheritDelay(r, before)
 		t.supersede(before, r.To)
 		before = t.effective(before)
 	} else {
@@ -235,9 +250,9 @@ func (t *transition) takeOver(r, old *fsmpb.Rollout) {
 	r.Partial, r.PartialReach, r.Resume = old.To, reach, old.Step
 }
 
-// openRollout returns the rollout of a fleet's newest revision, if it still has proxies to reach.
+// openRollout returns a fleet's running rollout, if it still has proxies to reach.
 func (t *transition) openRollout(f *fsmpb.Fleet) (*fsmpb.Rollout, bool) {
-	r, ok := t.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
+	r, ok := t.RunningRollout(f)
 	return r, ok && f.GetRevision() > 0 && isOpen(r)
 }
 
@@ -326,6 +341,9 @@ func (t *transition) applyVerdict(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) bool 
 	if !ok || !current || r.Step != v.Step || r.Waits || r.State != fsmpb.Rollout_PROGRESSING && !r.Recovers {
 		return false
 	}
+	if v.Action == fsmpb.RolloutVerdict_START_QUEUED {
+		return t.startQueued(r)
+	}
 	r = proto.CloneOf(r)
 	if v.Action == fsmpb.RolloutVerdict_RECOVERED {
 		t.resume(r)
@@ -343,6 +361,9 @@ func (t *transition) applyVerdict(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) bool 
 		}
 		t.pause(r, v.Reason, v.Recovers && t.level >= LevelBounds)
 	case fsmpb.RolloutVerdict_FAIL:
+		if undo := t.planPartialUndo(f, r, v.Suspects); undo != nil {
+			return t.failPartially(f, r, v, undo)
+		}
 		r.Proxy = v.Proxy
 		lost := r.Trial != nil && v.Cause == fsmpb.Rollout_LOST
 		if lost {
@@ -381,6 +402,7 @@ func (t *transition) advance(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 // beginStep starts the given step and stores the rollout.
 func (t *transition) beginStep(r *fsmpb.Rollout, step uint32) {
 	moves := step != r.Step
+	t.endPause(r)
 	r.Step, r.State, r.Reason, r.Recovers = step, fsmpb.Rollout_PROGRESSING, "", false
 	stepOf(r).Since = t.stamp
 	if t.level >= LevelCanaries {
@@ -434,6 +456,7 @@ func (t *transition) complete(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 		f, _ = t.Fleet(f.Tenant, f.Name)
 		t.makeStable(f, r.To)
 	}
+	t.startQueued(r)
 }
 
 // makeStable marks a revision as stable and starts baking the complete one. Only one revision bakes
@@ -470,6 +493,9 @@ func (t *transition) pause(r *fsmpb.Rollout, why string, recovers bool) {
 	r.State, r.Reason, r.Recovers = fsmpb.Rollout_PAUSED, cutReason(why), recovers
 	t.putRollout(r)
 	t.emitMoved(r)
+	if t.startQueued(r) && r.Cause != fsmpb.Rollout_CAUSE_UNSPECIFIED {
+		t.holdSuccessor(r)
+	}
 }
 
 // cutReason shortens a reason to maxReasonBytes.
@@ -502,7 +528,8 @@ func (t *transition) judgeRejection(p *fsmpb.Proxy, x *fsmpb.Rejection, again bo
 	r = proto.CloneOf(r)
 	step := stepOf(r)
 	step.Rejected++
-	if step.Step.Proxies > 0 || step.Rejected > Tolerated(r, step.Proxies) {
+	fails := step.Step.Proxies > 0 || step.Rejected > Tolerated(r, step.Proxies)
+	if fails && !mayUndoPartially(f, r) { // only a verdict of the leader can name the suspects
 		r.Proxy = p.Id
 		t.fail(f, r, fsmpb.Rollout_REJECTED, x.Detail, true)
 		return

@@ -28,6 +28,9 @@ func (t *transition) pauseRestored(serveComplete []*fsmpb.FleetKey) {
 		if _, kept := t.Revision(f.Tenant, f.Name, f.Proof.Spread); kept && listed[[2]string{f.Tenant, f.Name}] {
 			served = f.Proof.Spread
 		}
+		if queued := t.queuedRollout(f); queued != nil {
+			t.supersede(t.effective(queued), queued.To)
+		}
 		t.putRollout(t.restoredRollout(f, served))
 		t.putProof(f, &fsmpb.Proof{Stable: f.Proof.Stable, Spread: served, UnprovedSince: t.stamp})
 	}
@@ -48,8 +51,7 @@ func (t *transition) restoredRollout(f *fsmpb.Fleet, served uint64) *fsmpb.Rollo
 		steps = steps[len(steps)-1:]
 		r.Checks = nil
 	}
-	nobody := &fsmpb.RolloutStep{Step: &fsmpb.StrategyStep{Proxies: 1}, Reach: &fsmpb.Reach{}, Since: t.stamp}
-	r.Steps = append([]*fsmpb.RolloutStep{nobody}, steps...)
+	r.Steps = append([]*fsmpb.RolloutStep{t.emptyStep()}, steps...)
 	r.Step, r.State, r.Reason = 0, fsmpb.Rollout_PAUSED, "a restore came in between"
 	r.SpreadAt, r.EndedAt, r.StartedAt = 0, 0, t.stamp
 	return r

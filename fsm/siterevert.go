@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -35,7 +36,8 @@ func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmp
 	t.by = rolloutSubject
 	defer func() { t.by = by }()
 
-	newest, open := t.openRollout(f)
+	running, open := t.openRollout(f)
+	newest := cmp.Or(t.queuedRollout(f), running)
 	change := shallowCopy(v.Revert)
 	change.Message = fmt.Sprintf("revert of %s: %s", listRevisions(v.Faulty), check.Detail)
 	change.Force = true // the guards are for people
@@ -43,7 +45,8 @@ func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmp
 	if open && !stepOf(newest).Reach.All {
 		change.Strategy = newest.Strategy // the revert also carries changes that must not skip their steps
 	}
-	result, refusal := t.applyChange(change, v.Faulty, undoCause{kind: fsmpb.Rollout_TRAFFIC, reason: check.Detail})
+	cause := undoCause{kind: fsmpb.Rollout_TRAFFIC, reason: check.Detail}
+	result, refusal := t.applyChange(change, v.Faulty, cause)
 	if refusal != nil {
 		return refusal
 	}
@@ -54,7 +57,7 @@ func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmp
 		t.setSiteCheck(f, newest.Sites.Mode) // those changes have not been judged yet
 	}
 	for _, n := range v.Faulty {
-		t.degradeReverted(f, n, result.Revision, check)
+		t.degradeReverted(f, n, result.Revision, cause, check)
 	}
 	f, _ = t.Fleet(f.Tenant, f.Name)
 	if t.hasRevertedChange(f, f.Proof.Baking) {
@@ -89,13 +92,16 @@ func quickStrategy(s *fsmpb.Strategy) *fsmpb.Strategy {
 
 // degradeReverted ends the rollout of a faulty revision. Clients follow a superseded rollout to learn
 // its result, so the faulty one leaves that chain: its result is no longer that of any other.
-func (t *transition) degradeReverted(f *fsmpb.Fleet, faulty, revert uint64, check *fsmpb.SiteCheck) {
+// check is nil unless a site has broken.
+func (t *transition) degradeReverted(f *fsmpb.Fleet, faulty, revert uint64, cause undoCause, check *fsmpb.SiteCheck) {
 	for r := range t.Rollouts(f.Tenant, f.Name) {
 		switch {
 		case r.To == faulty:
 			r = proto.CloneOf(r)
-			r.State, r.Cause = fsmpb.Rollout_DEGRADED, fsmpb.Rollout_TRAFFIC
-			r.Sites, r.Reason = check, check.Detail
+			r.State, r.Cause = fsmpb.Rollout_DEGRADED, cause.kind
+			r.Reason = cause.reason
+			r.Proxy = cmp.Or(cause.proxy, r.Proxy)
+			r.Sites = cmp.Or(check, r.Sites)
 			r.EndedAt, r.SupersededBy = t.stamp, 0
 			r.Restored, r.RevertedThrough, r.RevertedBy = faulty-1, faulty, revert
 			t.putRollout(r)

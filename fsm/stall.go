@@ -140,7 +140,7 @@ func (t *transition) holdForStall(f *fsmpb.Fleet, why string) {
 // from the start, and the revisions before it never become the stable one.
 func (t *transition) failForStall(f *fsmpb.Fleet, revision uint64, why string) {
 	proof := proto.CloneOf(f.Proof)
-	mayBeFixed := revision < f.Revision && proof.StallKilledAt == 0
+	mayBeFixed := revision < t.newestStarted(f) && proof.StallKilledAt == 0
 	proof.StallKilledAt = t.stamp
 	if mayBeFixed {
 		proof.Baking, proof.BakingSince, proof.StalledUntil = 0, 0, t.stamp+stallHold

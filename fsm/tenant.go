@@ -135,7 +135,7 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 		labels, settings = keep(c, old)
 	}
 	settings = t.withSiteCheck(settings, c.GetSettings().GetSiteCheck(), old)
-	settings = withProbe(settings, cmp.Or(c.GetSettings().GetProbe(), old.GetSettings().GetProbe()))
+	settings = withModes(settings, c.GetSettings(), old.GetSettings())
 	row := &fsmpb.Fleet{
 		Tenant: c.Tenant, Name: c.Name, Labels: labels, Settings: settings,
 		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(),
@@ -166,12 +166,15 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 	return &fsmpb.Result{Created: !exists, Revision: row.Revision}, nil
 }
 
-// withProbe returns a fleet's new settings with a probe mode. Older clients do not know the setting,
-// so not even a PUT resets it.
-func withProbe(s *fsmpb.FleetSettings, mode fsmpb.FleetSettings_Probe) *fsmpb.FleetSettings {
-	if mode != s.GetProbe() {
+// withModes returns a fleet's new settings with the requested modes for probes and changes, or else the
+// old ones. Older clients do not know these settings, so not even a PUT resets them.
+func withModes(s, requested, old *fsmpb.FleetSettings) *fsmpb.FleetSettings {
+	probe := cmp.Or(requested.GetProbe(), old.GetProbe())
+	changes := cmp.Or(requested.GetChanges(), old.GetChanges())
+	if probe != s.GetProbe() || changes != s.GetChanges() {
 		s = cmp.Or(proto.CloneOf(s), &fsmpb.FleetSettings{})
-		s.Probe = mode
+		s.Probe = probe
+		s.Changes = changes
 	}
 	return s
 }

@@ -66,7 +66,12 @@ func (t *transition) wait(r *fsmpb.Rollout, lacks []string) {
 	}
 	r.Waits, r.Recovers, r.State = true, true, fsmpb.Rollout_PAUSED
 	r.Reason = cutReason(fmt.Sprintf("waits for secret %s, which fleet %q does not have", strings.Join(quoted, ", "), r.Fleet))
-	r.Step, r.Steps = 0, []*fsmpb.RolloutStep{{Step: &fsmpb.StrategyStep{Proxies: 1}, Reach: &fsmpb.Reach{}, Since: t.stamp}}
+	r.Step, r.Steps = 0, []*fsmpb.RolloutStep{t.emptyStep()}
+}
+
+// emptyStep returns a step that reaches no proxy.
+func (t *transition) emptyStep() *fsmpb.RolloutStep {
+	return &fsmpb.RolloutStep{Step: &fsmpb.StrategyStep{Proxies: 1}, Reach: &fsmpb.Reach{}, Since: t.stamp}
 }
 
 // effective returns the rollout that decides what proxies should have while r is the newest: r itself, or the
@@ -82,6 +87,7 @@ func (s *State) effective(r *fsmpb.Rollout) *fsmpb.Rollout {
 func (t *transition) stopWaiting(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 	before := t.effective(r)
 	r = proto.CloneOf(r)
+	t.endPause(r)
 	r.Waits, r.Recovers, r.Behind, r.State, r.Reason = false, false, 0, fsmpb.Rollout_PROGRESSING, ""
 	t.setSteps(f, r, before, t.changes(r))
 	t.putRollout(r)

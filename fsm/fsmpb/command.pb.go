@@ -84,6 +84,8 @@ const (
 	RolloutVerdict_BAKED RolloutVerdict_Action = 5
 	// What the rollout has paused for is no more.
 	RolloutVerdict_RECOVERED RolloutVerdict_Action = 6
+	// The revisions that are queued behind the rollout restrict access, so they start immediately.
+	RolloutVerdict_START_QUEUED RolloutVerdict_Action = 7
 )
 
 // Enum value maps for RolloutVerdict_Action.
@@ -96,6 +98,7 @@ var (
 		4: "REPLACE",
 		5: "BAKED",
 		6: "RECOVERED",
+		7: "START_QUEUED",
 	}
 	RolloutVerdict_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
@@ -105,6 +108,7 @@ var (
 		"REPLACE":            4,
 		"BAKED":              5,
 		"RECOVERED":          6,
+		"START_QUEUED":       7,
 	}
 )
 
@@ -4574,7 +4578,11 @@ type RolloutVerdict struct {
 	// the change that undoes only the faulty revisions, instead of a rollback to the last good one.
 	Revert *ChangeFleet `protobuf:"bytes,19,opt,name=revert,proto3" json:"revert,omitempty"`
 	// The revisions that revert undoes, in ascending order. They need not include to.
-	Faulty        []uint64 `protobuf:"varint,20,rep,packed,name=faulty,proto3" json:"faulty,omitempty"`
+	Faulty []uint64 `protobuf:"varint,20,rep,packed,name=faulty,proto3" json:"faulty,omitempty"`
+	// Ignored below LevelQueues. With FAIL for a rejection, the proxy has rejected at least one of these
+	// resources. A partial undo may include the revisions up to newest, for which the leader has checked
+	// that it removes no protection. If newest is 0, the fleet rolls back completely.
+	Suspects      []*ResourceKey `protobuf:"bytes,21,rep,name=suspects,proto3" json:"suspects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4745,6 +4753,13 @@ func (x *RolloutVerdict) GetRevert() *ChangeFleet {
 func (x *RolloutVerdict) GetFaulty() []uint64 {
 	if x != nil {
 		return x.Faulty
+	}
+	return nil
+}
+
+func (x *RolloutVerdict) GetSuspects() []*ResourceKey {
+	if x != nil {
+		return x.Suspects
 	}
 	return nil
 }
@@ -5691,7 +5706,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\bR\x05token\"F\n" +
 	"\fStepRollouts\x126\n" +
-	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\xcb\x05\n" +
+	"\bverdicts\x18\x01 \x03(\v2\x1a.ecp.fsm.v1.RolloutVerdictR\bverdicts\"\x92\x06\n" +
 	"\x0eRolloutVerdict\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x0e\n" +
@@ -5713,7 +5728,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x05sites\x18\x11 \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\x12\x16\n" +
 	"\x06newest\x18\x12 \x01(\x04R\x06newest\x12/\n" +
 	"\x06revert\x18\x13 \x01(\v2\x17.ecp.fsm.v1.ChangeFleetR\x06revert\x12\x16\n" +
-	"\x06faulty\x18\x14 \x03(\x04R\x06faulty\"i\n" +
+	"\x06faulty\x18\x14 \x03(\x04R\x06faulty\x123\n" +
+	"\bsuspects\x18\x15 \x03(\v2\x17.ecp.fsm.v1.ResourceKeyR\bsuspects\"{\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aADVANCE\x10\x01\x12\t\n" +
@@ -5721,7 +5737,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04FAIL\x10\x03\x12\v\n" +
 	"\aREPLACE\x10\x04\x12\t\n" +
 	"\x05BAKED\x10\x05\x12\r\n" +
-	"\tRECOVERED\x10\x06\"\xb1\x02\n" +
+	"\tRECOVERED\x10\x06\x12\x10\n" +
+	"\fSTART_QUEUED\x10\a\"\xb1\x02\n" +
 	"\x0eControlRollout\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x129\n" +
@@ -5951,15 +5968,16 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	93,  // 95: ecp.fsm.v1.RolloutVerdict.cause:type_name -> ecp.fsm.v1.Rollout.Cause
 	94,  // 96: ecp.fsm.v1.RolloutVerdict.sites:type_name -> ecp.fsm.v1.SiteCheck
 	25,  // 97: ecp.fsm.v1.RolloutVerdict.revert:type_name -> ecp.fsm.v1.ChangeFleet
-	2,   // 98: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
-	95,  // 99: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
-	65,  // 100: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
-	96,  // 101: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
-	102, // [102:102] is the sub-list for method output_type
-	102, // [102:102] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	27,  // 98: ecp.fsm.v1.RolloutVerdict.suspects:type_name -> ecp.fsm.v1.ResourceKey
+	2,   // 99: ecp.fsm.v1.ControlRollout.action:type_name -> ecp.fsm.v1.ControlRollout.Action
+	95,  // 100: ecp.fsm.v1.ProxyReport.Connected.locality:type_name -> ecp.fsm.v1.Locality
+	65,  // 101: ecp.fsm.v1.ProxyReport.Connected.labels:type_name -> ecp.fsm.v1.ProxyReport.Connected.LabelsEntry
+	96,  // 102: ecp.fsm.v1.ProxyReport.Connected.credential:type_name -> ecp.fsm.v1.Certificate
+	103, // [103:103] is the sub-list for method output_type
+	103, // [103:103] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }

@@ -1581,7 +1581,9 @@ type ProxySync struct {
 	// What it waits for does not exist.
 	Lacking bool `protobuf:"varint,7,opt,name=lacking,proto3" json:"lacking,omitempty"`
 	// Only in RolloutAnswer.canaries: how long ago the stream applied listeners or clusters.
-	AppliedMs     int64 `protobuf:"varint,8,opt,name=applied_ms,json=appliedMs,proto3" json:"applied_ms,omitempty"`
+	AppliedMs int64 `protobuf:"varint,8,opt,name=applied_ms,json=appliedMs,proto3" json:"applied_ms,omitempty"`
+	// Some resources of rejected_type, each of which the proxy is known to reject.
+	RejectedNames []string `protobuf:"bytes,9,rep,name=rejected_names,json=rejectedNames,proto3" json:"rejected_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1670,6 +1672,13 @@ func (x *ProxySync) GetAppliedMs() int64 {
 		return x.AppliedMs
 	}
 	return 0
+}
+
+func (x *ProxySync) GetRejectedNames() []string {
+	if x != nil {
+		return x.RejectedNames
+	}
+	return nil
 }
 
 // ProgressQuery waits until a node may have another answer to a FleetQuery, or until time is up.
@@ -3538,7 +3547,7 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1b\n" +
 	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\">\n" +
 	"\vFleetAnswer\x12/\n" +
-	"\aproxies\x18\x01 \x03(\v2\x15.ecp.fsm.v1.ProxySyncR\aproxies\"\xdf\x02\n" +
+	"\aproxies\x18\x01 \x03(\v2\x15.ecp.fsm.v1.ProxySyncR\aproxies\"\x86\x03\n" +
 	"\tProxySync\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x121\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1b.ecp.fsm.v1.ProxySync.StateR\x05state\x12\x1a\n" +
@@ -3549,7 +3558,8 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x0frejected_detail\x18\x06 \x01(\tR\x0erejectedDetail\x12\x18\n" +
 	"\alacking\x18\a \x01(\bR\alacking\x12\x1d\n" +
 	"\n" +
-	"applied_ms\x18\b \x01(\x03R\tappliedMs\"E\n" +
+	"applied_ms\x18\b \x01(\x03R\tappliedMs\x12%\n" +
+	"\x0erejected_names\x18\t \x03(\tR\rrejectedNames\"E\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

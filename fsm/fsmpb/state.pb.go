@@ -78,6 +78,57 @@ func (FleetSettings_Probe) EnumDescriptor() ([]byte, []int) {
 	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{3, 0}
 }
 
+type FleetSettings_Changes int32
+
+const (
+	FleetSettings_CHANGES_UNSPECIFIED FleetSettings_Changes = 0
+	// A revision may need its neighbours, so unfinished revisions fail together.
+	FleetSettings_CHANGES_DEPENDENT FleetSettings_Changes = 1
+	// Each revision is safe without its neighbours.
+	FleetSettings_CHANGES_INDEPENDENT FleetSettings_Changes = 2
+)
+
+// Enum value maps for FleetSettings_Changes.
+var (
+	FleetSettings_Changes_name = map[int32]string{
+		0: "CHANGES_UNSPECIFIED",
+		1: "CHANGES_DEPENDENT",
+		2: "CHANGES_INDEPENDENT",
+	}
+	FleetSettings_Changes_value = map[string]int32{
+		"CHANGES_UNSPECIFIED": 0,
+		"CHANGES_DEPENDENT":   1,
+		"CHANGES_INDEPENDENT": 2,
+	}
+)
+
+func (x FleetSettings_Changes) Enum() *FleetSettings_Changes {
+	p := new(FleetSettings_Changes)
+	*p = x
+	return p
+}
+
+func (x FleetSettings_Changes) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FleetSettings_Changes) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsm_fsmpb_state_proto_enumTypes[1].Descriptor()
+}
+
+func (FleetSettings_Changes) Type() protoreflect.EnumType {
+	return &file_fsm_fsmpb_state_proto_enumTypes[1]
+}
+
+func (x FleetSettings_Changes) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FleetSettings_Changes.Descriptor instead.
+func (FleetSettings_Changes) EnumDescriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_state_proto_rawDescGZIP(), []int{3, 1}
+}
+
 type Rollout_State int32
 
 const (
@@ -116,11 +167,11 @@ func (x Rollout_State) String() string {
 }
 
 func (Rollout_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[1].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[2].Descriptor()
 }
 
 func (Rollout_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[1]
+	return &file_fsm_fsmpb_state_proto_enumTypes[2]
 }
 
 func (x Rollout_State) Number() protoreflect.EnumNumber {
@@ -180,11 +231,11 @@ func (x Rollout_Cause) String() string {
 }
 
 func (Rollout_Cause) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[2].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[3].Descriptor()
 }
 
 func (Rollout_Cause) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[2]
+	return &file_fsm_fsmpb_state_proto_enumTypes[3]
 }
 
 func (x Rollout_Cause) Number() protoreflect.EnumNumber {
@@ -233,11 +284,11 @@ func (x SiteCheck_Mode) String() string {
 }
 
 func (SiteCheck_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[3].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[4].Descriptor()
 }
 
 func (SiteCheck_Mode) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[3]
+	return &file_fsm_fsmpb_state_proto_enumTypes[4]
 }
 
 func (x SiteCheck_Mode) Number() protoreflect.EnumNumber {
@@ -289,11 +340,11 @@ func (x SiteCheck_Result) String() string {
 }
 
 func (SiteCheck_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[4].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[5].Descriptor()
 }
 
 func (SiteCheck_Result) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[4]
+	return &file_fsm_fsmpb_state_proto_enumTypes[5]
 }
 
 func (x SiteCheck_Result) Number() protoreflect.EnumNumber {
@@ -341,11 +392,11 @@ func (x Gate_Result) String() string {
 }
 
 func (Gate_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[5].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[6].Descriptor()
 }
 
 func (Gate_Result) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[5]
+	return &file_fsm_fsmpb_state_proto_enumTypes[6]
 }
 
 func (x Gate_Result) Number() protoreflect.EnumNumber {
@@ -409,11 +460,11 @@ func (x Reference_Kind) String() string {
 }
 
 func (Reference_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[6].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[7].Descriptor()
 }
 
 func (Reference_Kind) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[6]
+	return &file_fsm_fsmpb_state_proto_enumTypes[7]
 }
 
 func (x Reference_Kind) Number() protoreflect.EnumNumber {
@@ -461,11 +512,11 @@ func (x Change_Op) String() string {
 }
 
 func (Change_Op) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[7].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[8].Descriptor()
 }
 
 func (Change_Op) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[7]
+	return &file_fsm_fsmpb_state_proto_enumTypes[8]
 }
 
 func (x Change_Op) Number() protoreflect.EnumNumber {
@@ -511,11 +562,11 @@ func (x EndpointsPart_Place) String() string {
 }
 
 func (EndpointsPart_Place) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[8].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[9].Descriptor()
 }
 
 func (EndpointsPart_Place) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[8]
+	return &file_fsm_fsmpb_state_proto_enumTypes[9]
 }
 
 func (x EndpointsPart_Place) Number() protoreflect.EnumNumber {
@@ -564,11 +615,11 @@ func (x SourceStatus_State) String() string {
 }
 
 func (SourceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[9].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[10].Descriptor()
 }
 
 func (SourceStatus_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[9]
+	return &file_fsm_fsmpb_state_proto_enumTypes[10]
 }
 
 func (x SourceStatus_State) Number() protoreflect.EnumNumber {
@@ -617,11 +668,11 @@ func (x SourceServiceStatus_State) String() string {
 }
 
 func (SourceServiceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[10].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[11].Descriptor()
 }
 
 func (SourceServiceStatus_State) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[10]
+	return &file_fsm_fsmpb_state_proto_enumTypes[11]
 }
 
 func (x SourceServiceStatus_State) Number() protoreflect.EnumNumber {
@@ -670,11 +721,11 @@ func (x Grant_Role) String() string {
 }
 
 func (Grant_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[11].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[12].Descriptor()
 }
 
 func (Grant_Role) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[11]
+	return &file_fsm_fsmpb_state_proto_enumTypes[12]
 }
 
 func (x Grant_Role) Number() protoreflect.EnumNumber {
@@ -719,11 +770,11 @@ func (x Member_Role) String() string {
 }
 
 func (Member_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[12].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[13].Descriptor()
 }
 
 func (Member_Role) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[12]
+	return &file_fsm_fsmpb_state_proto_enumTypes[13]
 }
 
 func (x Member_Role) Number() protoreflect.EnumNumber {
@@ -767,11 +818,11 @@ func (x ArchiveSettings_Overflow) String() string {
 }
 
 func (ArchiveSettings_Overflow) Descriptor() protoreflect.EnumDescriptor {
-	return file_fsm_fsmpb_state_proto_enumTypes[13].Descriptor()
+	return file_fsm_fsmpb_state_proto_enumTypes[14].Descriptor()
 }
 
 func (ArchiveSettings_Overflow) Type() protoreflect.EnumType {
-	return &file_fsm_fsmpb_state_proto_enumTypes[13]
+	return &file_fsm_fsmpb_state_proto_enumTypes[14]
 }
 
 func (x ArchiveSettings_Overflow) Number() protoreflect.EnumNumber {
@@ -1105,7 +1156,10 @@ type FleetSettings struct {
 	// ROLLBACK. An older fleet has no value, which acts as REPORT.
 	SiteCheck SiteCheck_Mode `protobuf:"varint,3,opt,name=site_check,json=siteCheck,proto3,enum=ecp.fsm.v1.SiteCheck_Mode" json:"site_check,omitempty"`
 	// Needs LevelProbes. PutFleet keeps the old value if this is unspecified. No value acts as PROBE_REPORT.
-	Probe         FleetSettings_Probe `protobuf:"varint,4,opt,name=probe,proto3,enum=ecp.fsm.v1.FleetSettings_Probe" json:"probe,omitempty"`
+	Probe FleetSettings_Probe `protobuf:"varint,4,opt,name=probe,proto3,enum=ecp.fsm.v1.FleetSettings_Probe" json:"probe,omitempty"`
+	// Needs LevelQueues. PutFleet keeps the old value if this is unspecified. No value acts as
+	// CHANGES_DEPENDENT.
+	Changes       FleetSettings_Changes `protobuf:"varint,5,opt,name=changes,proto3,enum=ecp.fsm.v1.FleetSettings_Changes" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1166,6 +1220,13 @@ func (x *FleetSettings) GetProbe() FleetSettings_Probe {
 		return x.Probe
 	}
 	return FleetSettings_PROBE_UNSPECIFIED
+}
+
+func (x *FleetSettings) GetChanges() FleetSettings_Changes {
+	if x != nil {
+		return x.Changes
+	}
+	return FleetSettings_CHANGES_UNSPECIFIED
 }
 
 // Strategy is how a change reaches the proxies of a fleet.
@@ -1388,7 +1449,8 @@ type Rollout struct {
 	// The proxy because of which it has failed, if it was one.
 	Proxy string `protobuf:"bytes,19,opt,name=proxy,proto3" json:"proxy,omitempty"`
 	// Nobody gets the revision yet, because the fleet lacks a secret that it names. Meanwhile proxies
-	// should have what the rollout of the revision behind gives them, or from if that is 0.
+	// should have what the rollout of the revision behind gives them, or from if that is 0. From
+	// LevelQueues on, a rollout that waits but is PROGRESSING is queued until that one has finished.
 	Waits  bool   `protobuf:"varint,20,opt,name=waits,proto3" json:"waits,omitempty"`
 	Behind uint64 `protobuf:"varint,21,opt,name=behind,proto3" json:"behind,omitempty"`
 	// It has paused for a reason that can go by itself, and goes on then.
@@ -1410,9 +1472,12 @@ type Rollout struct {
 	SkipsStable bool `protobuf:"varint,29,opt,name=skips_stable,json=skipsStable,proto3" json:"skips_stable,omitempty"`
 	// Needs LevelSites. Absent if the rollout's sites are not checked.
 	Sites *SiteCheck `protobuf:"bytes,30,opt,name=sites,proto3" json:"sites,omitempty"`
-	// Needs LevelProbes. The revision with which the site check has undone this one, and kept the
+	// Needs LevelProbes. The revision with which the cluster has undone this one, and kept the
 	// changes of the others. restored is then the revision before this one.
-	RevertedBy    uint64 `protobuf:"varint,31,opt,name=reverted_by,json=revertedBy,proto3" json:"reverted_by,omitempty"`
+	RevertedBy uint64 `protobuf:"varint,31,opt,name=reverted_by,json=revertedBy,proto3" json:"reverted_by,omitempty"`
+	// Needs LevelQueues. The log time since which the oldest of the rollout's changes has been under
+	// way. It is reset after a pause, and while the fleet has no proxies.
+	PendingSince  int64 `protobuf:"varint,32,opt,name=pending_since,json=pendingSince,proto3" json:"pending_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1660,6 +1725,13 @@ func (x *Rollout) GetSites() *SiteCheck {
 func (x *Rollout) GetRevertedBy() uint64 {
 	if x != nil {
 		return x.RevertedBy
+	}
+	return 0
+}
+
+func (x *Rollout) GetPendingSince() int64 {
+	if x != nil {
+		return x.PendingSince
 	}
 	return 0
 }
@@ -7041,18 +7113,23 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\x0eunproved_since\x18\x05 \x01(\x03R\runprovedSince\x12\x1a\n" +
 	"\brestarts\x18\x06 \x01(\rR\brestarts\x12#\n" +
 	"\rstalled_until\x18\a \x01(\x03R\fstalledUntil\x12&\n" +
-	"\x0fstall_killed_at\x18\b \x01(\x03R\rstallKilledAt\"\xbc\x02\n" +
+	"\x0fstall_killed_at\x18\b \x01(\x03R\rstallKilledAt\"\xcd\x03\n" +
 	"\rFleetSettings\x124\n" +
 	"\x16revision_history_limit\x18\x01 \x01(\rR\x14revisionHistoryLimit\x120\n" +
 	"\bstrategy\x18\x02 \x01(\v2\x14.ecp.fsm.v1.StrategyR\bstrategy\x129\n" +
 	"\n" +
 	"site_check\x18\x03 \x01(\x0e2\x1a.ecp.fsm.v1.SiteCheck.ModeR\tsiteCheck\x125\n" +
-	"\x05probe\x18\x04 \x01(\x0e2\x1f.ecp.fsm.v1.FleetSettings.ProbeR\x05probe\"Q\n" +
+	"\x05probe\x18\x04 \x01(\x0e2\x1f.ecp.fsm.v1.FleetSettings.ProbeR\x05probe\x12;\n" +
+	"\achanges\x18\x05 \x01(\x0e2!.ecp.fsm.v1.FleetSettings.ChangesR\achanges\"Q\n" +
 	"\x05Probe\x12\x15\n" +
 	"\x11PROBE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fPROBE_REPORT\x10\x01\x12\x10\n" +
 	"\fPROBE_REFUSE\x10\x02\x12\r\n" +
-	"\tPROBE_OFF\x10\x03\"\xc9\x01\n" +
+	"\tPROBE_OFF\x10\x03\"R\n" +
+	"\aChanges\x12\x17\n" +
+	"\x13CHANGES_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11CHANGES_DEPENDENT\x10\x01\x12\x17\n" +
+	"\x13CHANGES_INDEPENDENT\x10\x02\"\xc9\x01\n" +
 	"\bStrategy\x12\x16\n" +
 	"\x06preset\x18\x01 \x01(\tR\x06preset\x12.\n" +
 	"\x05steps\x18\x02 \x03(\v2\x18.ecp.fsm.v1.StrategyStepR\x05steps\x12\x1d\n" +
@@ -7068,7 +7145,7 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\apercent\x18\x04 \x01(\x01R\apercent\x12\x1b\n" +
 	"\teach_zone\x18\x05 \x01(\bR\beachZone\x12\x17\n" +
 	"\abake_ms\x18\x06 \x01(\x03R\x06bakeMs\x12\x1a\n" +
-	"\bapproval\x18\a \x01(\bR\bapproval\"\xf8\b\n" +
+	"\bapproval\x18\a \x01(\bR\bapproval\"\x9d\t\n" +
 	"\aRollout\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x12\n" +
@@ -7103,7 +7180,8 @@ const file_fsm_fsmpb_state_proto_rawDesc = "" +
 	"\fskips_stable\x18\x1d \x01(\bR\vskipsStable\x12+\n" +
 	"\x05sites\x18\x1e \x01(\v2\x15.ecp.fsm.v1.SiteCheckR\x05sites\x12\x1f\n" +
 	"\vreverted_by\x18\x1f \x01(\x04R\n" +
-	"revertedBy\"?\n" +
+	"revertedBy\x12#\n" +
+	"\rpending_since\x18  \x01(\x03R\fpendingSince\"?\n" +
 	"\x05State\x12\x0f\n" +
 	"\vPROGRESSING\x10\x00\x12\n" +
 	"\n" +
@@ -7683,173 +7761,175 @@ func file_fsm_fsmpb_state_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_state_proto_rawDescData
 }
 
-var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
+var file_fsm_fsmpb_state_proto_enumTypes = make([]protoimpl.EnumInfo, 15)
 var file_fsm_fsmpb_state_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_fsm_fsmpb_state_proto_goTypes = []any{
 	(FleetSettings_Probe)(0),       // 0: ecp.fsm.v1.FleetSettings.Probe
-	(Rollout_State)(0),             // 1: ecp.fsm.v1.Rollout.State
-	(Rollout_Cause)(0),             // 2: ecp.fsm.v1.Rollout.Cause
-	(SiteCheck_Mode)(0),            // 3: ecp.fsm.v1.SiteCheck.Mode
-	(SiteCheck_Result)(0),          // 4: ecp.fsm.v1.SiteCheck.Result
-	(Gate_Result)(0),               // 5: ecp.fsm.v1.Gate.Result
-	(Reference_Kind)(0),            // 6: ecp.fsm.v1.Reference.Kind
-	(Change_Op)(0),                 // 7: ecp.fsm.v1.Change.Op
-	(EndpointsPart_Place)(0),       // 8: ecp.fsm.v1.EndpointsPart.Place
-	(SourceStatus_State)(0),        // 9: ecp.fsm.v1.SourceStatus.State
-	(SourceServiceStatus_State)(0), // 10: ecp.fsm.v1.SourceServiceStatus.State
-	(Grant_Role)(0),                // 11: ecp.fsm.v1.Grant.Role
-	(Member_Role)(0),               // 12: ecp.fsm.v1.Member.Role
-	(ArchiveSettings_Overflow)(0),  // 13: ecp.fsm.v1.ArchiveSettings.Overflow
-	(*Tenant)(nil),                 // 14: ecp.fsm.v1.Tenant
-	(*Fleet)(nil),                  // 15: ecp.fsm.v1.Fleet
-	(*Proof)(nil),                  // 16: ecp.fsm.v1.Proof
-	(*FleetSettings)(nil),          // 17: ecp.fsm.v1.FleetSettings
-	(*Strategy)(nil),               // 18: ecp.fsm.v1.Strategy
-	(*StrategyStep)(nil),           // 19: ecp.fsm.v1.StrategyStep
-	(*Rollout)(nil),                // 20: ecp.fsm.v1.Rollout
-	(*SiteCheck)(nil),              // 21: ecp.fsm.v1.SiteCheck
-	(*Trial)(nil),                  // 22: ecp.fsm.v1.Trial
-	(*Absence)(nil),                // 23: ecp.fsm.v1.Absence
-	(*RolloutStep)(nil),            // 24: ecp.fsm.v1.RolloutStep
-	(*Reach)(nil),                  // 25: ecp.fsm.v1.Reach
-	(*Gate)(nil),                   // 26: ecp.fsm.v1.Gate
-	(*Resource)(nil),               // 27: ecp.fsm.v1.Resource
-	(*Chunks)(nil),                 // 28: ecp.fsm.v1.Chunks
-	(*Reference)(nil),              // 29: ecp.fsm.v1.Reference
-	(*Change)(nil),                 // 30: ecp.fsm.v1.Change
-	(*Revision)(nil),               // 31: ecp.fsm.v1.Revision
-	(*Undo)(nil),                   // 32: ecp.fsm.v1.Undo
-	(*Endpoints)(nil),              // 33: ecp.fsm.v1.Endpoints
-	(*EndpointsPart)(nil),          // 34: ecp.fsm.v1.EndpointsPart
-	(*Source)(nil),                 // 35: ecp.fsm.v1.Source
-	(*SourceSpec)(nil),             // 36: ecp.fsm.v1.SourceSpec
-	(*SourceService)(nil),          // 37: ecp.fsm.v1.SourceService
-	(*Pair)(nil),                   // 38: ecp.fsm.v1.Pair
-	(*SourceStatus)(nil),           // 39: ecp.fsm.v1.SourceStatus
-	(*SourceServiceStatus)(nil),    // 40: ecp.fsm.v1.SourceServiceStatus
-	(*Secret)(nil),                 // 41: ecp.fsm.v1.Secret
-	(*StoppedRenewal)(nil),         // 42: ecp.fsm.v1.StoppedRenewal
-	(*Account)(nil),                // 43: ecp.fsm.v1.Account
-	(*Issuer)(nil),                 // 44: ecp.fsm.v1.Issuer
-	(*IssuerSpec)(nil),             // 45: ecp.fsm.v1.IssuerSpec
-	(*LocalCA)(nil),                // 46: ecp.fsm.v1.LocalCA
-	(*DNSProof)(nil),               // 47: ecp.fsm.v1.DNSProof
-	(*ManagedCertificate)(nil),     // 48: ecp.fsm.v1.ManagedCertificate
-	(*CertificateSpec)(nil),        // 49: ecp.fsm.v1.CertificateSpec
-	(*CertificateProgress)(nil),    // 50: ecp.fsm.v1.CertificateProgress
-	(*SecretInfo)(nil),             // 51: ecp.fsm.v1.SecretInfo
-	(*Credential)(nil),             // 52: ecp.fsm.v1.Credential
-	(*Certificate)(nil),            // 53: ecp.fsm.v1.Certificate
-	(*ProxyKey)(nil),               // 54: ecp.fsm.v1.ProxyKey
-	(*Proxy)(nil),                  // 55: ecp.fsm.v1.Proxy
-	(*Locality)(nil),               // 56: ecp.fsm.v1.Locality
-	(*Stream)(nil),                 // 57: ecp.fsm.v1.Stream
-	(*Beginning)(nil),              // 58: ecp.fsm.v1.Beginning
-	(*Rejection)(nil),              // 59: ecp.fsm.v1.Rejection
-	(*Grant)(nil),                  // 60: ecp.fsm.v1.Grant
-	(*Binding)(nil),                // 61: ecp.fsm.v1.Binding
-	(*Token)(nil),                  // 62: ecp.fsm.v1.Token
-	(*Revocation)(nil),             // 63: ecp.fsm.v1.Revocation
-	(*Origin)(nil),                 // 64: ecp.fsm.v1.Origin
-	(*NodeStart)(nil),              // 65: ecp.fsm.v1.NodeStart
-	(*Identity)(nil),               // 66: ecp.fsm.v1.Identity
-	(*Revert)(nil),                 // 67: ecp.fsm.v1.Revert
-	(*Membership)(nil),             // 68: ecp.fsm.v1.Membership
-	(*Member)(nil),                 // 69: ecp.fsm.v1.Member
-	(*ReadOnly)(nil),               // 70: ecp.fsm.v1.ReadOnly
-	(*ArchiveSettings)(nil),        // 71: ecp.fsm.v1.ArchiveSettings
-	(*Remembered)(nil),             // 72: ecp.fsm.v1.Remembered
-	(*Result)(nil),                 // 73: ecp.fsm.v1.Result
-	(*FieldError)(nil),             // 74: ecp.fsm.v1.FieldError
-	(*Convergence)(nil),            // 75: ecp.fsm.v1.Convergence
-	(*Reached)(nil),                // 76: ecp.fsm.v1.Reached
-	(*SlowProxy)(nil),              // 77: ecp.fsm.v1.SlowProxy
-	nil,                            // 78: ecp.fsm.v1.Tenant.LabelsEntry
-	nil,                            // 79: ecp.fsm.v1.Fleet.LabelsEntry
-	(*SiteCheck_Finding)(nil),      // 80: ecp.fsm.v1.SiteCheck.Finding
-	(*Undo_Range)(nil),             // 81: ecp.fsm.v1.Undo.Range
-	nil,                            // 82: ecp.fsm.v1.Proxy.LabelsEntry
-	(*Agent)(nil),                  // 83: ecp.fsm.v1.Agent
+	(FleetSettings_Changes)(0),     // 1: ecp.fsm.v1.FleetSettings.Changes
+	(Rollout_State)(0),             // 2: ecp.fsm.v1.Rollout.State
+	(Rollout_Cause)(0),             // 3: ecp.fsm.v1.Rollout.Cause
+	(SiteCheck_Mode)(0),            // 4: ecp.fsm.v1.SiteCheck.Mode
+	(SiteCheck_Result)(0),          // 5: ecp.fsm.v1.SiteCheck.Result
+	(Gate_Result)(0),               // 6: ecp.fsm.v1.Gate.Result
+	(Reference_Kind)(0),            // 7: ecp.fsm.v1.Reference.Kind
+	(Change_Op)(0),                 // 8: ecp.fsm.v1.Change.Op
+	(EndpointsPart_Place)(0),       // 9: ecp.fsm.v1.EndpointsPart.Place
+	(SourceStatus_State)(0),        // 10: ecp.fsm.v1.SourceStatus.State
+	(SourceServiceStatus_State)(0), // 11: ecp.fsm.v1.SourceServiceStatus.State
+	(Grant_Role)(0),                // 12: ecp.fsm.v1.Grant.Role
+	(Member_Role)(0),               // 13: ecp.fsm.v1.Member.Role
+	(ArchiveSettings_Overflow)(0),  // 14: ecp.fsm.v1.ArchiveSettings.Overflow
+	(*Tenant)(nil),                 // 15: ecp.fsm.v1.Tenant
+	(*Fleet)(nil),                  // 16: ecp.fsm.v1.Fleet
+	(*Proof)(nil),                  // 17: ecp.fsm.v1.Proof
+	(*FleetSettings)(nil),          // 18: ecp.fsm.v1.FleetSettings
+	(*Strategy)(nil),               // 19: ecp.fsm.v1.Strategy
+	(*StrategyStep)(nil),           // 20: ecp.fsm.v1.StrategyStep
+	(*Rollout)(nil),                // 21: ecp.fsm.v1.Rollout
+	(*SiteCheck)(nil),              // 22: ecp.fsm.v1.SiteCheck
+	(*Trial)(nil),                  // 23: ecp.fsm.v1.Trial
+	(*Absence)(nil),                // 24: ecp.fsm.v1.Absence
+	(*RolloutStep)(nil),            // 25: ecp.fsm.v1.RolloutStep
+	(*Reach)(nil),                  // 26: ecp.fsm.v1.Reach
+	(*Gate)(nil),                   // 27: ecp.fsm.v1.Gate
+	(*Resource)(nil),               // 28: ecp.fsm.v1.Resource
+	(*Chunks)(nil),                 // 29: ecp.fsm.v1.Chunks
+	(*Reference)(nil),              // 30: ecp.fsm.v1.Reference
+	(*Change)(nil),                 // 31: ecp.fsm.v1.Change
+	(*Revision)(nil),               // 32: ecp.fsm.v1.Revision
+	(*Undo)(nil),                   // 33: ecp.fsm.v1.Undo
+	(*Endpoints)(nil),              // 34: ecp.fsm.v1.Endpoints
+	(*EndpointsPart)(nil),          // 35: ecp.fsm.v1.EndpointsPart
+	(*Source)(nil),                 // 36: ecp.fsm.v1.Source
+	(*SourceSpec)(nil),             // 37: ecp.fsm.v1.SourceSpec
+	(*SourceService)(nil),          // 38: ecp.fsm.v1.SourceService
+	(*Pair)(nil),                   // 39: ecp.fsm.v1.Pair
+	(*SourceStatus)(nil),           // 40: ecp.fsm.v1.SourceStatus
+	(*SourceServiceStatus)(nil),    // 41: ecp.fsm.v1.SourceServiceStatus
+	(*Secret)(nil),                 // 42: ecp.fsm.v1.Secret
+	(*StoppedRenewal)(nil),         // 43: ecp.fsm.v1.StoppedRenewal
+	(*Account)(nil),                // 44: ecp.fsm.v1.Account
+	(*Issuer)(nil),                 // 45: ecp.fsm.v1.Issuer
+	(*IssuerSpec)(nil),             // 46: ecp.fsm.v1.IssuerSpec
+	(*LocalCA)(nil),                // 47: ecp.fsm.v1.LocalCA
+	(*DNSProof)(nil),               // 48: ecp.fsm.v1.DNSProof
+	(*ManagedCertificate)(nil),     // 49: ecp.fsm.v1.ManagedCertificate
+	(*CertificateSpec)(nil),        // 50: ecp.fsm.v1.CertificateSpec
+	(*CertificateProgress)(nil),    // 51: ecp.fsm.v1.CertificateProgress
+	(*SecretInfo)(nil),             // 52: ecp.fsm.v1.SecretInfo
+	(*Credential)(nil),             // 53: ecp.fsm.v1.Credential
+	(*Certificate)(nil),            // 54: ecp.fsm.v1.Certificate
+	(*ProxyKey)(nil),               // 55: ecp.fsm.v1.ProxyKey
+	(*Proxy)(nil),                  // 56: ecp.fsm.v1.Proxy
+	(*Locality)(nil),               // 57: ecp.fsm.v1.Locality
+	(*Stream)(nil),                 // 58: ecp.fsm.v1.Stream
+	(*Beginning)(nil),              // 59: ecp.fsm.v1.Beginning
+	(*Rejection)(nil),              // 60: ecp.fsm.v1.Rejection
+	(*Grant)(nil),                  // 61: ecp.fsm.v1.Grant
+	(*Binding)(nil),                // 62: ecp.fsm.v1.Binding
+	(*Token)(nil),                  // 63: ecp.fsm.v1.Token
+	(*Revocation)(nil),             // 64: ecp.fsm.v1.Revocation
+	(*Origin)(nil),                 // 65: ecp.fsm.v1.Origin
+	(*NodeStart)(nil),              // 66: ecp.fsm.v1.NodeStart
+	(*Identity)(nil),               // 67: ecp.fsm.v1.Identity
+	(*Revert)(nil),                 // 68: ecp.fsm.v1.Revert
+	(*Membership)(nil),             // 69: ecp.fsm.v1.Membership
+	(*Member)(nil),                 // 70: ecp.fsm.v1.Member
+	(*ReadOnly)(nil),               // 71: ecp.fsm.v1.ReadOnly
+	(*ArchiveSettings)(nil),        // 72: ecp.fsm.v1.ArchiveSettings
+	(*Remembered)(nil),             // 73: ecp.fsm.v1.Remembered
+	(*Result)(nil),                 // 74: ecp.fsm.v1.Result
+	(*FieldError)(nil),             // 75: ecp.fsm.v1.FieldError
+	(*Convergence)(nil),            // 76: ecp.fsm.v1.Convergence
+	(*Reached)(nil),                // 77: ecp.fsm.v1.Reached
+	(*SlowProxy)(nil),              // 78: ecp.fsm.v1.SlowProxy
+	nil,                            // 79: ecp.fsm.v1.Tenant.LabelsEntry
+	nil,                            // 80: ecp.fsm.v1.Fleet.LabelsEntry
+	(*SiteCheck_Finding)(nil),      // 81: ecp.fsm.v1.SiteCheck.Finding
+	(*Undo_Range)(nil),             // 82: ecp.fsm.v1.Undo.Range
+	nil,                            // 83: ecp.fsm.v1.Proxy.LabelsEntry
+	(*Agent)(nil),                  // 84: ecp.fsm.v1.Agent
 }
 var file_fsm_fsmpb_state_proto_depIdxs = []int32{
-	78, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
-	79, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
-	17, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
-	16, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
-	18, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
-	3,  // 5: ecp.fsm.v1.FleetSettings.site_check:type_name -> ecp.fsm.v1.SiteCheck.Mode
+	79, // 0: ecp.fsm.v1.Tenant.labels:type_name -> ecp.fsm.v1.Tenant.LabelsEntry
+	80, // 1: ecp.fsm.v1.Fleet.labels:type_name -> ecp.fsm.v1.Fleet.LabelsEntry
+	18, // 2: ecp.fsm.v1.Fleet.settings:type_name -> ecp.fsm.v1.FleetSettings
+	17, // 3: ecp.fsm.v1.Fleet.proof:type_name -> ecp.fsm.v1.Proof
+	19, // 4: ecp.fsm.v1.FleetSettings.strategy:type_name -> ecp.fsm.v1.Strategy
+	4,  // 5: ecp.fsm.v1.FleetSettings.site_check:type_name -> ecp.fsm.v1.SiteCheck.Mode
 	0,  // 6: ecp.fsm.v1.FleetSettings.probe:type_name -> ecp.fsm.v1.FleetSettings.Probe
-	19, // 7: ecp.fsm.v1.Strategy.steps:type_name -> ecp.fsm.v1.StrategyStep
-	1,  // 8: ecp.fsm.v1.Rollout.state:type_name -> ecp.fsm.v1.Rollout.State
-	18, // 9: ecp.fsm.v1.Rollout.strategy:type_name -> ecp.fsm.v1.Strategy
-	24, // 10: ecp.fsm.v1.Rollout.steps:type_name -> ecp.fsm.v1.RolloutStep
-	25, // 11: ecp.fsm.v1.Rollout.partial_reach:type_name -> ecp.fsm.v1.Reach
-	22, // 12: ecp.fsm.v1.Rollout.trial:type_name -> ecp.fsm.v1.Trial
-	2,  // 13: ecp.fsm.v1.Rollout.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	21, // 14: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
-	3,  // 15: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
-	4,  // 16: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	80, // 17: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
-	23, // 18: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
-	19, // 19: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
-	25, // 20: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
-	26, // 21: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
-	5,  // 22: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
-	29, // 23: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
-	28, // 24: ecp.fsm.v1.Resource.chunks:type_name -> ecp.fsm.v1.Chunks
-	6,  // 25: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
-	7,  // 26: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
-	30, // 27: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
-	32, // 28: ecp.fsm.v1.Revision.undo:type_name -> ecp.fsm.v1.Undo
-	81, // 29: ecp.fsm.v1.Undo.revisions:type_name -> ecp.fsm.v1.Undo.Range
-	2,  // 30: ecp.fsm.v1.Undo.cause:type_name -> ecp.fsm.v1.Rollout.Cause
-	34, // 31: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
-	8,  // 32: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
-	36, // 33: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
-	39, // 34: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
-	37, // 35: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
-	38, // 36: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
-	9,  // 37: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	40, // 38: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	10, // 39: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
-	51, // 40: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
-	42, // 41: ecp.fsm.v1.Secret.stopped_renewal:type_name -> ecp.fsm.v1.StoppedRenewal
-	49, // 42: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	45, // 43: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
-	47, // 44: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
-	46, // 45: ecp.fsm.v1.IssuerSpec.local:type_name -> ecp.fsm.v1.LocalCA
-	49, // 46: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
-	50, // 47: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
-	53, // 48: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
-	57, // 49: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
-	56, // 50: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
-	82, // 51: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
-	59, // 52: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
-	58, // 53: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
-	53, // 54: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
-	57, // 55: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
-	57, // 56: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
-	11, // 57: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
-	60, // 58: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
-	60, // 59: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
-	67, // 60: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
-	69, // 61: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
-	12, // 62: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
-	13, // 63: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
-	73, // 64: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
-	74, // 65: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
-	74, // 66: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
-	30, // 67: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
-	73, // 68: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
-	83, // 69: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
-	76, // 70: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
-	77, // 71: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
-	4,  // 72: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
-	73, // [73:73] is the sub-list for method output_type
-	73, // [73:73] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	1,  // 7: ecp.fsm.v1.FleetSettings.changes:type_name -> ecp.fsm.v1.FleetSettings.Changes
+	20, // 8: ecp.fsm.v1.Strategy.steps:type_name -> ecp.fsm.v1.StrategyStep
+	2,  // 9: ecp.fsm.v1.Rollout.state:type_name -> ecp.fsm.v1.Rollout.State
+	19, // 10: ecp.fsm.v1.Rollout.strategy:type_name -> ecp.fsm.v1.Strategy
+	25, // 11: ecp.fsm.v1.Rollout.steps:type_name -> ecp.fsm.v1.RolloutStep
+	26, // 12: ecp.fsm.v1.Rollout.partial_reach:type_name -> ecp.fsm.v1.Reach
+	23, // 13: ecp.fsm.v1.Rollout.trial:type_name -> ecp.fsm.v1.Trial
+	3,  // 14: ecp.fsm.v1.Rollout.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	22, // 15: ecp.fsm.v1.Rollout.sites:type_name -> ecp.fsm.v1.SiteCheck
+	4,  // 16: ecp.fsm.v1.SiteCheck.mode:type_name -> ecp.fsm.v1.SiteCheck.Mode
+	5,  // 17: ecp.fsm.v1.SiteCheck.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	81, // 18: ecp.fsm.v1.SiteCheck.findings:type_name -> ecp.fsm.v1.SiteCheck.Finding
+	24, // 19: ecp.fsm.v1.Trial.absent:type_name -> ecp.fsm.v1.Absence
+	20, // 20: ecp.fsm.v1.RolloutStep.step:type_name -> ecp.fsm.v1.StrategyStep
+	26, // 21: ecp.fsm.v1.RolloutStep.reach:type_name -> ecp.fsm.v1.Reach
+	27, // 22: ecp.fsm.v1.RolloutStep.gates:type_name -> ecp.fsm.v1.Gate
+	6,  // 23: ecp.fsm.v1.Gate.result:type_name -> ecp.fsm.v1.Gate.Result
+	30, // 24: ecp.fsm.v1.Resource.references:type_name -> ecp.fsm.v1.Reference
+	29, // 25: ecp.fsm.v1.Resource.chunks:type_name -> ecp.fsm.v1.Chunks
+	7,  // 26: ecp.fsm.v1.Reference.kind:type_name -> ecp.fsm.v1.Reference.Kind
+	8,  // 27: ecp.fsm.v1.Change.op:type_name -> ecp.fsm.v1.Change.Op
+	31, // 28: ecp.fsm.v1.Revision.changed:type_name -> ecp.fsm.v1.Change
+	33, // 29: ecp.fsm.v1.Revision.undo:type_name -> ecp.fsm.v1.Undo
+	82, // 30: ecp.fsm.v1.Undo.revisions:type_name -> ecp.fsm.v1.Undo.Range
+	3,  // 31: ecp.fsm.v1.Undo.cause:type_name -> ecp.fsm.v1.Rollout.Cause
+	35, // 32: ecp.fsm.v1.Endpoints.parts:type_name -> ecp.fsm.v1.EndpointsPart
+	9,  // 33: ecp.fsm.v1.EndpointsPart.place:type_name -> ecp.fsm.v1.EndpointsPart.Place
+	37, // 34: ecp.fsm.v1.Source.spec:type_name -> ecp.fsm.v1.SourceSpec
+	40, // 35: ecp.fsm.v1.Source.status:type_name -> ecp.fsm.v1.SourceStatus
+	38, // 36: ecp.fsm.v1.SourceSpec.services:type_name -> ecp.fsm.v1.SourceService
+	39, // 37: ecp.fsm.v1.SourceService.where:type_name -> ecp.fsm.v1.Pair
+	10, // 38: ecp.fsm.v1.SourceStatus.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	41, // 39: ecp.fsm.v1.SourceStatus.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	11, // 40: ecp.fsm.v1.SourceServiceStatus.state:type_name -> ecp.fsm.v1.SourceServiceStatus.State
+	52, // 41: ecp.fsm.v1.Secret.info:type_name -> ecp.fsm.v1.SecretInfo
+	43, // 42: ecp.fsm.v1.Secret.stopped_renewal:type_name -> ecp.fsm.v1.StoppedRenewal
+	50, // 43: ecp.fsm.v1.StoppedRenewal.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	46, // 44: ecp.fsm.v1.Issuer.spec:type_name -> ecp.fsm.v1.IssuerSpec
+	48, // 45: ecp.fsm.v1.IssuerSpec.dns:type_name -> ecp.fsm.v1.DNSProof
+	47, // 46: ecp.fsm.v1.IssuerSpec.local:type_name -> ecp.fsm.v1.LocalCA
+	50, // 47: ecp.fsm.v1.ManagedCertificate.spec:type_name -> ecp.fsm.v1.CertificateSpec
+	51, // 48: ecp.fsm.v1.ManagedCertificate.progress:type_name -> ecp.fsm.v1.CertificateProgress
+	54, // 49: ecp.fsm.v1.SecretInfo.certificates:type_name -> ecp.fsm.v1.Certificate
+	58, // 50: ecp.fsm.v1.Proxy.streams:type_name -> ecp.fsm.v1.Stream
+	57, // 51: ecp.fsm.v1.Proxy.locality:type_name -> ecp.fsm.v1.Locality
+	83, // 52: ecp.fsm.v1.Proxy.labels:type_name -> ecp.fsm.v1.Proxy.LabelsEntry
+	60, // 53: ecp.fsm.v1.Proxy.rejections:type_name -> ecp.fsm.v1.Rejection
+	59, // 54: ecp.fsm.v1.Proxy.beginnings:type_name -> ecp.fsm.v1.Beginning
+	54, // 55: ecp.fsm.v1.Proxy.credential:type_name -> ecp.fsm.v1.Certificate
+	58, // 56: ecp.fsm.v1.Beginning.stream:type_name -> ecp.fsm.v1.Stream
+	58, // 57: ecp.fsm.v1.Rejection.stream:type_name -> ecp.fsm.v1.Stream
+	12, // 58: ecp.fsm.v1.Grant.role:type_name -> ecp.fsm.v1.Grant.Role
+	61, // 59: ecp.fsm.v1.Binding.grant:type_name -> ecp.fsm.v1.Grant
+	61, // 60: ecp.fsm.v1.Token.grant:type_name -> ecp.fsm.v1.Grant
+	68, // 61: ecp.fsm.v1.Identity.revert:type_name -> ecp.fsm.v1.Revert
+	70, // 62: ecp.fsm.v1.Membership.members:type_name -> ecp.fsm.v1.Member
+	13, // 63: ecp.fsm.v1.Member.role:type_name -> ecp.fsm.v1.Member.Role
+	14, // 64: ecp.fsm.v1.ArchiveSettings.overflow:type_name -> ecp.fsm.v1.ArchiveSettings.Overflow
+	74, // 65: ecp.fsm.v1.Remembered.result:type_name -> ecp.fsm.v1.Result
+	75, // 66: ecp.fsm.v1.Result.errors:type_name -> ecp.fsm.v1.FieldError
+	75, // 67: ecp.fsm.v1.Result.warnings:type_name -> ecp.fsm.v1.FieldError
+	31, // 68: ecp.fsm.v1.Result.changed:type_name -> ecp.fsm.v1.Change
+	74, // 69: ecp.fsm.v1.Result.parts:type_name -> ecp.fsm.v1.Result
+	84, // 70: ecp.fsm.v1.Result.agent:type_name -> ecp.fsm.v1.Agent
+	77, // 71: ecp.fsm.v1.Convergence.reached:type_name -> ecp.fsm.v1.Reached
+	78, // 72: ecp.fsm.v1.Convergence.slowest:type_name -> ecp.fsm.v1.SlowProxy
+	5,  // 73: ecp.fsm.v1.SiteCheck.Finding.result:type_name -> ecp.fsm.v1.SiteCheck.Result
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_state_proto_init() }
@@ -7864,7 +7944,7 @@ func file_fsm_fsmpb_state_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_state_proto_rawDesc), len(file_fsm_fsmpb_state_proto_rawDesc)),
-			NumEnums:      14,
+			NumEnums:      15,
 			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -1,0 +1,200 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Each revision restarts its fleet's rollout, so a fleet that changes often enough would never finish one.
+// From LevelQueues on, a rollout is overdue if it starts long after the oldest change that it delivers.
+// Newer revisions then queue behind it as one batch, in which they supersede each other.
+//
+// A queue exists only behind a progressing rollout. When that completes, pauses or gets an operator's
+// command, the batch starts as if it had just been written. The leader also starts a batch that restricts
+// access, which is too costly to find out in Apply.
+
+const (
+	// minPeriod is the period of a rollout whose steps bake for less.
+	minPeriod = 5 * time.Second
+	// fixPeriods is the number of periods after which even a possible fix queues. Without a limit, a
+	// route table that many writers share would starve.
+	fixPeriods = 3
+	// A change that is still being superseded after starvedPeriods is starved. A queue takes up to
+	// fixPeriods more to form.
+	starvedPeriods = 2
+	// labelManagedBy marks the fleets of the Kubernetes controller, which batches and bisects its changes.
+	labelManagedBy = "ecp.internal/managed-by"
+)
+
+// HasIndependentChanges reports whether each revision of a fleet, which may be nil, is declared to be safe
+// without its neighbours.
+func HasIndependentChanges(f *fsmpb.Fleet) bool {
+	return f.GetSettings().GetChanges() == fsmpb.FleetSettings_CHANGES_INDEPENDENT && !isManaged(f)
+}
+
+func isManaged(f *fsmpb.Fleet) bool { return f.Labels[labelManagedBy] != "" }
+
+// IsQueued reports whether a rollout, which may be nil, waits for the end of the one that it names in Behind.
+func IsQueued(r *fsmpb.Rollout) bool {
+	return r.GetWaits() && r.State == fsmpb.Rollout_PROGRESSING && isOpen(r)
+}
+
+// IsStarved reports whether newer revisions have kept restarting a fleet's running rollout, which may be nil.
+func IsStarved(f *fsmpb.Fleet, running *fsmpb.Rollout) bool {
+	if !isUnderWay(running) {
+		return false
+	}
+	if allowsQueue(f, running.Strategy) {
+		return periodsLate(running) >= fixPeriods+starvedPeriods
+	}
+	return periodsLate(running) >= starvedPeriods
+}
+
+// RunningRollout returns the rollout of a fleet's newest revision, or the one behind which that is queued.
+func (s *State) RunningRollout(f *fsmpb.Fleet) (*fsmpb.Rollout, bool) {
+	r, ok := s.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
+	if IsQueued(r) {
+		return s.Rollout(r.Tenant, r.Fleet, r.Behind)
+	}
+	return r, ok
+}
+
+// queuedRollout returns the rollout of a fleet's batch, or nil.
+func (s *State) queuedRollout(f *fsmpb.Fleet) *fsmpb.Rollout {
+	if r, _ := s.Rollout(f.Tenant, f.Name, f.Revision); IsQueued(r) {
+		return r
+	}
+	return nil
+}
+
+// newestStarted returns a fleet's newest revision that is not queued.
+func (s *State) newestStarted(f *fsmpb.Fleet) uint64 {
+	if queued := s.queuedRollout(f); queued != nil {
+		return queued.Behind
+	}
+	return f.Revision
+}
+
+// isUnderWay reports whether a rollout, which may be nil, would finish if no revision superseded it. It is
+// false for one that began below LevelQueues.
+func isUnderWay(r *fsmpb.Rollout) bool {
+	if r.GetPendingSince() == 0 || !isOpen(r) {
+		return false
+	}
+	return r.State == fsmpb.Rollout_PROGRESSING && stepOf(r).Proxies > 0
+}
+
+// periodsLate returns how long after its oldest change a rollout has started. The unit is its period: the
+// time for which its steps bake.
+func periodsLate(r *fsmpb.Rollout) int64 {
+	var period time.Duration
+	for _, step := range r.Steps {
+		period += time.Duration(step.Step.BakeMs) * time.Millisecond
+	}
+	return (r.StartedAt - r.PendingSince) / int64(max(period, minPeriod))
+}
+
+// inheritDelay makes r as late as the rollout that it supersedes. r is not stored yet, or a copy.
+func inheritDelay(r, superseded *fsmpb.Rollout) {
+	if isUnderWay(superseded) {
+		r.PendingSince = superseded.PendingSince
+	}
+}
+
+// endPause keeps a pause from counting as a delay that other revisions have caused. r must be a copy.
+func (t *transition) endPause(r *fsmpb.Rollout) {
+	if r.State == fsmpb.Rollout_PAUSED && t.level >= LevelQueues {
+		r.PendingSince = t.stamp
+	}
+}
+
+// allowsQueue reports whether a fleet's revisions may wait for a rollout with a strategy. Behind a step that
+// bakes, they wait for minutes, during which proxies have only the first of two changes.
+func allowsQueue(f *fsmpb.Fleet, s *fsmpb.Strategy) bool {
+	if isManaged(f) || s.GetPreset() == "now" {
+		return false
+	}
+	if slices.ContainsFunc(s.GetSteps(), (*fsmpb.StrategyStep).GetApproval) {
+		return false
+	}
+	bakes := slices.ContainsFunc(s.GetSteps(), func(step *fsmpb.StrategyStep) bool { return step.BakeMs > 0 })
+	return !bakes || HasIndependentChanges(f)
+}
+
+// mustQueue reports whether r, the rollout of the next revision, must let the running one finish.
+func (t *transition) mustQueue(f *fsmpb.Fleet, r, running *fsmpb.Rollout, next *Revision) bool {
+	switch {
+	case !isUnderWay(running) || periodsLate(running) < 1:
+		return false
+	case !allowsQueue(f, r.Strategy) || !proto.Equal(r.Strategy, running.Strategy):
+		return false
+	case next.Info.Undo != nil:
+		return false // a rollback or a revert responds to a failure
+	case running.Trial == nil || hasLosses(running):
+		return false
+	case t.connected(f.Tenant, f.Name) == 0:
+		return false // the rollout cannot finish
+	case len(t.missingSecrets(r, running, next.Info.Changed)) > 0:
+		return false // r must pause visibly, because it would also hold up the revert of a faulty change
+	}
+	return periodsLate(running) >= fixPeriods || !t.mayFix(next, running)
+}
+
+// mayFix reports whether a revision changes one of a rollout's own documents or raw resources. Unrelated
+// documents share the generated resources.
+func (t *transition) mayFix(next *Revision, r *fsmpb.Rollout) bool {
+	from, _ := t.Revision(r.Tenant, r.Fleet, r.From)
+	to, _ := t.Revision(r.Tenant, r.Fleet, r.To)
+	return slices.ContainsFunc(next.Info.Changed, func(c *fsmpb.Change) bool {
+		if next.IsGenerated(c.Name) || c.TypeUrl == TypeTranslationInputs {
+			return false
+		}
+		old := from.row(c.TypeUrl, c.Name).getHead()
+		now := to.row(c.TypeUrl, c.Name).getHead()
+		return !bytes.Equal(old.GetHash(), now.GetHash())
+	})
+}
+
+// enqueue stores r as the rollout of the batch. It is progressing, and its last step counts the proxies,
+// because clients stop waiting for a rollout that is paused or has none.
+func (t *transition) enqueue(r, running *fsmpb.Rollout) {
+	r.Waits, r.Behind = true, running.To
+	r.Steps = []*fsmpb.RolloutStep{t.emptyStep(), finalStep(t.connected(r.Tenant, r.Fleet))}
+	t.putRollout(r)
+}
+
+// startQueued starts the batch behind a stored rollout, and reports whether there was one.
+func (t *transition) startQueued(running *fsmpb.Rollout) bool {
+	f, _ := t.Fleet(running.Tenant, running.Fleet)
+	r := t.queuedRollout(f)
+	if r == nil || r.Behind != running.To {
+		return false
+	}
+	r = proto.CloneOf(r)
+	r.From = f.Proof.Spread
+	r.StartedAt = t.stamp
+	if isOpen(running) {
+		inheritDelay(r, running)
+		t.supersede(running, r.To)
+	} else {
+		r.Behind = 0
+	}
+	t.controlWaiting(f, r, fsmpb.ControlRollout_RESUME) // the batch may still have to wait for a secret
+	return true
+}
+
+// holdSuccessor pauses the batch that has started because a rollout has failed and paused. The batch still
+// contains the fault, and clients follow it to learn the result.
+func (t *transition) holdSuccessor(failed *fsmpb.Rollout) {
+	r, _ := t.Rollout(failed.Tenant, failed.Fleet, 0)
+	r = proto.CloneOf(r)
+	r.Cause, r.Proxy = failed.Cause, failed.Proxy
+	r.Sites = proto.CloneOf(failed.Sites)
+	stepOf(r).Rejected = stepOf(failed).Rejected
+	t.pause(r, failed.Reason, false)
+}
