@@ -48,7 +48,7 @@ func (r *reporter) onTrial(id Identity, revision uint64) bool {
 	if revision <= f.GetProof().GetSpread() {
 		return false
 	}
-	rollout, _ := state.Rollout(id.Tenant, id.Fleet, f.GetRevision())
+	rollout, _ := state.RunningRollout(f)
 	return rollout.GetTrial() != nil && revision >= rollout.Trial.First
 }
 

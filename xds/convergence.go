@@ -59,6 +59,8 @@ type convergence struct {
 	slowest []*fsmpb.SlowProxy // fastest first
 	// pending are the expected streams whose outcome is not known yet.
 	expected, pending, synced, rejected, departed uint32
+	// suspected means that a stream has rejected a rollout which the revision may survive.
+	suspected bool
 }
 
 // begin follows a revision to this number of streams, unless too many are followed already.
@@ -92,6 +94,9 @@ func (cs *convergences) withdraw(failed, undelivered func(revision uint64) bool)
 		case c.pending == 0:
 		case undelivered(c.info.Revision):
 			c.pending = 0
+			if c.suspected {
+				c.rejected = max(c.rejected, 1)
+			}
 		case failed(c.info.Revision):
 			c.departed, c.pending = c.departed+c.pending, 0
 		}
@@ -178,8 +183,27 @@ func (st *stream) follow(now time.Time) {
 	if has := at.Has(); has > 0 {
 		cs.record(st, has, func(c *convergence) { c.addSynced(st.id.Proxy, at.AcceptedAfter(c.began)) })
 	}
-	if rejects {
+	switch {
+	case !rejects:
+	case st.mayOutlastRejection(v.Revision):
+		cs.suspect(v.Revision)
+	default:
 		cs.record(st, v.Revision, func(c *convergence) { c.rejected++ })
+	}
+}
+
+// mayOutlastRejection reports whether some changes of a rejected revision may still reach the proxy.
+func (st *stream) mayOutlastRejection(revision uint64) bool {
+	state := st.server.reporter.state.Load()
+	return state != nil && outcomes.MaySurviveRejection(state, st.id.Tenant, st.id.Fleet, revision)
+}
+
+// suspect notes a rejection that counts only against those revisions, up to through, that are undone.
+func (cs *convergences) suspect(through uint64) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for _, c := range cs.open {
+		c.suspected = c.suspected || c.info.Revision <= through
 	}
 }
 

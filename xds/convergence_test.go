@@ -221,3 +221,22 @@ func TestWaitingSummariesAreBounded(t *testing.T) {
 		t.Fatalf("%d wait", n)
 	}
 }
+
+func TestRejectionCountsOnlyAgainstUndoneRevisions(t *testing.T) {
+	var s convergences
+	now := time.Now()
+	for n := range uint64(2) {
+		s.begin(&fsmpb.Revision{Revision: n + 1}, 1, now)
+	}
+	s.suspect(2)
+	isUndone := func(revision uint64) bool { return revision == 2 }
+	s.withdraw(isUndone, isUndone)
+	s.record(&stream{}, 3, func(c *convergence) { c.addSynced("p", now) })
+	got := s.summaries(now, nil)
+	if survivor := got[0]; survivor.Synced != 1 || survivor.Rejected != 0 {
+		t.Errorf("the remaining revision has %v", survivor)
+	}
+	if undone := got[1]; undone.Synced != 0 || undone.Rejected != 1 {
+		t.Errorf("the undone revision has %v", undone)
+	}
+}

@@ -41,6 +41,9 @@ type Driver struct {
 	BeforeStable interface {
 		Conclude(ctx context.Context, tenant, fleet string, revision uint64)
 	}
+	// Protects, if set before Run, reports whether a revision may refuse requests that another one admits.
+	// Such a change is neither queued nor part of a partial undo. If it is nil, that applies to every change.
+	Protects func(before, after *fsm.Revision) bool
 
 	log     *slog.Logger
 	cluster Cluster
@@ -60,6 +63,8 @@ type watch struct {
 	busy, again bool
 	timer       *time.Timer
 	connections int // in the current connectionWindow
+	// mayQueue is the last queued revision that was found to add no protection. Only drive uses it.
+	mayQueue *fsmpb.Revision
 }
 
 // New makes a Driver.
@@ -105,6 +110,10 @@ func (d *Driver) Applied(st *fsm.State, events []*fsmpb.Event) {
 			if postponed := isConnection(st, e) && d.postpone(f); !postponed {
 				d.wake(f)
 			}
+		case *fsmpb.Event_ProxyRejected:
+			if f, _ := st.Fleet(e.Tenant, e.Fleet); fsm.HasIndependentChanges(f) {
+				d.wake(f) // in other fleets, Apply has already acted
+			}
 		}
 	}
 }
@@ -149,7 +158,7 @@ func (d *Driver) start(ctx context.Context, key fleet, w *watch) {
 	w.busy = true
 	d.working.Go(func() {
 		for {
-			next := d.drive(ctx, key)
+			next := d.drive(ctx, key, w)
 			d.mu.Lock()
 			if ctx.Err() == nil && (w.again || !next.IsZero() && !next.After(time.Now())) {
 				w.again = false
@@ -178,11 +187,14 @@ func (d *Driver) start(ctx context.Context, key fleet, w *watch) {
 
 // drive proposes a verdict about a fleet if there is one. It returns when to do that again, the
 // zero time if only an event can change anything.
-func (d *Driver) drive(ctx context.Context, key fleet) (next time.Time) {
+func (d *Driver) drive(ctx context.Context, key fleet, w *watch) (next time.Time) {
 	st := d.cluster.State()
 	f, _ := st.Fleet(key.tenant, key.name)
 	if st.ReadOnly() != nil && f.GetProof().GetUnprovedSince() > 0 {
 		return time.Now().Add(minRecheck) // Apply would ignore every verdict
+	}
+	if v := d.judgeQueue(st, f, w); v != nil {
+		return d.propose(ctx, v)
 	}
 	held := st.HeldRollout(key.tenant, key.name)
 	if baking := f.GetProof().GetBaking(); baking > 0 && (held == nil || baking <= held.Sites.LastGood) {
@@ -190,14 +202,13 @@ func (d *Driver) drive(ctx context.Context, key fleet) (next time.Time) {
 		case next.IsZero() || next.After(time.Now()):
 		case d.awaitsOrphans(ctx, st, f):
 			next = time.Now().Add(askFor)
+		case !d.conclude(ctx, f):
+			next = time.Now().Add(retryAfter)
 		default:
-			if d.BeforeStable != nil {
-				d.BeforeStable.Conclude(ctx, key.tenant, key.name, baking)
-			}
 			return d.propose(ctx, &fsmpb.RolloutVerdict{Tenant: key.tenant, Fleet: key.name, To: baking, Action: fsmpb.RolloutVerdict_BAKED})
 		}
 	}
-	r, ok := st.Rollout(key.tenant, key.name, f.GetRevision())
+	r, ok := st.RunningRollout(f)
 	paused := r.GetState() == fsmpb.Rollout_PAUSED && r.GetRecovers() && !r.GetWaits()
 	if !ok || f.GetRevision() == 0 || r.SpreadAt > 0 || r.State != fsmpb.Rollout_PROGRESSING && !paused {
 		return next
@@ -225,6 +236,12 @@ func (d *Driver) drive(ctx context.Context, key fleet) (next time.Time) {
 		c.pending = 0 // they have time
 	}
 	switch {
+	case v.GetCause() == fsmpb.Rollout_REJECTED && fsm.HasIndependentChanges(f):
+		v.Suspects = suspectsOf(st, r, c.rejection())
+		if len(v.Suspects) > 1 && time.Since(time.Unix(0, step.Since)) < searchTime {
+			return time.Now().Add(retryAfter)
+		}
+		return d.proposeUndo(ctx, v)
 	case v != nil:
 		return d.propose(ctx, v)
 	case c.pending > 0:
@@ -306,8 +323,14 @@ func bakeTime(st *fsm.State, f *fsmpb.Fleet) time.Duration {
 // hasEffect reports whether a verdict would change the state. Repeating one that does not would fill
 // the Raft log while a rollout waits.
 func hasEffect(st *fsm.State, v *fsmpb.RolloutVerdict) bool {
-	_, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{command(v)}})
-	return !results[0].GetUnchanged()
+	_, changed := simulate(st, v)
+	return changed
+}
+
+// simulate returns the state after a verdict.
+func simulate(st *fsm.State, v *fsmpb.RolloutVerdict) (after *fsm.State, changed bool) {
+	after, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{command(v)}})
+	return after, !results[0].GetUnchanged()
 }
 
 func command(v *fsmpb.RolloutVerdict) *fsmpb.Command {

@@ -169,6 +169,9 @@ func (s *simulation) poisoned(revision uint64) bool {
 
 // observe follows the chain through a command.
 func (s *simulation) observe(before *fsm.State, command *fsmpb.Command) {
+	if f, _ := before.Fleet("default", "edge"); f.Proof.Spread != s.fleet().Proof.Spread {
+		s.chain = nil // a queued rollout starts in the same entry
+	}
 	r, c := s.rollout(), s.chain
 	if c != nil && (r.Step > 0 || r.Trial.GetFirst() > r.To) {
 		s.checkPassed(before, r)
@@ -185,7 +188,7 @@ func (s *simulation) observe(before *fsm.State, command *fsmpb.Command) {
 		s.chain = c
 	}
 	c.size = max(c.size, len(r.Trial.Canaries))
-	if old, _ := before.Rollout("default", "edge", 0); old.To >= c.first && len(r.Trial.Canaries) > len(old.Trial.GetCanaries()) {
+	if old := runningIn(before); old.To >= c.first && len(r.Trial.Canaries) > len(old.Trial.GetCanaries()) {
 		c.varied = true
 	}
 	for _, v := range command.GetStepRollouts().GetVerdicts() {
@@ -212,7 +215,7 @@ func (s *simulation) checkLastProxy(before *fsm.State, r *fsmpb.Rollout) {
 		}
 		return n
 	}
-	if old, _ := before.Rollout("default", "edge", 0); old.To >= s.chain.first && len(old.Trial.GetAbsent()) > 0 &&
+	if old := runningIn(before); old.To >= s.chain.first && len(old.Trial.GetAbsent()) > 0 &&
 		outside(before) > 0 && outside(s.state) == 0 {
 		s.t.Errorf("the last proxy gets the revision after a loss: %v", r)
 	}

@@ -53,6 +53,8 @@ type envoy struct {
 	silent            bool
 	offered, accepted uint64
 	appliedAt         time.Time
+	// rejection is the last NACK, or nil.
+	rejection *fsmpb.ProxyReport_Rejected
 }
 
 // A revision crashes the builds that its cluster "poison" names, either on loading, on a worker
@@ -115,6 +117,7 @@ func (w *world) next() uint64 { w.counter++; return w.counter }
 func (w *world) lead() {
 	ctx, cancel := context.WithCancel(context.Background())
 	driver, done := New(slog.New(slog.DiscardHandler), w), make(chan error)
+	driver.Protects = addsLogin
 	go func() { done <- driver.Run(ctx) }()
 	w.driver, w.leaderless = driver, false
 	w.stopDriver = func() {
@@ -182,6 +185,11 @@ func (w *world) answer(q *fsmpb.RolloutQuery) *fsmpb.RolloutAnswer {
 		if e.accepted < q.Revision {
 			s.State = fsmpb.ProxySync_PENDING
 		}
+		if x := e.rejection; x != nil && x.Revision == q.Revision {
+			s.State = fsmpb.ProxySync_REJECTED
+			s.RejectedType, s.RejectedDetail = x.TypeUrl, x.Detail
+			s.RejectedNames = x.Resources
+		}
 		if slices.Contains(q.Canaries, e.id) {
 			a.Canaries = append(a.Canaries, s)
 		}
@@ -189,9 +197,13 @@ func (w *world) answer(q *fsmpb.RolloutQuery) *fsmpb.RolloutAnswer {
 			continue
 		}
 		a.Proxies++
-		if s.State == fsmpb.ProxySync_SYNCED {
+		switch s.State {
+		case fsmpb.ProxySync_SYNCED:
 			a.Synced++
-		} else {
+		case fsmpb.ProxySync_REJECTED:
+			a.Rejected++
+			a.Others = append(a.Others, s)
+		default:
 			a.Pending, a.Others = a.Pending+1, append(a.Others, s)
 		}
 	}
@@ -216,8 +228,14 @@ func (w *world) apply(c *fsmpb.Command) *fsmpb.Result {
 	return results[0]
 }
 
-func (w *world) rollout() *fsmpb.Rollout {
-	r, _ := w.state.Rollout("default", "edge", 0)
+func (w *world) rollout() *fsmpb.Rollout { return runningIn(w.state) }
+
+// runningIn returns the newest rollout that is not queued.
+func runningIn(st *fsm.State) *fsmpb.Rollout {
+	r, _ := st.Rollout("default", "edge", 0)
+	if fsm.IsQueued(r) {
+		r, _ = st.Rollout("default", "edge", r.Behind)
+	}
 	return r
 }
 
@@ -365,6 +383,12 @@ func (w *world) deliver(e *envoy) {
 		crashes := strings.Contains(builds, e.build)
 		if crashes && when == onLoad {
 			w.crash(e, revision)
+			return
+		}
+		if e.rejection = w.rejectionOf(revision); e.rejection != nil {
+			w.report(&fsmpb.ProxyReport{
+				Tenant: "default", Id: e.id, Stream: stream, Report: &fsmpb.ProxyReport_Rejected_{Rejected: e.rejection},
+			})
 			return
 		}
 		e.accepted, e.appliedAt = revision, time.Now()

@@ -54,6 +54,22 @@ func (iso *isolation) rejectedNames() []string {
 	return slices.Compact(names)
 }
 
+// maxCulprits limits the names in a proxy's status.
+const maxCulprits = 8
+
+// culprits returns the resources that were most recently found to be invalid on their own. iso may be nil.
+func (iso *isolation) culprits() (names []string) {
+	if iso == nil {
+		return nil
+	}
+	for _, x := range slices.Backward(iso.faults) {
+		if len(x.names) == 1 && len(names) < maxCulprits {
+			names = append(names, x.names[0])
+		}
+	}
+	return names
+}
+
 // addFaults records that the proxy rejects each of these resources of a response. The names are sorted.
 func (iso *isolation) addFaults(f *content.Frame, names []string, detail string) {
 	explained := func(x *fault) bool { return len(x.names) > 1 && x.detail == detail && x.hasAny(names) }

@@ -50,6 +50,7 @@ func (m Moment) Sync(revision uint64) *fsmpb.ProxySync {
 	if t != nil && !late && (!t.kind.Live || !m.arrives(revision)) {
 		p.State, p.WaitingFor = fsmpb.ProxySync_REJECTED, m.WaitingFor()
 		p.RejectedType, p.RejectedDetail = t.kind.URL, t.rejected.detail
+		p.RejectedNames = m.isolationOf(t).culprits()
 	} else if unknown := m.unchecked(); unknown != "" {
 		p.State, p.RejectedType, p.RejectedDetail = fsmpb.ProxySync_REJECTED, fsm.TypeRoute, unknown
 	} else if t != nil || late || m.view == nil || p.Revision < revision || m.missing() != "" {

@@ -73,6 +73,17 @@ func Of(st *fsm.State, tenant, fleet string, revision uint64) Outcome {
 	return o
 }
 
+// MaySurviveRejection reports whether a revision is among the independent changes of a rollout in progress.
+// A rejection of that rollout may then undo only other changes.
+func MaySurviveRejection(st *fsm.State, tenant, fleet string, revision uint64) bool {
+	f, _ := st.Fleet(tenant, fleet)
+	if !fsm.HasIndependentChanges(f) || revision <= f.GetProof().GetSpread() {
+		return false
+	}
+	r, _ := st.RunningRollout(f)
+	return r.GetFrom() > 0 && r.GetState() == fsmpb.Rollout_PROGRESSING
+}
+
 // undosAfter returns the later revisions that undo any others, oldest first. complete is false if one
 // that concerns the given revision may be missing.
 func undosAfter(st *fsm.State, f *fsmpb.Fleet, revision uint64) (undos []*fsmpb.Revision, complete bool) {

@@ -85,9 +85,12 @@ func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l l
 	for limit := maxSteps + stepsToCheck(st, f); ok && len(l) < limit; {
 		s := step{from: after.Info.Revision - 1, to: after.Info.Revision, info: after.Info}
 		s.rollout, _ = st.Rollout(f.Tenant, f.Name, s.to)
-		if s.rollout != nil {
+		switch {
+		case fsm.IsQueued(s.rollout):
+			s.from = s.rollout.Behind
+		case s.rollout != nil:
 			s.from = min(s.rollout.From, s.from) // after a restore, a rollout can start at its own revision
-		} else if after.Info.RollbackOf > 0 {
+		case after.Info.RollbackOf > 0:
 			s.from = after.Info.RollbackOf
 		}
 		before, kept := st.Revision(f.Tenant, f.Name, s.from)

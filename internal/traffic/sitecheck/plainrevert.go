@@ -43,8 +43,14 @@ func isPlainRevert(info *fsmpb.Revision) bool {
 	return info.By == author && info.RevertOf == 0 && strings.HasPrefix(info.Message, revertPrefix)
 }
 
-// IsRevert reports whether a revision undoes single earlier ones.
-func IsRevert(info *fsmpb.Revision) bool { return info.RevertOf > 0 || isPlainRevert(info) }
+// IsRevert reports whether a revision undoes single earlier ones that proxies may have served. The undo of a
+// rejected revision restores nothing: it only delivers the remaining changes, which need their check.
+func IsRevert(info *fsmpb.Revision) bool {
+	if info.GetUndo().GetCause() == fsmpb.Rollout_REJECTED {
+		return false
+	}
+	return info.RevertOf > 0 || isPlainRevert(info)
+}
 
 // WithRevert returns a rollout as failed if a plain revert has undone it, and otherwise unchanged. Clients
 // thus get the same result at every feature level. r may be nil.

@@ -28,6 +28,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/rollout"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
@@ -160,6 +161,7 @@ func (w *world) elect() {
 	checker.Probes, checker.PlanRevert = w, w.planRevert
 	w.checker = checker
 	driver.BeforeStable, w.driver = checker, driver
+	driver.Protects = impact.Protects
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = checker.Run(ctx) })
@@ -228,7 +230,7 @@ func (w *world) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[
 			a.Synced++
 		}
 		a.Proxies++
-		a.Canaries = append(a.Canaries, &fsmpb.ProxySync{Proxy: p.id, State: state, AppliedMs: 1000})
+		a.Canaries = append(a.Canaries, &fsmpb.ProxySync{Proxy: p.id, State: state, Revision: p.revision, AppliedMs: 1000})
 	}
 	a.Pending = a.Proxies - a.Synced
 	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: a}}}, nil

@@ -23,6 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 	"github.com/org/envoy-control-plane/internal/requestlog"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
@@ -78,6 +79,7 @@ func newServer(ctx context.Context, c *config.Config, log *slog.Logger) (*server
 	}
 	s.siteCheck = sitecheck.New(log.With("part", "rollouts"), s.cluster)
 	s.rollouts.BeforeStable = s.siteCheck
+	s.rollouts.Protects = impact.Protects
 	metrics.RegisterNode(s.registry, c, s.warnings, s.cluster)
 	if c.BackupTarget != nil {
 		s.backup = backup.New(backup.Config{

@@ -1,0 +1,110 @@
+package rollout
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Apply queues revisions and plans partial undos. The leader contributes the two things that do not belong
+// there: it asks the nodes which resources were rejected, and it compares the protections of revisions.
+
+// maxUndoAttempts is how often newer revisions may outdate a partial undo before the fleet rolls back
+// completely.
+const maxUndoAttempts = 10
+
+// searchTime is how long a node may take to find the invalid resource if Envoy's error names none.
+const searchTime = time.Second
+
+func (d *Driver) protects(before, after *fsm.Revision) bool {
+	return d.Protects == nil || d.Protects(before, after)
+}
+
+// judgeQueue returns the verdict that starts a fleet's queued revisions if they add a protection, or nil.
+func (d *Driver) judgeQueue(st *fsm.State, f *fsmpb.Fleet, w *watch) *fsmpb.RolloutVerdict {
+	running, ok := st.RunningRollout(f)
+	if !ok || running.To == f.Revision {
+		return nil
+	}
+	started, _ := st.Revision(f.Tenant, f.Name, running.To)
+	queued, _ := st.Revision(f.Tenant, f.Name, f.Revision)
+	if w.mayQueue == queued.Info || !d.protects(started, queued) {
+		w.mayQueue = queued.Info
+		return nil
+	}
+	return &fsmpb.RolloutVerdict{
+		Tenant: f.Tenant, Fleet: f.Name, To: running.To, Step: running.Step, Action: fsmpb.RolloutVerdict_START_QUEUED,
+	}
+}
+
+// proposeUndo is like propose for the verdict on a rejection. It allows a partial undo unless that would
+// remove a protection, because the revisions that remain might then expose a site.
+func (d *Driver) proposeUndo(ctx context.Context, v *fsmpb.RolloutVerdict) time.Time {
+	next := time.Now()
+	for range maxUndoAttempts {
+		st := d.cluster.State()
+		newest, ok := st.Revision(v.Tenant, v.Fleet, 0)
+		if !ok {
+			return next
+		}
+		partial := proto.CloneOf(v)
+		partial.Newest = newest.Info.Revision
+		after, changed := simulate(st, partial)
+		if !changed {
+			return next // the last attempt has succeeded, or the rollout has moved on
+		}
+		result, _ := after.Revision(v.Tenant, v.Fleet, 0)
+		isPartial := result != newest && result.Info.RevertOf > 0
+		if !isPartial || d.protects(result, newest) {
+			break
+		}
+		next = d.propose(ctx, partial)
+		if next.After(time.Now()) {
+			return next // the cluster has not accepted the proposal
+		}
+	}
+	return d.propose(ctx, v)
+}
+
+// suspectsOf returns the resources of a rollout that may have caused a rejection. If the node has named
+// several, it returns one: the others are rejected again in the next rollout.
+func suspectsOf(st *fsm.State, r *fsmpb.Rollout, x *fsmpb.ProxySync) []*fsmpb.ResourceKey {
+	from, _ := st.Revision(r.Tenant, r.Fleet, r.From)
+	to, _ := st.Revision(r.Tenant, r.Fleet, r.To)
+	var suspects []*fsmpb.ResourceKey
+	for _, c := range fsm.Diff(from, to) {
+		if c.TypeUrl == x.GetRejectedType() && c.Op != fsmpb.Change_REMOVED {
+			suspects = append(suspects, &fsmpb.ResourceKey{TypeUrl: c.TypeUrl, Name: c.Name})
+		}
+	}
+	named := slices.IndexFunc(suspects, func(k *fsmpb.ResourceKey) bool { return slices.Contains(x.GetRejectedNames(), k.Name) })
+	if named >= 0 {
+		return suspects[named : named+1]
+	}
+	return suspects
+}
+
+// conclude gives the site check its last chance before a fleet's baking revision becomes stable. It returns
+// false if a concurrent write may have outdated the verdict that a site is broken.
+func (d *Driver) conclude(ctx context.Context, f *fsmpb.Fleet) bool {
+	if d.BeforeStable == nil {
+		return true
+	}
+	d.BeforeStable.Conclude(ctx, f.Tenant, f.Name, f.Proof.Baking)
+	st := d.cluster.State()
+	if now, _ := st.Fleet(f.Tenant, f.Name); now.GetRevision() == f.Revision {
+		return true
+	}
+	for r := range st.Rollouts(f.Tenant, f.Name) {
+		isPending := r.Sites != nil && r.Sites.Result == fsmpb.SiteCheck_PENDING
+		if isPending && r.To <= f.Proof.Baking {
+			return false
+		}
+	}
+	return true
+}

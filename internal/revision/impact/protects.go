@@ -1,0 +1,69 @@
+package impact
+
+import (
+	"slices"
+
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision"
+)
+
+// Protects reports whether the revision after may refuse requests that the revision before admits. It
+// reports true if it cannot tell.
+func Protects(before, after *fsm.Revision) bool {
+	if new(revision.Fallbacks).HasNewAccessRules(after, before) || changesRawAccess(before, after) {
+		return true
+	}
+	gained := LostProtections(after, before)
+	return len(gained.Items) > 0 || gained.Incomplete != ""
+}
+
+// changesRawAccess reports whether the access settings in any raw resource differ. The other comparisons
+// notice a new allow list, but not a narrower one.
+func changesRawAccess(before, after *fsm.Revision) bool {
+	return slices.ContainsFunc(changesBetween(before, after), func(c *fsmpb.Change) bool {
+		isGenerated := before.IsGenerated(c.Name) || after.IsGenerated(c.Name)
+		if isGenerated || !mayChangeProtection(c) {
+			return false
+		}
+		old, errOld := accessSettings(before, c)
+		now, errNow := accessSettings(after, c)
+		isReadable := errOld == nil && errNow == nil
+		return !isReadable || !slices.EqualFunc(old, now, proto.Equal)
+	})
+}
+
+// accessSettings returns the access settings at any depth of a resource, which may be absent.
+func accessSettings(r *fsm.Revision, c *fsmpb.Change) (settings []proto.Message, err error) {
+	res, _ := r.Resource(c.TypeUrl, c.Name)
+	message, err := (&anypb.Any{TypeUrl: c.TypeUrl, Value: res.GetBody()}).UnmarshalNew()
+	if err != nil {
+		return nil, err
+	}
+	err = protorange.Options{Stable: true}.Range(message.ProtoReflect(), func(path protopath.Values) error {
+		part, ok := path.Index(-1).Value.Interface().(protoreflect.Message)
+		if ok && isAccessSetting(part.Interface()) {
+			settings = append(settings, part.Interface())
+		}
+		return nil
+	}, nil)
+	return settings, err
+}
+
+// isAccessSetting reports whether a message configures an access filter, or the check of client certificates.
+func isAccessSetting(message proto.Message) bool {
+	switch m := message.(type) {
+	case interface{ GetTypeUrl() string }: // an Any or a TypedStruct
+		return kindOfFilter(&anypb.Any{TypeUrl: m.GetTypeUrl()})&accessControl != 0
+	case *tlsv3.DownstreamTlsContext:
+		return m.GetCommonTlsContext().GetValidationContextType() != nil
+	}
+	return false
+}
