@@ -17,7 +17,12 @@ func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affect
 		return a
 	}
 	if rollout, ok := st.Rollout(tenant, fleet, r.GetRevision()); ok {
-		a.Steps = rolloutJSON(rollout).Steps
+		if fsm.IsQueued(rollout) { // it has no steps yet, but the same strategy as the running one
+			rollout, _ = st.Rollout(tenant, fleet, rollout.GetBehind())
+		}
+		for _, step := range rollout.GetSteps() {
+			a.Steps = append(a.Steps, wire.RolloutStep{Proxies: step.GetProxies(), Gates: []wire.Gate{}})
+		}
 	}
 	rev, _ := st.Revision(tenant, fleet, r.GetRevision())
 	previous, _ := st.Revision(tenant, fleet, r.GetRevision()-1)

@@ -92,9 +92,13 @@ func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
 	for r := range st.Rollouts(to.GetTenant(), to.GetFleet()) {
 		hasFaultyChange := r.GetTo() <= to.GetTo() && to.GetTo() < r.GetRevertedBy()
 		if hasFaultyChange && r.GetRevertedBy() == to.GetExpectRevision() {
-			return refuse(wire.CodeRevertedBefore, "revision %d broke a site, and revision %d has already reverted it, so nothing "+
+			failure := "broke a site"
+			if r.GetCause() == fsmpb.Rollout_REJECTED {
+				failure = "was part of a rejected rollout"
+			}
+			return refuse(wire.CodeRevertedBefore, "revision %d %s, and revision %d has already reverted it, so nothing "+
 				`was changed; to restore it anyway, run "ecpctl rollback --to %d --fleet %s --tenant %s"`,
-				r.GetTo(), r.GetRevertedBy(), to.GetTo(), to.GetFleet(), to.GetTenant())
+				r.GetTo(), failure, r.GetRevertedBy(), to.GetTo(), to.GetFleet(), to.GetTenant())
 		}
 	}
 	return nil

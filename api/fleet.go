@@ -74,10 +74,15 @@ var probeModes = [...]string{
 	fsmpb.FleetSettings_PROBE_OFF:    wire.ProbeOff,
 }
 
+var changeModes = [...]string{
+	fsmpb.FleetSettings_CHANGES_DEPENDENT:   wire.ChangesDependent,
+	fsmpb.FleetSettings_CHANGES_INDEPENDENT: wire.ChangesIndependent,
+}
+
 func settingsJSON(s *fsmpb.FleetSettings) wire.FleetSettings {
 	return wire.FleetSettings{
 		RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: strategyJSON(s.GetStrategy()), SiteCheck: siteCheckModes[s.GetSiteCheck()],
-		Probe: probeModes[s.GetProbe()],
+		Probe: probeModes[s.GetProbe()], Changes: changeModes[s.GetChanges()],
 	}
 }
 
@@ -121,6 +126,12 @@ func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 			to.Settings.Probe = fsmpb.FleetSettings_Probe(slices.Index(probeModes[:], *s.Probe))
 			if to.Settings.Probe <= 0 {
 				d.Fail(wire.CodeInvalid, "settings.probe", "must be report, refuse or off, not %.40q", *s.Probe)
+			}
+		}
+		if s.Changes != nil {
+			to.Settings.Changes = fsmpb.FleetSettings_Changes(slices.Index(changeModes[:], *s.Changes))
+			if to.Settings.Changes <= 0 {
+				d.Fail(wire.CodeInvalid, "settings.changes", "must be dependent or independent, not %.40q", *s.Changes)
 			}
 		}
 	}
@@ -183,6 +194,7 @@ func (s *Server) writeFleet(c *call, raw []byte, command *fsmpb.PutFleet) (*answ
 		return nil, err
 	}
 	labels, settings := command.Labels, settingsJSON(command.Settings)
+	keepsMode := settings.Probe == "" || settings.Changes == ""
 	if command.Keep != nil {
 		st, err := s.deps.Cluster.WaitApplied(c.ctx, r.GetIndex())
 		if err != nil {
@@ -190,10 +202,11 @@ func (s *Server) writeFleet(c *call, raw []byte, command *fsmpb.PutFleet) (*answ
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
 		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())
-	} else if omitted || settings.Probe == "" && now.FeatureLevel() >= fsm.LevelProbes {
+	} else if omitted || keepsMode && now.FeatureLevel() >= fsm.LevelProbes {
 		f, _ := s.since(c, r).Fleet(command.Tenant, command.Name)
 		settings.SiteCheck = cmp.Or(settings.SiteCheck, siteCheckModes[f.GetSettings().GetSiteCheck()])
 		settings.Probe = cmp.Or(settings.Probe, probeModes[f.GetSettings().GetProbe()])
+		settings.Changes = cmp.Or(settings.Changes, changeModes[f.GetSettings().GetChanges()])
 	}
 	return &answer{status: statusOf(r), body: wire.FleetWritten{
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),

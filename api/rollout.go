@@ -41,7 +41,8 @@ func getRollout(s *Server, c *call, st *fsm.State) (any, error) {
 	if err := s.qualify(c.ctx, f, &out); err != nil {
 		return nil, err
 	}
-	if r.GetSpreadAt() > 0 || r.GetEndedAt() > 0 {
+	isOver := r.GetSpreadAt() > 0 || r.GetEndedAt() > 0
+	if isOver || fsm.IsQueued(r) {
 		return out, nil
 	}
 	of := target{f.GetTenant(), f.GetName(), r.GetTo()}
@@ -164,6 +165,12 @@ func (s *Server) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.R
 				out.Reason = fmt.Sprintf("waiting for canary %q, which has disconnected", id)
 			}
 		}
+	}
+	if fsm.IsQueued(r) {
+		running, _ := st.Rollout(r.GetTenant(), r.GetFleet(), r.GetBehind())
+		out.QueuedBehind = r.GetBehind()
+		out.Reason = fmt.Sprintf("queued behind revision %d, which is at step %d of %d",
+			r.GetBehind(), running.GetStep()+1, len(running.GetSteps()))
 	}
 	addSiteCheck(&out, st, r)
 	return out

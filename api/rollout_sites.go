@@ -49,7 +49,7 @@ func addSiteCheck(out *wire.Rollout, st *fsm.State, r *fsmpb.Rollout) {
 // culpritOf returns the rollout, possibly r itself, whose broken site has rolled r back or keeps it
 // from becoming stable. It returns nil if there is none.
 func culpritOf(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
-	if r.GetRevertedBy() > 0 {
+	if r.GetRevertedBy() > 0 && r.GetCause() == fsmpb.Rollout_TRAFFIC {
 		return r
 	}
 	if r.GetEndedAt() == 0 {

@@ -79,7 +79,7 @@ func (w *watch) run(ctx context.Context) (any, error) {
 		if w.cannotConverge(&status) && undoneUntil.Before(w.until) {
 			w.until = undoneUntil
 		}
-		if status.Converged || status.Proxies.Rejected > 0 || time.Until(w.until) <= 0 {
+		if status.Converged || w.endsWithRejection(&status) || time.Until(w.until) <= 0 {
 			w.awaitRollback(ctx, &status)
 			if status.MissingSecrets, err = w.s.lacking.do(ctx, w.target, w.findMissingSecrets); err != nil {
 				return nil, err

@@ -145,6 +145,14 @@ func (w *watch) cannotConverge(status *wire.FleetStatus) bool {
 	return !status.Undone.Delivered || w.failedRollout(w.s.deps.Cluster.State()) != nil
 }
 
+// endsWithRejection reports whether a status has a rejection that cannot be that of another, independent change.
+func (w *watch) endsWithRejection(status *wire.FleetStatus) bool {
+	if status.Proxies.Rejected == 0 {
+		return false
+	}
+	return status.Outcome != wire.OutcomePending || !outcomes.MaySurviveRejection(w.s.deps.Cluster.State(), w.tenant, w.fleet, w.revision)
+}
+
 // awaitRollback updates the outcome of a wait that ends with a rejection. The nodes see a NACK shortly
 // before the rollback is committed.
 func (w *watch) awaitRollback(ctx context.Context, status *wire.FleetStatus) {

@@ -2931,6 +2931,7 @@ components:
         - secret_replaced
         - credential_exposed
         - unusable_endpoints
+        - change_queued
         - pause_ended
         - proxies_unrecorded
         - old_translation
@@ -3118,6 +3119,13 @@ components:
             Whether a proxy tries the new backends of a write. With `report`, each write decides with its `probe` parameter. `refuse` treats every
             write that does not skip the probe as `probe=refuse`, and `off` sends no probes. Requires feature level 22. If omitted, even in a PUT,
             the fleet keeps its value. A fleet without a value reports.
+        changes:
+          type: string
+          enum: [dependent, independent]
+          description: >-
+            `independent` declares that each revision is safe without its neighbours. A rejection then undoes fewer revisions, and newer ones
+            also queue behind an overdue rollout whose steps bake. Requires feature level 32, and has no effect on the Kubernetes controller's
+            fleets. If omitted, even in a PUT, the fleet keeps its value. A fleet without a value has dependent changes.
     FleetPut:
       type: object
       nullable: true
@@ -3584,6 +3592,7 @@ components:
         spread: {type: string, format: date-time, description: When the revision reached all proxies}
         ended: {type: string, format: date-time}
         superseded_by: {type: integer, minimum: 1, description: The newer revision that replaced this one}
+        queued_behind: {type: integer, minimum: 1, description: The revision whose overdue rollout must finish before this one starts}
         cause:
           type: string
           enum: [rejected, lost, restarted, crashed, traffic, aborted]
@@ -3591,7 +3600,7 @@ components:
         lost: {type: array, items: {type: string}, description: 'Proxies that disconnected after they received the change, and did not return'}
         restored: {type: integer, minimum: 1, description: The revision that the fleet was rolled back to}
         reverted: &reverted {type: array, maxItems: 1000, items: {type: integer, minimum: 1}, description: 'The revisions after `restored` that the rollback reverted, up to the last 1,000'}
-        reverted_by: {type: integer, minimum: 1, description: 'The revision with which the site check has undone `to`, and kept the changes of other revisions. `restored` is then the revision before `to`, and `reverted` lists only `to`'}
+        reverted_by: {type: integer, minimum: 1, description: 'The revision with which the cluster has undone `to`, and kept the changes of other revisions. `restored` is then the revision before `to`, and `reverted` lists only `to`'}
         site_check: {$ref: '#/components/schemas/SiteCheck'}
         culprit: {type: integer, minimum: 1, description: 'The revision, possibly `to`, whose broken site has rolled this one back or keeps it from becoming stable'}
     SiteCheck:
@@ -5534,7 +5543,7 @@ components:
           type: object
           description: "A fleet was created, or its labels or settings changed"
           additionalProperties: false
-          properties: {labels: *eventLabels, settings: {type: object, additionalProperties: false, properties: {revision_history_limit: {type: integer}, site_check: {type: string}, probe: {type: string}, strategy: {type: object, additionalProperties: false, properties: {preset: {type: string}, steps: {type: array, items: {type: object, additionalProperties: false, properties: {proxies: {type: integer}, per_build: {type: boolean}, selector: {type: string}, percent: {type: number}, each_zone: {type: boolean}, bake_ms: {type: integer}, approval: {type: boolean}}}}, timeout_ms: {type: integer}, bake_ms: {type: integer}, tolerate_percent: {type: number}, hold: {type: boolean}}}}}, created: {type: boolean}}
+          properties: {labels: *eventLabels, settings: {type: object, additionalProperties: false, properties: {revision_history_limit: {type: integer}, site_check: {type: string}, probe: {type: string}, changes: {type: string}, strategy: {type: object, additionalProperties: false, properties: {preset: {type: string}, steps: {type: array, items: {type: object, additionalProperties: false, properties: {proxies: {type: integer}, per_build: {type: boolean}, selector: {type: string}, percent: {type: number}, each_zone: {type: boolean}, bake_ms: {type: integer}, approval: {type: boolean}}}}, timeout_ms: {type: integer}, bake_ms: {type: integer}, tolerate_percent: {type: number}, hold: {type: boolean}}}}}, created: {type: boolean}}
         fleet_deleted:
           type: object
           description: "A fleet was deleted at this revision"

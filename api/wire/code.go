@@ -113,6 +113,7 @@ const (
 	CodeSecretReplaced     Code = "secret_replaced"     // a bundle replaces the value of a secret that was stored separately
 	CodeCredentialExposed  Code = "credential_exposed"  // a header value that viewers can read seems to be a credential
 	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints
+	CodeChangeQueued       Code = "change_queued"       // a new revision waits until an overdue rollout has baked
 	CodePauseEnded         Code = "pause_ended"         // a new revision also rolls out the change of a paused rollout
 	CodeProxiesUnrecorded  Code = "proxies_unrecorded"  // the rollout cannot protect proxies beyond the quota for their records
 	CodeOldTranslation     Code = "old_translation"     // a rollback restores resources that another version has generated
@@ -168,7 +169,7 @@ func (c Code) Status() int {
 		CodeBackendUnreachable, CodeProtectionRemoved, CodeTrafficRemoved, CodeNoProbe, CodeRevertConflict,
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
-		CodeUnusableEndpoints, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
+		CodeUnusableEndpoints, CodeChangeQueued, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
 		CodeProxiesUnrecorded, CodeCertificatePending,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,

@@ -98,6 +98,7 @@ type FleetSettingsPatch struct {
 	Strategy             *Strategy `json:"strategy,omitempty"`
 	SiteCheck            *string   `json:"site_check,omitempty"`
 	Probe                *string   `json:"probe,omitempty"`
+	Changes              *string   `json:"changes,omitempty"`
 }
 
 // FleetSettings are the settings of a fleet.
@@ -113,7 +114,19 @@ type FleetSettings struct {
 	// Probe is ProbeReport, ProbeRefuse or ProbeOff. A write without it keeps the fleet's value. A
 	// fleet without a value reports.
 	Probe string `json:"probe,omitempty"`
+	// Changes is ChangesDependent or ChangesIndependent. A write without it keeps the fleet's value. A
+	// fleet without a value has dependent changes.
+	Changes string `json:"changes,omitempty"`
 }
+
+// Values of FleetSettings.Changes.
+const (
+	// ChangesDependent means that a revision may need its neighbours, so unfinished revisions fail together.
+	ChangesDependent = "dependent"
+	// ChangesIndependent declares that each revision is safe without its neighbours. A rejection then undoes
+	// fewer revisions, and newer ones also queue behind an overdue rollout whose steps bake.
+	ChangesIndependent = "independent"
+)
 
 // Deleted answers a DELETE that was done, now or under the same
 // Idempotency-Key before.

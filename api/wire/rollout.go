@@ -121,6 +121,8 @@ type Rollout struct {
 	Ended  time.Time `json:"ended,omitzero"`
 	// SupersededBy is the revision that has taken the place of this one.
 	SupersededBy uint64 `json:"superseded_by,omitempty"`
+	// QueuedBehind is the revision whose overdue rollout must finish before this one starts.
+	QueuedBehind uint64 `json:"queued_behind,omitempty"`
 	// Cause is one of the causes above, if the rollout has failed.
 	Cause string `json:"cause,omitempty"`
 	// Lost lists the proxies that disconnected after they received the change, and did not return.
@@ -128,7 +130,7 @@ type Rollout struct {
 	// Restored is the revision that the fleet was rolled back to, and Reverted lists the later ones.
 	Restored uint64   `json:"restored,omitempty"`
 	Reverted []uint64 `json:"reverted,omitempty"`
-	// RevertedBy is the revision with which the site check has undone To, and kept the changes of other
+	// RevertedBy is the revision with which the cluster has undone To, and kept the changes of other
 	// revisions. Restored is then the revision before To, and Reverted lists only To.
 	RevertedBy uint64 `json:"reverted_by,omitempty"`
 	// SiteCheck is nil if the rollout's sites are not checked.

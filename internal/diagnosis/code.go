@@ -38,6 +38,7 @@ const (
 	ProxiesMisconfigured    Code = "ProxiesMisconfigured"
 	ProxiesReject           Code = "ProxiesReject"
 	ReadOnlyForLong         Code = "ReadOnlyForLong"
+	RolloutStarved          Code = "RolloutStarved"
 	RolloutStopped          Code = "RolloutStopped"
 	SecretsUnreadable       Code = "SecretsUnreadable"
 	SiteFailing             Code = "SiteFailing"
@@ -78,6 +79,7 @@ var severities = map[Code]Severity{
 
 	FeatureNotEnabled: Note,
 	NotChecked:        Note,
+	RolloutStarved:    Note,
 	UnsafeSetting:     Note,
 }
 

@@ -45,6 +45,22 @@ func (r *Review) oldTranslation(ctx context.Context) ([]wire.FieldError, error) 
 	return []wire.FieldError{{Code: wire.CodeOldTranslation, Detail: detail}}, nil
 }
 
+// queued finds a revision that has to wait until another rollout has baked.
+func (r *Review) queued(context.Context) ([]wire.FieldError, error) {
+	if r.from == nil || r.from == r.to {
+		return nil, nil
+	}
+	tenant, fleet := r.change.Tenant, r.change.Fleet
+	next, _ := r.after.Rollout(tenant, fleet, r.to.Info.GetRevision())
+	bakes := func(step *fsmpb.StrategyStep) bool { return step.GetBakeMs() > 0 }
+	if !fsm.IsQueued(next) || !slices.ContainsFunc(next.GetStrategy().GetSteps(), bakes) {
+		return nil, nil
+	}
+	detail := fmt.Sprintf("the change waits for the overdue rollout of revision %d, unless it restricts access; "+
+		"to start it immediately, run: ecpctl rollout resume --fleet %s --tenant %s", next.GetBehind(), fleet, tenant)
+	return []wire.FieldError{{Code: wire.CodeChangeQueued, Detail: detail}}, nil
+}
+
 // endedPause finds a revision whose rollout spreads the change of a paused one.
 func (r *Review) endedPause(context.Context) ([]wire.FieldError, error) {
 	if r.from == nil || r.from == r.to {

@@ -39,6 +39,7 @@ var checks = [...]check{
 	{find: (*Review).removedSites, policy: onRequest},
 	{find: (*Review).oldTranslation, policy: onRequest},
 	{find: (*Review).endedPause, policy: onRequest},
+	{find: (*Review).queued, policy: onRequest},
 	{find: (*Review).unrecordedProxies, policy: onRequest},
 	{find: (*Review).bypasses, policy: onRequest},
 	{find: (*Review).convertedPaths, policy: onRequest},

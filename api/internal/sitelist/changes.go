@@ -153,7 +153,7 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 			entry.Revert = l.revert("rollback --fleet", l.Fleet, n-1)
 			entry.RevertOnly = l.revertOnly(list, n)
 		}
-		undoes := rev.Info.GetRollbackOf() != 0 || sitecheck.IsRevert(rev.Info)
+		undoes := rev.Info.GetUndo() != nil || rev.Info.GetRollbackOf() != 0 || sitecheck.IsRevert(rev.Info)
 		out = append(out, change{
 			SiteHistoryEntry: entry, undoes: undoes, certificate: t.aspects == 0 || t.aspects&impact.Other != 0,
 			createsSite: !t.altersRules && t.addedRules >= len(site.Rules), delivered: l.deliveredAt(n, at),

@@ -29,6 +29,8 @@ type deployJob struct {
 	cluster  string
 	bad      bool
 	revision uint64
+	// mustSurvive means that no other job's rejection may undo the change.
+	mustSurvive bool
 }
 
 func (j *deployJob) write(t *testing.T) error {
@@ -60,6 +62,9 @@ func (j *deployJob) check(t *testing.T, f *edgeFleet) error {
 	if undone && status.Proxies.Rejected == 0 {
 		t.Errorf("no proxy rejects %s: %+v", j.cluster, status)
 	}
+	if undone && j.mustSurvive {
+		t.Errorf("%s was undone: %+v", j.cluster, status.Undone)
+	}
 	if !undone && !status.Converged {
 		return fmt.Errorf("%+v", status)
 	}
@@ -79,6 +84,20 @@ func TestOutcomesOfConcurrentWriters(t *testing.T) {
 	t.Parallel()
 	f := startEdgeFleet(t, 3, "", "")
 	f.converged(2)
+	runDeployJobs(t, f, wire.ChangesDependent)
+	runDeployJobs(t, f, wire.ChangesIndependent)
+}
+
+func runDeployJobs(t *testing.T, f *edgeFleet, changes string) {
+	t.Helper()
+	admin, err := client.New(client.Options{Servers: f.urls})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	if _, err := admin.PatchFleet(t.Context(), "edge", wire.FleetPatch{Settings: &wire.FleetSettingsPatch{Changes: &changes}}); err != nil {
+		t.Fatal(err)
+	}
 	var jobs []*deployJob
 	// The good rounds push the first round's rollouts out of the list.
 	for round, hasBadJob := range []bool{true, false, false, true, false} {
@@ -88,7 +107,8 @@ func TestOutcomesOfConcurrentWriters(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			job := &deployJob{api: api, cluster: fmt.Sprintf("job-%d-%d", round, n), bad: hasBadJob && n == 5}
+			job := &deployJob{api: api, cluster: fmt.Sprintf("job-%s-%d-%d", changes, round, n), bad: hasBadJob && n%4 == 2}
+			job.mustSurvive = !job.bad && changes == wire.ChangesIndependent
 			jobs = append(jobs, job)
 			writers.Go(func() {
 				if err := job.write(t); err != nil {

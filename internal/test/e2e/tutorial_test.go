@@ -195,7 +195,7 @@ func TestPrintedCommandsOfRESTGuide(t *testing.T) {
 	for _, step := range guideSteps(t, restGuide) {
 		switch {
 		case readsEvents(step.command):
-		case curlWrite.MatchString(step.command), strings.Contains(step.command, "register.sh"):
+		case curlWrite.MatchString(step.command), strings.Contains(step.command, " bash "):
 			if err := s.try(step, 0); err != nil {
 				t.Fatal(err)
 			}

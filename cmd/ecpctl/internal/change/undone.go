@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
 // A rollout can succeed although a later revision has undone what the command asked for: somebody has
@@ -50,9 +51,30 @@ func noteEarlierReverts(ctx context.Context, env *cli.Env, c *client.Client, fle
 			return
 		}
 		if r.To < own && own < r.RevertedBy {
-			env.Note("notice: the earlier revision %d (by %s) broke a site, and revision %d has reverted it: %s",
-				r.To, cli.Clean(r.By), r.RevertedBy, cli.Clean(r.Reason))
+			env.Note("notice: the earlier revision %d (by %s) %s, and revision %d has reverted it: %s",
+				r.To, cli.Clean(r.By), RevertCause(&r), r.RevertedBy, cli.Clean(r.Reason))
 		}
+	}
+}
+
+// RevertCause says why the cluster has reverted a rollout's revision.
+func RevertCause(r *wire.Rollout) string {
+	if r.Cause == wire.CauseRejected {
+		return "was part of a rejected rollout"
+	}
+	return "broke a site"
+}
+
+// SuggestIndependentChanges names the setting that would have spared some of the revisions which a
+// rejection has rolled back.
+func SuggestIndependentChanges(ctx context.Context, env *cli.Env, c *client.Client, fleet string, r *wire.Rollout) {
+	if r.Cause != wire.CauseRejected || len(r.Reverted) < 2 {
+		return
+	}
+	f, err := c.GetFleet(ctx, fleet)
+	if err == nil && f.Settings.Changes != wire.ChangesIndependent && f.Labels[kinds.LabelManagedBy] == "" {
+		env.Note("notice: one rejection has undone %d revisions; if each change is safe without the others, run: "+
+			"ecpctl create fleet %s --changes independent%s", len(r.Reverted), fleet, env.TenantFlag())
 	}
 }
 
@@ -78,7 +100,8 @@ func WatchRollout(ctx context.Context, env *cli.Env, c *client.Client, fleet str
 			warnUnchecked(env, err)
 			break
 		}
-		if r.RevertedBy >= revision {
+		isLaterRejection := r.To > revision && r.Cause == wire.CauseRejected
+		if r.RevertedBy >= revision && !isLaterRejection {
 			return follow(r.To) // this returns its failure
 		}
 	}

@@ -128,6 +128,7 @@ func FollowRollout(
 			}
 			if len(r.Reverted) > 0 {
 				err = fmt.Errorf("%w\n%s", err, RevertedLine(ctx, c, fleet, r))
+				SuggestIndependentChanges(ctx, env, c, fleet, r)
 			}
 			if r.Cause == wire.CauseLost || r.Cause == wire.CauseRestarted || r.Culprit > 0 {
 				err = fmt.Errorf("%w\nif the change was not the cause, run \"ecpctl rollout retry --fleet %s%s\"", err, fleet, env.TenantFlag())
@@ -155,8 +156,8 @@ func FollowRollout(
 	}
 }
 
-// followedRollout returns the rollout of followed, which has taken the place of own, unless the site
-// check has since reverted own alone.
+// followedRollout returns the rollout of followed, which has taken the place of own, unless the
+// cluster has since reverted own alone.
 func followedRollout(ctx context.Context, c *client.Client, fleet string, own, followed uint64) (*wire.Rollout, error) {
 	r, err := rolloutOf(ctx, c, fleet, followed)
 	if err != nil || followed == own {
@@ -200,6 +201,8 @@ func rolloutLine(r *wire.Rollout) string {
 	switch {
 	case r.State != wire.RolloutProgressing:
 		return fmt.Sprintf("revision %d: %s%s", r.To, r.State, cli.Prefixed(", ", r.Reason))
+	case r.QueuedBehind > 0:
+		return fmt.Sprintf("revision %d: %s", r.To, r.Reason)
 	case !r.Spread.IsZero():
 		return fmt.Sprintf("revision %d: all proxies have it, not stable yet", r.To)
 	}

@@ -47,7 +47,7 @@ func createFleet(env *cli.Env) *cobra.Command {
 	var flags []string
 	var replace bool
 	var limit uint32
-	var strategy, siteCheck, probe string
+	var strategy, siteCheck, probe, changes string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a fleet, or update its labels and settings",
@@ -57,11 +57,12 @@ not exist.
 
 With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
 removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
-resources and its --site-check and --probe modes are not affected.`,
+resources and its --site-check, --probe and --changes modes are not affected.`,
 		Example: `  ecpctl fleets create edge
   ecpctl fleets create edge --label team=web --revision-history-limit 200
   ecpctl fleets create staging --strategy canary
   ecpctl fleets create staging --site-check report
+  ecpctl fleets create shared --changes independent
   ecpctl fleets create staging --replace --strategy canary`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.FleetNames)),
@@ -75,6 +76,9 @@ resources and its --site-check and --probe modes are not affected.`,
 	cmd.Flags().StringVar(&probe, "probe", "",
 		"`MODE` for new backends that fail a probe: \"report\" (the default), \"refuse\" to stop scripts too, or \"off\"")
 	cli.CompleteFlag(cmd, "probe", cli.OneOf("report refuse off"))
+	cmd.Flags().StringVar(&changes, "changes", "",
+		"`MODE` for concurrent changes: \"dependent\" (the default), or \"independent\" if each is safe without the others")
+	cli.CompleteFlag(cmd, "changes", cli.OneOf("dependent independent"))
 	cmd.Flags().BoolVar(&replace, "replace", false, "remove any labels and reset any settings that you do not specify")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		given, err := newLabels(flags)
@@ -100,9 +104,17 @@ resources and its --site-check and --probe modes are not affected.`,
 			}
 			settings.Probe = &probe
 		}
+		if cmd.Flags().Changed("changes") {
+			if changes != wire.ChangesDependent && changes != wire.ChangesIndependent {
+				return cli.Misuse("--changes must be dependent or independent, got %q", changes)
+			}
+			settings.Changes = &changes
+		}
 		var w *wire.FleetWritten
 		if replace {
-			all := &wire.FleetSettings{RevisionHistoryLimit: limit, Strategy: settings.Strategy, SiteCheck: siteCheck, Probe: probe}
+			all := &wire.FleetSettings{
+				RevisionHistoryLimit: limit, Strategy: settings.Strategy, SiteCheck: siteCheck, Probe: probe, Changes: changes,
+			}
 			w, err = c.PutFleet(cmd.Context(), args[0], wire.FleetPut{Labels: given, Settings: all})
 		} else {
 			w, err = saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
@@ -170,6 +182,9 @@ func saveFleet(ctx context.Context, c *client.Client, name string, in wire.Fleet
 	}
 	if in.Settings.Probe != nil {
 		old.Settings.Probe = *in.Settings.Probe
+	}
+	if in.Settings.Changes != nil {
+		old.Settings.Changes = *in.Settings.Changes
 	}
 	old.Settings.Strategy = cmp.Or(in.Settings.Strategy, old.Settings.Strategy)
 	return c.PutFleet(ctx, name, wire.FleetPut{Labels: old.Labels, Settings: &old.Settings})

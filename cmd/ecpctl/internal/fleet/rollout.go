@@ -80,6 +80,7 @@ func rolloutDetail(ctx context.Context, env *cli.Env, c *client.Client, t *cli.T
 	t.Line("fleet %s: revision %d to %d, %s, %s%s", fleet, r.From, r.To, strategyName(r.Strategy), r.State, cli.Prefixed(": ", reason))
 	if len(r.Reverted) > 0 {
 		t.Line("%s", change.RevertedLine(ctx, c, fleet, r))
+		change.SuggestIndependentChanges(ctx, env, c, fleet, r)
 	}
 	if len(r.Lost) > 0 {
 		t.Line("lost proxies: %s", cli.Clean(strings.Join(r.Lost, ", ")))

@@ -100,14 +100,17 @@ func undoTarget(ctx context.Context, c *client.Client, fleet string, chosen uint
 
 // takenBackError is why there is nothing to undo: this revision has taken the fleet back.
 type takenBackError struct {
-	fleet string
 	*wire.Revision
+
+	fleet string
+	// cause is set if the revision is a revert.
+	cause string
 }
 
 func (e *takenBackError) Error() string {
 	if e.RevertOf > 0 {
-		return fmt.Sprintf("revision %d broke a site, and the control plane already reverted it at %s; "+
-			"to undo another revision, run \"ecpctl revert REVISION --fleet %s\"", e.RevertOf, e.At.UTC().Format(time.RFC3339), e.fleet)
+		return fmt.Sprintf("revision %d %s, and the control plane already reverted it at %s; "+
+			"to undo another revision, run \"ecpctl revert REVISION --fleet %s\"", e.RevertOf, e.cause, e.At.UTC().Format(time.RFC3339), e.fleet)
 	}
 	who := cli.Clean(e.By)
 	if who == "rollout" {
@@ -126,8 +129,8 @@ func takenBack(ctx context.Context, c *client.Client, f *wire.Fleet, rollouts []
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(rollouts, func(r wire.Rollout) bool { return r.RevertedBy == f.Revision }) {
-		return &takenBackError{f.Name, now}
+	if i := slices.IndexFunc(rollouts, func(r wire.Rollout) bool { return r.RevertedBy == f.Revision }); i >= 0 {
+		return &takenBackError{Revision: now, fleet: f.Name, cause: change.RevertCause(&rollouts[i])}
 	}
 	if now.RollbackOf == 0 {
 		return nil
@@ -137,7 +140,7 @@ func takenBack(ctx context.Context, c *client.Client, f *wire.Fleet, rollouts []
 			return nil // somebody has tried it again
 		}
 	}
-	return &takenBackError{f.Name, now}
+	return &takenBackError{Revision: now, fleet: f.Name}
 }
 
 // maxUndone is how many revisions undo names.
