@@ -451,6 +451,9 @@ spec:
     done
   } | apply many-sites -m "33 HTTPS listeners"
 fi
+if [ "$level" -ge 32 ]; then
+  ecpctl create fleet reverted --changes independent
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
