@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 
@@ -16,27 +17,31 @@ import (
 )
 
 // A backend that reloads closes its idle connections, and a request that is sent just then gets no
-// response. Sites and Ingresses therefore retry GET and HEAD. That takes a header, because a retry policy
-// that is limited to those methods would no longer retry the failed connection of a POST.
+// response. Sites and Ingresses therefore retry GET and HEAD, in one of two forms:
 //
-// The header is added last, and only while there is room, so that it never makes a fleet too large.
+//   - A retry policy that is limited to those methods, if it can apply to a whole virtual host.
+//   - Otherwise, a header with a CEL expression, which costs Envoy more CPU. A host with a failover policy
+//     also needs the header, because a limited policy would not retry the failed connection of a POST.
+//
+// The setting is added last, and only while there is room, so that it never makes a fleet too large.
 
-// The numbers of request_headers_to_add in VirtualHost and in Route.
+// The numbers of request_headers_to_add in VirtualHost and in Route, and of a VirtualHost's retry_policy.
 const (
-	fieldHostHeaders  = 7
-	fieldRouteHeaders = 9
+	fieldHostHeaders     = 7
+	fieldRouteHeaders    = 9
+	fieldHostRetryPolicy = 16
 )
 
 // hostRoute has the names of a virtual host and one of its routes.
 type hostRoute struct{ host, route string }
 
-// retryTable is a route configuration with the routes that should get the header.
+// retryTable is a route configuration with the routes that should retry reads.
 type retryTable struct {
 	resource *fsmpb.Resource
 	routes   map[hostRoute]bool
 }
 
-// retriesReads reports whether the Envoy routes for one of the route's matches should get the header.
+// retriesReads reports whether the Envoy routes for one of the route's matches should retry reads.
 func (r *route) retriesReads(routes []*routev3.Route) bool {
 	labels := r.object.GetLabels()
 	isPlainIngress := labels[kinds.LabelIngressAccess] != "" && labels[ingress.LabelOwnRetries] == ""
@@ -58,13 +63,20 @@ func hasRetrySetting(e *routev3.Route) bool {
 	return e.GetRoute().GetRetryPolicy() != nil || slices.ContainsFunc(e.RequestHeadersToRemove, isRetryHeader)
 }
 
-// addRetryHeaders edits the route configurations, after everything else has been charged.
-func (g *generator) addRetryHeaders() {
+// addReadRetries edits the route configurations, after everything else has been charged.
+func (g *generator) addReadRetries() {
 	header := g.marshal(overwrite(generated.RetryHeader, generated.RetryReads))
+	policy := g.marshal(&routev3.RetryPolicy{
+		RetryOn: "reset",
+		RetriableRequestHeaders: []*routev3.HeaderMatcher{
+			headerMatcher(":method", exactString(http.MethodGet)),
+			headerMatcher(":method", exactString(http.MethodHead)),
+		},
+	})
 	room := maxGeneratedBytes - g.size
 	for _, t := range g.retryTables {
 		editHost := func(host []byte) []byte {
-			edited := t.withRetryHeader(host, header)
+			edited := t.withReadRetries(host, header, policy)
 			growth := len(edited) - len(host)
 			if growth > room {
 				return host
@@ -77,9 +89,9 @@ func (g *generator) addRetryHeaders() {
 	}
 }
 
-// withRetryHeader adds the header to an encoded virtual host, or to single routes if others must not have
-// it. Envoy compiles each copy of the expression, which takes 3 KiB.
-func (t retryTable) withRetryHeader(host, header []byte) []byte {
+// withReadRetries adds the policy or the header to an encoded virtual host, or the header to single routes
+// if others must not retry. Envoy compiles each copy of the expression, which takes 3 KiB.
+func (t retryTable) withReadRetries(host, header, policy []byte) []byte {
 	name := encoded.Text(host, encoded.HostName)
 	forwards := func(route []byte) bool { return encoded.Last(route, encoded.RouteAction) != nil }
 	retries := func(route []byte) bool {
@@ -96,6 +108,8 @@ func (t retryTable) withRetryHeader(host, header []byte) []byte {
 	switch {
 	case !someRetry:
 		return host
+	case !someMustNot && encoded.Last(host, fieldHostRetryPolicy) == nil:
+		return insertField(host, fieldHostRetryPolicy, policy)
 	case !someMustNot:
 		return insertField(host, fieldHostHeaders, header)
 	}

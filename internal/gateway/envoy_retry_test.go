@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 	"testing"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
@@ -58,6 +61,60 @@ spec:
 	for room, want := range map[int]int{0: 0, 100: 1, 1000: 3} {
 		if got, _ := generate(maxGeneratedBytes - size - room); got != want {
 			t.Errorf("with room for %d bytes, %d sites retry, want %d", room, got, want)
+		}
+	}
+}
+
+func TestReadsAreRetriedByPolicyWherePossible(t *testing.T) {
+	const site = `
+kind: Gateway
+metadata: {name: edge}
+spec: {gatewayClassName: any, listeners: [{name: http, protocol: HTTP, port: 80}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata: {name: app}
+spec: {endpoints: [{ip: {address: 10.0.0.5, port: 80}}]}`
+	const (
+		address = "{group: gateway.envoyproxy.io, kind: Backend, name: app}"
+		service = "{name: app, port: 80}"
+		ofSite  = wire.LabelExpose + ": site"
+	)
+	route := func(name, labels, backend string) string {
+		return fmt.Sprintf(`
+---
+kind: HTTPRoute
+metadata: {name: %[1]s, labels: {%[2]s}}
+spec:
+  parentRefs: [{name: edge}]
+  rules: [{matches: [{path: {value: /%[1]s}}], backendRefs: [%[3]s]}]`, name, labels, backend)
+	}
+	for name, c := range map[string]struct {
+		routes, retryOn string
+		headers         int
+	}{
+		"one address":     {route("a", ofSite, address), "reset", 0},
+		"failover":        {route("a", ofSite, address) + route("b", ofSite, service), connectionFailures, 1},
+		"a foreign route": {route("a", ofSite, address) + route("b", "", address), "", 1},
+		"no site":         {route("a", "", address), "", 0},
+	} {
+		result, err := new(Translator).Translate(t.Context(), Input{Documents: admit(t, site+c.routes), Environment: testEnvironment{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		isTable := func(r *fsmpb.Resource) bool { return r.TypeUrl == fsm.TypeRoute }
+		body := result.Resources[slices.IndexFunc(result.Resources, isTable)].Body
+		var table routev3.RouteConfiguration
+		if err := proto.Unmarshal(body, &table); err != nil {
+			t.Fatal(err)
+		}
+		retryOn := table.VirtualHosts[0].GetRetryPolicy().GetRetryOn()
+		headers := bytes.Count(body, []byte(generated.RetryReads))
+		if retryOn != c.retryOn || headers != c.headers {
+			t.Errorf("%s: got the policy %q and %d headers, want %q and %d", name, retryOn, headers, c.retryOn, c.headers)
+		}
+		if !bytes.Equal(body, encoded.Marshal(&table)) {
+			t.Errorf("%s: an export would have another hash", name)
 		}
 	}
 }

@@ -44,7 +44,7 @@ type generator struct {
 	addedLate map[*clientSpec][]*corev3.HeaderValueOption
 	// defaultRetry and retryBuffer are encoded fields of VirtualHost.
 	defaultRetry, retryBuffer []byte
-	// retryTables are the input of addRetryHeaders.
+	// retryTables are the input of addReadRetries.
 	retryTables []retryTable
 	// virtualHosts counts the virtual hosts that have been begun.
 	virtualHosts int
@@ -98,7 +98,7 @@ func (g *generator) generate() error {
 			return g.err
 		}
 	}
-	g.addRetryHeaders()
+	g.addReadRetries()
 	slices.SortFunc(g.resources, func(x, y *fsmpb.Resource) int {
 		return cmp.Or(cmp.Compare(x.TypeUrl, y.TypeUrl), cmp.Compare(x.Name, y.Name))
 	})

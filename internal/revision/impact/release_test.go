@@ -49,7 +49,7 @@ func TestProxyHeadersCanBeRolledBack(t *testing.T) {
 	}
 }
 
-// The route moves the retry header from the virtual host to the site's own rule.
+// The route replaces the virtual host's retry of reads with a header on the site's own rule.
 func TestRetryHeaderIsNoFilter(t *testing.T) {
 	site := `a.test targets: ["10.0.0.5:80"]` + plain
 	own := object("HTTPRoute", "own", `parentRefs: [{kind: ListenerSet, name: a.test}], hostnames: [a.test], `+

@@ -22,6 +22,7 @@ metadata: {labels: {ecp.internal/pass-through: "true"}}`
 func (policies) SiteDefaults() []scenario {
 	return []scenario{
 		{name: "retries", documents: gatewayForSites, then: testSiteRetries, thenOnOldest: true},
+		{name: "forms of retries", documents: gatewayForSites, then: testRetryForms, thenOnOldest: true},
 		{name: "compressed stream", documents: gatewayForSites, then: testCompressedStream, thenOnOldest: true},
 		{name: "spellings", documents: gatewayForSites, then: testSiteSpellings, thenOnOldest: true},
 		{name: "repeated length", documents: gatewayForSites, then: testRepeatedLength},
@@ -66,6 +67,46 @@ rules: [{matches: [{path: {value: /own}}], to: b}]`))
 
 	f.change(t, f.update("\n--- BackendTrafficPolicy own\ntarget: x.test\nretry: {retryOn: {triggers: [connect-failure]}}"))
 	f.eventually(t, closedOnce("GET", "http://x.test/", "503"))
+}
+
+// A site with one address retries by a policy, but by a header once its host has a foreign route.
+func testRetryForms(t *testing.T, f *fleet) {
+	const url = "http://x.test/"
+	expose := f.siteEditor(t, "x.test")
+	defer expose("--delete")
+	expose(backends["a"].address + " --no-tls")
+	f.eventually(t, call{url: url, want: "a"})
+	calls := []call{
+		closedOnce("GET", url, "a"), closedOnce("HEAD", url, "a"),
+		closedOnce("POST", url, "503"), closedOnce("PUT", url, "503"), closedOnce("OPTIONS", url, "503"),
+		{url: url, header: headers{"Test-Fail: 0 2", "X-Envoy-Max-Retries: 9"}, want: "503"},
+		{url: url, header: headers{"Test-Fail: 503 1", "X-Envoy-Retry-On: 5xx"}, want: "503"},
+		{method: "POST", url: url, body: 2 << 20, want: "a"},
+	}
+	f.check(t, calls...)
+
+	f.change(t, f.update(httpGateway+`
+allowedListeners: {namespaces: {from: Same}}
+metadata: {annotations: {ecp.internal/trusted-proxies: 127.0.0.0/8}}`))
+	f.eventually(t, call{url: url, header: headers{"X-Forwarded-For: 10.0.0.1"}, want: "a", sawHeader: headers{"X-Real-Ip: 10.0.0.1"}})
+	f.check(t, calls...)
+
+	expose("--request-header x-envoy-retry-on:")
+	f.eventually(t, closedOnce("GET", url, "503"))
+	expose("--delete")
+	expose(backends["a"].address + " --no-tls")
+
+	host, port, _ := strings.Cut(backends["b"].address, ":")
+	f.change(t, f.update(`
+--- Backend own
+endpoints: [{ip: {address: `+host+`, port: `+port+`}}]
+--- HTTPRoute own
+parentRefs: [{kind: ListenerSet, name: x.test}]
+hostnames: [x.test]
+rules: [{matches: [{path: {value: /own}}], backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: own}]}]`))
+	defer f.change(t, wire.ChangeSet{DeleteDocuments: []string{"HTTPRoute/default/own", "Backend/default/own"}})
+	f.eventually(t, call{url: url + "own", want: "b"})
+	f.check(t, append(calls, closedOnce("GET", url+"own", "503"))...)
 }
 
 func TestIngressRetriesReads(t *testing.T) {
