@@ -239,17 +239,8 @@ func TestRejectedDependencies(t *testing.T) {
 		if got := f.settled(0); got.State != fsmpb.ProxySync_REJECTED || got.RejectedType != fsm.TypeSecret {
 			t.Fatalf("a curve that does not exist: %v", got)
 		}
-		// A busy Envoy may still have the replaced cluster when the secret arrives, and reject it with the
-		// old error. Only another change of the cluster or the secret sends it again.
-		curve, next := "P-256", "X25519"
-		testkit.Until(t, "the proxy accepts the secret", func() bool {
-			got := f.settled(f.replace(tlsCluster(t, "a", curve, "cert")))
-			curve, next = next, curve
-			if got.State != fsmpb.ProxySync_SYNCED && !strings.Contains(got.RejectedDetail, "NONSENSE") {
-				t.Fatalf("a curve that exists: %v", got)
-			}
-			return got.State == fsmpb.ProxySync_SYNCED
-		})
+		repaired := f.replace(tlsCluster(t, "a", "P-256", "cert"))
+		testkit.Until(t, "the proxy accepts the secret", func() bool { return f.sync("p1", repaired).State == fsmpb.ProxySync_SYNCED })
 		envoy.wantClusters("a:1s")
 
 		bad := assignment("b", 1)

@@ -320,3 +320,42 @@ func TestManyInvalidCertificatesHoldBackNoOthers(t *testing.T) {
 		})
 	})
 }
+
+// The other secret is not resent, because its ACK would prove nothing.
+func TestRejectedCertificateIsResent(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, method string) {
+		names := []string{"cert", "other"}
+		f := newFixture(t)
+		f.replace(listenerWithSecrets(t, names...))
+		f.tlsSecret("cert")
+		f.secret("other", "one")
+		c := f.connect(method)
+		c.subscribe(fsm.TypeSecret, names...)
+		c.ack(c.want("secret cert other"), names...)
+		time.Sleep(2 * allTypesAfter) // the stream's types are reported then
+		f.secret("other", "two")
+		c.nack(c.want("secret other"), "no such file", names...)
+		f.tlsSecret("cert")
+		sent := c.want("secret cert")
+
+		var index uint64
+		for _, backoff := range []int{2, 4, 8, 16, 32, 60, 60} {
+			c.nack(sent, cannotLoad, names...)
+			time.Sleep(time.Duration(backoff-1) * time.Second)
+			c.wantNothing()
+			index = cmp.Or(index, f.current().Index())
+			sent = c.want("secret cert")
+			f.wantVerdict(0, fsmpb.ProxySync_REJECTED)
+		}
+		if writes := f.current().Index() - index; writes > 0 {
+			t.Errorf("the repeated NACKs caused %d writes", writes)
+		}
+
+		c.ack(sent, names...)
+		time.Sleep(time.Hour)
+		c.wantNothing()
+		if got := f.proxy("p1").GetRejections(); len(got) != 1 || !slices.Equal(got[0].Resources, []string{"other"}) {
+			t.Errorf("the rejections are %v", got)
+		}
+	})
+}

@@ -168,7 +168,7 @@ func (s *Session) Distrust(r *fsmpb.Rejection) bool {
 // Retry unparks the rejected responses of a type, or of all types if url is empty, and returns
 // their number. The rejections stay on record until the proxy responds. Secrets and extensions stay
 // parked (hidesRejection). They are sent again when they, or the resources that depend on them,
-// change.
+// change. Certificates are also resent after their backoff.
 func (s *Session) Retry(url string) int {
 	n := 0
 	for _, t := range s.types {

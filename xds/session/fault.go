@@ -23,6 +23,8 @@ type fault struct {
 	detail string
 	// due means that the resources are being sent again. The fault stands meanwhile.
 	due bool
+	// certificate means that the resource is a secret whose ACK can be trusted if it is sent again.
+	certificate bool
 }
 
 // hasAny reports whether the fault has one of the sorted names.
@@ -115,9 +117,9 @@ func (s *Session) dropFaults(t *typeState, drops func(*fault) bool) {
 // dropFaultsOfReplacedUses gives secrets and extensions a new attempt once the proxy has accepted another
 // way to use them. The previous use may have caused the rejection.
 func (s *Session) dropFaultsOfReplacedUses(done flight) {
-	for t := range s.isolations {
+	for t, iso := range s.isolations {
 		// A later rejection may be about the new use, because Envoy delays its ACK while a cluster warms.
-		if hidesRejection(t.kind) && t.isParked() && !t.rejected.at.After(done.since) {
+		if hidesRejection(t.kind) && t.isParked() && !iso.rejectedAt.After(done.since) {
 			needed := content.SubscriptionTo(done.frame.Needs()[t.kind.URL])
 			replaced := func(name string) bool {
 				return needed.Has(name) && done.frame.ReplacesUse(done.before, t.kind, name)
@@ -242,5 +244,10 @@ func (s *Session) reportFaults(t *typeState, iso *isolation) {
 // mustRevalidate reports whether the next response may repeat a certificate that the proxy has rejected.
 func (s *Session) mustRevalidate(t *typeState) bool {
 	iso := s.isolationOf(t)
-	return iso != nil && t.kind.IsSecret() && (iso.searching || s.resumed && !t.answeredOnce)
+	if iso == nil || !t.kind.IsSecret() {
+		return false
+	}
+	resends := slices.ContainsFunc(iso.faults, func(x *fault) bool { return x.due })
+	resumes := s.resumed && !t.answeredOnce
+	return iso.searching || resends || resumes
 }

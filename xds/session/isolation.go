@@ -51,6 +51,8 @@ type isolation struct {
 	// that it was made during a search.
 	reported       *fsmpb.ProxyReport_Rejected
 	reportedSearch bool
+	// rejectedAt is the time of the last NACK, not counting those of faults that were only resent.
+	rejectedAt time.Time
 	// appliedAt is when the proxy last applied the valid part of a response that it NACKed.
 	appliedAt time.Time
 	// rest caches the part of the content against that may be sent.
@@ -111,6 +113,9 @@ func (s *Session) isolateNACK(t *typeState, done flight, detail string, now time
 	if repeated && t.rejected != nil {
 		x.backoff = t.rejected.backoff
 	}
+	if !repeated || iso.searching {
+		iso.rejectedAt = now
+	}
 	iso.evicted = s.addressHolders(t, done, blamed, detail)
 	t.rejectSome(done, x)
 
@@ -134,6 +139,7 @@ func (s *Session) isolateNACK(t *typeState, done flight, detail string, now time
 		iso.search(content.Without(names, blamed))
 	case len(names) == 1, !t.kind.Live && f.NewestVersion() == "": // removals go together, in the last step
 		iso.addFaults(f, names, detail)
+		s.markCertificate(iso, f)
 	default:
 		iso.bisect(f, detail)
 	}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -21,10 +22,35 @@ func isResent(k *content.Kind) bool {
 	return k.IsEndpoints() || k.Role != content.RoleFree && !k.OnDemand
 }
 
+// markCertificate finds out whether the only resource of a rejected response is a certificate that the
+// encoder can make Envoy validate again. Such a secret is resent, because Envoy also rejects it for an error
+// in a cluster that uses it, even briefly after it has accepted the cluster's repair.
+func (s *Session) markCertificate(iso *isolation, f *content.Frame) {
+	if !f.To.Kind.IsSecret() || f.NewestVersion() == "" {
+		return
+	}
+	again := content.FrameKey{Protocol: s.Protocol, From: f.To, Forced: content.SubscriptionTo(f.SentNames()), Revalidate: true}
+	names := s.config.Encoder.Frame(f.To, again).Revalidated()
+	for _, x := range iso.faults {
+		if slices.Equal(x.names, names) {
+			x.certificate = true
+		}
+	}
+}
+
+// hasResentFault reports whether a parked type has anything that is worth sending again.
+func (s *Session) hasResentFault(t *typeState) bool {
+	if isResent(t.kind) {
+		return true
+	}
+	iso := s.isolationOf(t)
+	return iso != nil && slices.ContainsFunc(iso.faults, func(x *fault) bool { return x.certificate })
+}
+
 // resendRejected unparks the responses whose backoff has passed.
 func (g *gates) resendRejected() {
 	for _, t := range g.types {
-		if !t.isParked() || !isResent(t.kind) {
+		if !t.isParked() || !g.hasResentFault(t) {
 			continue
 		}
 		if due := t.rejected.at.Add(t.rejected.backoff); g.now.Before(due) {
@@ -52,12 +78,16 @@ func (g *gates) resendFaults(t *typeState, iso *isolation) {
 
 // resend makes the next faults due.
 func (iso *isolation) resend(k *content.Kind) {
-	count := len(iso.faults)
+	faults := iso.faults
+	if hidesRejection(k) {
+		faults = slices.DeleteFunc(slices.Clone(faults), func(x *fault) bool { return !x.certificate })
+	}
+	count := len(faults)
 	if iso.bisected || !k.SentWhole {
 		count = min(count, maxResentFaults)
 	}
 	for range count {
-		x := iso.faults[iso.resends%len(iso.faults)]
+		x := faults[iso.resends%len(faults)]
 		x.due = true
 		iso.suspect(k, x.names)
 		iso.resends++

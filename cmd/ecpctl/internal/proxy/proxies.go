@@ -207,8 +207,9 @@ func proxyRetryCommand(env *cli.Env) *cobra.Command {
 		Short: "Resend configuration that a proxy has rejected",
 		Long: `Resend the xDS responses that a proxy has rejected (NACK). The control plane resends
 listeners, routes, clusters and endpoints at least once a minute. Use this command to skip that wait
-after fixing a cause outside the configuration, such as a port in use or a missing file. Secrets and
-extensions are never resent, because Envoy would ignore them.`,
+after fixing a cause outside the configuration, such as a port in use or a missing file. Certificates
+are only resent automatically. Other secrets and extensions are never resent, because Envoy would
+ignore them.`,
 		Example: `  ecpctl proxies retry edge-1
   ecpctl proxies retry edge-1 --type listener`,
 		Args:              cobra.ExactArgs(1),
