@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -142,4 +143,19 @@ func TestEntriesAfterASnapshotCanBeRepeated(t *testing.T) {
 			t.Error("the follower rejects entries that follow its snapshot")
 		}
 	})
+}
+
+// Few random schedules send a snapshot. In this one, each node needs one, which the network repeats.
+func TestSimulatedLateSnapshots(t *testing.T) {
+	t.Parallel()
+	plan := simPlan{hosts: 3, founders: 3, timers: Timers{
+		Commit: 150 * time.Millisecond, SnapshotInterval: 2 * time.Second, SnapshotThreshold: 10, TrailingLogs: 4,
+	}}
+	for host := range plan.hosts {
+		plan.steps = append(plan.steps, simStep{fault: faultNamed("crash"), target: host, after: 10 * time.Second, hold: 5 * time.Second})
+	}
+	plan.steps[0].after = 0
+	if err := simulate(t, testkit.Seed(t), plan, simArtifacts()); err != nil {
+		t.Error(err)
+	}
 }

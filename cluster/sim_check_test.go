@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/org/envoy-control-plane/cluster/store"
 	"github.com/org/envoy-control-plane/deploy/history"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -80,6 +81,35 @@ func (c *simChecks) reached(x *simNode, st *fsm.State) {
 	if st.Index()%hashEvery == 0 && !x.crashed() {
 		c.same(x.host.id, st)
 	}
+}
+
+// checkedLog checks that a node deletes an applied entry only if its snapshot has it. Clients would notice
+// such a loss only if the other copies failed before the leader had sent the entry again.
+type checkedLog struct {
+	raft.LogStore
+
+	x *simNode
+}
+
+// checkedFiles opens a disk with a checkedLog.
+func (x *simNode) checkedFiles(d *simDisk) store.Files {
+	return func(dir string) (raft.LogStore, raft.StableStore, func() error, error) {
+		log, stable, closeFiles, err := d.open(dir)
+		return checkedLog{log, x}, stable, closeFiles, err
+	}
+}
+
+// DeleteRange implements raft.LogStore.
+func (l checkedLog) DeleteRange(first, last uint64) error {
+	applied := min(last, l.x.applied.Load())
+	if applied >= first && !l.x.crashed() {
+		if rt := l.x.node.rt.Load(); rt != nil {
+			if covered, _ := rt.stores.VerifiedSnapshot(); applied > covered {
+				l.x.sim.checks.broken("%s erases the committed entry %d, but its snapshot ends at %d", l.x.host.id, applied, covered)
+			}
+		}
+	}
+	return l.LogStore.DeleteRange(first, last)
 }
 
 // same compares a state with that of another node at the same index.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -145,4 +146,9 @@ func (h *simHost) wipe() {
 		h.disk.Store(newSimDisk(h.sim.net, h.sim.plan.forgets))
 		h.sim.trace.note(h.id, "has an empty disk")
 	}
+}
+
+func faultNamed(name string) simFault {
+	all := simFaults()
+	return all[slices.IndexFunc(all, func(f simFault) bool { return f.name == name })]
 }

@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 )
@@ -53,9 +52,4 @@ func (p *simPlan) elections(seed uint64) {
 			p.steps = append(p.steps, simStep{fault: faultNamed("crash"), target: 2, after: pause, hold: 5 * time.Millisecond})
 		}
 	}
-}
-
-func faultNamed(name string) simFault {
-	all := simFaults()
-	return all[slices.IndexFunc(all, func(f simFault) bool { return f.name == name })]
 }

@@ -63,7 +63,7 @@ func (h *simHost) start() error {
 		now:       h.clock.now,
 		reserve:   256 << 10,
 		env: environment{
-			files: h.disk.Load().open,
+			files: x.checkedFiles(h.disk.Load()),
 			listen: func(context.Context, string, string) (net.Listener, error) {
 				return &simListener{done: make(chan struct{})}, nil
 			},

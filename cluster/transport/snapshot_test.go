@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"io"
 	"reflect"
 	"testing"
 
@@ -75,5 +76,32 @@ func TestTrim(t *testing.T) {
 	shared.Term++
 	if forked.trim(shared) == shared {
 		t.Error("the fork also applies to the next leader")
+	}
+}
+
+// transferringFollower is a follower and the body of a snapshot. Reading the body sets the follower's term.
+type transferringFollower struct {
+	Follower
+	term, termAfter uint64
+}
+
+func (f *transferringFollower) CurrentTerm() uint64 { return f.term }
+
+func (f *transferringFollower) Read([]byte) (int, error) {
+	f.term = f.termAfter
+	return 0, io.EOF
+}
+
+func TestSnapshotIsAcknowledgedOnlyInItsTerm(t *testing.T) {
+	const term = 3
+	for termAfter, want := range map[uint64]bool{term: true, term + 1: false} {
+		follower := &transferringFollower{term: term, termAfter: termAfter}
+		r := &Raft{}
+		r.Attach(follower)
+		responses := make(chan raft.RPCResponse, 1)
+		r.acknowledge(raft.RPC{Reader: follower, RespChan: responses}, &raft.InstallSnapshotRequest{Term: term}, term)
+		if got := (<-responses).Response.(*raft.InstallSnapshotResponse); got.Success != want || got.Term != termAfter {
+			t.Errorf("a transfer that ends in term %d gets %+v", termAfter, got)
+		}
 	}
 }
