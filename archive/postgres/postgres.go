@@ -21,10 +21,12 @@ const settingsTimeout = 30 * time.Second
 // Connect connects to the first server of a URL that answers and is of the wanted kind (target_session_attrs). program is
 // the name that the server shows for the connection, unless the URL has one.
 func Connect(ctx context.Context, url, program string) (*pgx.Conn, error) {
-	cfg, err := pgx.ParseConfig(url)
+	// Only this parser removes parameters such as pool_max_conns, which the server would reject.
+	pool, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, err
 	}
+	cfg := pool.ConnConfig
 	prepare(&cfg.Config)
 	if cfg.RuntimeParams["application_name"] == "" {
 		cfg.RuntimeParams["application_name"] = program

@@ -36,3 +36,21 @@ func TestSilentServer(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestConnectAcceptsPoolParameters(t *testing.T) {
+	t.Parallel()
+	url := local.TestDatabase(t)
+	if !strings.Contains(url, "?") {
+		url += "?"
+	}
+	url += "&pool_max_conns=3&pool_min_conns=1&pool_min_idle_conns=1&pool_max_conn_lifetime=1h" +
+		"&pool_max_conn_lifetime_jitter=1m&pool_max_conn_idle_time=1m&pool_health_check_period=1m"
+	conn, err := postgres.Connect(t.Context(), url, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	if err := conn.Ping(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
