@@ -58,6 +58,9 @@ type Options struct {
 	// EnvoyVersion is the oldest version that must work with the bootstrap, such as "1.37". If it is
 	// empty, the bootstrap suits every supported version.
 	EnvoyVersion string
+	// DrainsImmediately means that Envoy runs with --drain-strategy immediate. The bootstrap then omits
+	// the runtime flag with the same effect, for which versions before 1.40 log a stack trace.
+	DrainsImmediately bool
 }
 
 type object = map[string]any
@@ -109,7 +112,7 @@ func Envoy(o Options) ([]byte, error) {
 	if o.LiveMetricsOnly {
 		skipStorage(out)
 	}
-	addRuntime(out)
+	addRuntime(out, o.DrainsImmediately)
 	addResolver(out, o.EnvoyVersion)
 	return marshal(out)
 }

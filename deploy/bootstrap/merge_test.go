@@ -104,5 +104,9 @@ func TestFilterChainsDrainImmediately(t *testing.T) {
 		if text, err := bootstrap.Envoy(o); err != nil || !strings.Contains(string(text), flag+want) {
 			t.Errorf("with %q, the flag is not %s: %v\n%s", merged, want, err, text)
 		}
+		o.DrainsImmediately = true
+		if text, err := bootstrap.Envoy(o); err != nil || strings.Contains(string(text), flag) {
+			t.Errorf("with %q, the unnecessary flag is set: %v\n%s", merged, err, text)
+		}
 	}
 }

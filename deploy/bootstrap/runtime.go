@@ -14,10 +14,10 @@ const gradualDrainFlag = "envoy.reloadable_features.filter_chain_drain_uses_conf
 // addRuntime makes Envoy's OAuth2 filter encrypt cookies with AES-GCM and refuse AES-CBC, which is
 // still its default (CVE-2026-47775), and turns [gradualDrainFlag] off. The layer comes first, so
 // that the user's own layers win.
-func addRuntime(bootstrap object) {
+func addRuntime(bootstrap object, drainsImmediately bool) {
 	layers := rows(inside(bootstrap["layered_runtime"])["layers"])
 	if i := slices.IndexFunc(layers, func(layer object) bool { return layer["name"] == xdscluster.Name }); i >= 0 {
-		layers[i] = withImmediateDrain(layers[i])
+		layers[i] = withImmediateDrain(layers[i], drainsImmediately)
 		bootstrap["layered_runtime"] = object{"layers": layers}
 		return
 	}
@@ -28,15 +28,19 @@ func addRuntime(bootstrap object) {
 		"envoy.reloadable_features.oauth2_use_gcm_encryption":        true,
 		"envoy.reloadable_features.oauth2_legacy_cbc_decrypt_compat": false,
 	}}
-	bootstrap["layered_runtime"] = object{"layers": slices.Insert(layers, 0, withImmediateDrain(flags))}
+	bootstrap["layered_runtime"] = object{"layers": slices.Insert(layers, 0, withImmediateDrain(flags, drainsImmediately))}
 }
 
-// withImmediateDrain adds [gradualDrainFlag] to a static layer that lacks it.
-func withImmediateDrain(layer object) object {
+// withImmediateDrain adds [gradualDrainFlag] to a static layer that lacks it, or removes the flag if
+// Envoy's command line makes it unnecessary.
+func withImmediateDrain(layer object, drainsImmediately bool) object {
 	out := snake(layer)
 	if own := inside(out["static_layer"]); own != nil {
 		flags := object{gradualDrainFlag: false}
 		maps.Copy(flags, own)
+		if drainsImmediately {
+			delete(flags, gradualDrainFlag)
+		}
 		out["static_layer"] = flags
 	}
 	return out

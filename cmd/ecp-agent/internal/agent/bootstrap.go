@@ -45,7 +45,7 @@ func (s Spec) bootstrap(id agentapi.Identity, tls *bootstrap.TLS) (object, error
 		Proxy: id.ID, Fleet: id.Fleet, Tenant: id.Tenant, XDS: []string{"127.0.0.1:1"}, TLS: tls,
 		Region: s.Region, Zone: s.Zone, SubZone: s.SubZone, Labels: s.Labels,
 		MetricsInterval: time.Duration(s.MetricsInterval), KeepStats: s.LiveMetricsOnly, Sources: s.MergeSources,
-		EnvoyVersion: s.Version,
+		EnvoyVersion: s.Version, DrainsImmediately: true,
 	}
 	if s.Merge != nil {
 		if err := decode(s.Merge, &o.Own); err != nil {
