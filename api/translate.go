@@ -34,13 +34,15 @@ const maxTranslatedBytes = 32 << 20
 // compactInterval is how long a fleet keeps, at least, the translations of dry runs and of older revisions.
 const compactInterval = 5 * time.Second
 
-// startCompacting keeps the translations of idle fleets small, until ctx ends or stop is called.
+// startCompacting keeps the translations of idle fleets small, and evicts deleted fleets from the caches,
+// until ctx ends or stop is called.
 func (s *Server) startCompacting(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for wait.Sleep(ctx, compactInterval) {
 			s.translations.Compact(ctx, s.deps.Cluster.State)
+			s.sites.DropDeleted(s.deps.Cluster.State())
 		}
 	})
 	return func() {

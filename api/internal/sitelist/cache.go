@@ -101,6 +101,17 @@ func (c *Cache) Get(ctx context.Context, tenant, name string, fleet explain.Flee
 	return e.list, nil
 }
 
+// DropDeleted evicts the fleets that a state does not have.
+func (c *Cache) DropDeleted(st *fsm.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, key := range c.fleets.Keys() {
+		if _, exists := st.Fleet(key.tenant, key.name); !exists {
+			c.fleets.Remove(key)
+		}
+	}
+}
+
 // List has the sites of a revision.
 type List struct {
 	*explain.SiteList

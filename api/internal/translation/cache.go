@@ -65,6 +65,8 @@ type verdict struct {
 type fleet struct {
 	name string
 	size int // guarded by Cache.mu
+	// absences counts the successive calls of Compact that found the fleet unused and not in the state.
+	absences int // guarded by Cache.mu
 
 	lock       mutex // guards the other fields
 	observe    func(time.Duration)

@@ -13,10 +13,15 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
+// maxAbsences is the number of calls of Compact after which an unused fleet that does not exist is evicted.
+// The delay keeps the work of a new fleet's dry run for the write that follows.
+const maxAbsences = 12
+
 // Compact reduces the memory of the fleets that have not been used since the previous call. Each keeps
 // only the translation of its latest revision, which then shares its bytes with the state. A fleet's
-// next change is as fast as before.
+// next change is as fast as before. Deleted fleets are evicted.
 func (c *Cache) Compact(ctx context.Context, state func() *fsm.State) {
+	c.dropDeleted(state())
 	for key, f := range c.newlyIdle() {
 		if f.lock.acquire(ctx) != nil {
 			return
@@ -25,6 +30,25 @@ func (c *Cache) Compact(ctx context.Context, state func() *fsm.State) {
 		f.compact(latest)
 		c.resize(key, f)
 		f.lock.release()
+	}
+}
+
+// dropDeleted counts the absences of all fleets, and evicts those that reach maxAbsences.
+func (c *Cache) dropDeleted(st *fsm.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, key := range c.fleets.Keys() {
+		f, _ := c.fleets.Peek(key)
+		if _, exists := st.Fleet(key.tenant, key.name); exists || c.used[key] {
+			f.absences = 0
+			continue
+		}
+		f.absences++
+		if f.absences >= maxAbsences {
+			c.fleets.Remove(key)
+			c.verdicts.Remove(key)
+			c.size -= f.size
+		}
 	}
 }
 

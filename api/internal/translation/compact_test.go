@@ -67,6 +67,27 @@ func TestCompactionKeepsTheDocumentsOfADryRun(t *testing.T) {
 	}
 }
 
+func TestDeletedFleetIsEvicted(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.write("kept", "a")
+	f.write("deleted", "a")
+	f.plan("never-created", "a")
+	for range maxAbsences {
+		f.compact()
+	}
+	if f.fleets.Len() != 3 {
+		t.Fatalf("the cache has only %v", f.fleets.Keys())
+	}
+	f.apply(&fsmpb.Command{Op: &fsmpb.Command_DeleteFleet{DeleteFleet: &fsmpb.DeleteFleet{Tenant: "default", Name: "deleted", Force: true}}})
+	for range maxAbsences {
+		f.compact()
+	}
+	if kept, ok := f.fleets.Peek(fleetKey{"default", "kept"}); !ok || f.fleets.Len() != 1 || f.Bytes() != kept.size {
+		t.Errorf("the cache has %v, with %d bytes", f.fleets.Keys(), f.Bytes())
+	}
+}
+
 func wantShared(t *testing.T, s *snapshot, rev *fsm.Revision) {
 	t.Helper()
 	if len(s.resources()) == 0 {
