@@ -73,8 +73,8 @@ func (j *job) fail(ctx context.Context, err error) error {
 	p, now := j.progress, j.Now()
 	retryAfter := j.client.retryAfter()
 	paused, isPaused := errors.AsType[*pausedError](err)
-	// Waiting for the CA counts as failing, but does not lengthen the backoff.
-	waits := isPaused || retryAfter > 0 || j.exceedsAccountLimit(err)
+	// Waiting for a given time counts as failing, but does not lengthen the backoff.
+	waits := isPaused || retryAfter > 0
 	if !waits || p.Failures == 0 {
 		p.Failures++
 	}

@@ -41,6 +41,8 @@ type sharedAccount struct {
 	turn       chan struct{}
 	registered atomic.Pointer[registration]
 	pause      atomic.Pointer[pausedError]
+	// backoffs counts the pauses without Retry-After since the CA last accepted a first order.
+	backoffs atomic.Uint32
 }
 
 type registration struct {
@@ -143,6 +145,9 @@ func (j *job) newOrder(ctx context.Context, order acme.Order) (placed acme.Order
 		placed, err = j.client.NewOrder(ctx, j.account, order)
 		return err
 	})
+	if err == nil && !j.isRenewal() {
+		j.shared.backoffs.Store(0)
+	}
 	return placed, err
 }
 
@@ -159,6 +164,7 @@ func (j *job) limited(ctx context.Context, oneAtATime bool, request func() error
 	if p := j.pauseOf(j.inputs); p != nil {
 		return p
 	}
+	backoffs := j.shared.backoffs.Load() // read first, so that concurrent refusals count once
 	err := request()
 	if err == nil || !j.exceedsAccountLimit(err) {
 		return err
@@ -166,9 +172,11 @@ func (j *job) limited(ctx context.Context, oneAtATime bool, request func() error
 	length := min(j.client.retryAfter(), maxSharedPause)
 	switch {
 	case j.isRenewal():
-		length = max(length, pauseAfter(1)) + renewalHeadStart
+		due := retryIn(j.progress.Failures+1, leafIn(j.secret()), length, j.Now())
+		length = min(max(due, pauseAfter(1)), maxSharedPause) + renewalHeadStart
 	case length == 0:
-		length = pauseAfter(1)
+		j.shared.backoffs.Store(backoffs + 1)
+		length = min(pauseAfter(backoffs+1), maxSharedPause)
 	}
 	j.shared.extendPause(&pausedError{detail: detailOf(err), until: j.Now().Add(length)})
 	return err

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,6 +106,53 @@ func TestAccountLimitPausesFirstOrders(t *testing.T) {
 		if !c.has(fmt.Sprint(i)) {
 			t.Errorf("certificate %d was not issued", i)
 		}
+	}
+}
+
+// refuseWithoutRetryAfter refuses all orders, and returns their counter.
+func (c *limitedCA) refuseWithoutRetryAfter() *atomic.Int32 {
+	refused := &atomic.Int32{}
+	c.refuse(func(_ string, order *acme.Order) *acme.Problem {
+		if order == nil {
+			return nil
+		}
+		refused.Add(1)
+		return &acme.Problem{Status: http.StatusTooManyRequests, Type: "about:blank", Detail: "slow down"}
+	})
+	return refused
+}
+
+func TestRepeatedRefusalsLengthenThePause(t *testing.T) {
+	t.Parallel()
+	for name, order := range map[string]func(c *limitedCA, round int){
+		"renewal": func(c *limitedCA, _ int) { c.renew() },
+		"first orders": func(c *limitedCA, round int) {
+			for i := range 3 {
+				c.putCertificate(fmt.Sprintf("%d-%d", round, i), specOf(fmt.Sprintf("%d-%d.example.org", round, i)))
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startLimitedCA(t)
+			start := time.Now()
+			c.renewer.Now = func() time.Time { return start.Add(c.elapsed) }
+			for round := range 2 { // a success resets the backoff
+				refused := c.refuseWithoutRetryAfter()
+				order(c, round)
+				c.workAfter(0)
+				for _, pause := range []time.Duration{time.Minute, 2 * time.Minute, 4 * time.Minute, time.Hour} {
+					refused.Store(0)
+					c.workAfter(pause - time.Second)
+					early := refused.Swap(0)
+					c.workAfter(2 * time.Second)
+					if early != 0 || refused.Load() != 1 {
+						t.Fatalf("round %d: %d orders within the pause of %v, and %d after it", round, early, pause, refused.Load())
+					}
+				}
+				c.refuse(nil)
+				c.workAfter(maxSharedPause)
+			}
+		})
 	}
 }
 
