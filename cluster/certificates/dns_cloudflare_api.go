@@ -79,14 +79,27 @@ func (e *cloudflareError) isTransient() bool {
 	return e.status == http.StatusTooManyRequests || e.status >= http.StatusInternalServerError
 }
 
+// cloudflareMessage is one error of a response. Its own text can be as vague as "DNS Validation Error".
+type cloudflareMessage struct {
+	Code    int                 `json:"code"`
+	Message string              `json:"message"`
+	Causes  []cloudflareMessage `json:"error_chain"`
+}
+
+// appendTo appends the text of the error and of its causes.
+func (m cloudflareMessage) appendTo(text []byte) []byte {
+	text = fmt.Appendf(text, "error %d: %s", m.Code, m.Message)
+	for _, cause := range m.Causes {
+		text = cause.appendTo(append(text, ", caused by "...))
+	}
+	return text
+}
+
 // cloudflareResponse is the envelope of all responses.
 type cloudflareResponse struct {
-	Success bool `json:"success"`
-	Errors  []struct {
-		Code    int    `json:"code"`
-		Message string `json:"message"`
-	} `json:"errors"`
-	Result     json.RawMessage `json:"result"`
+	Success    bool                `json:"success"`
+	Errors     []cloudflareMessage `json:"errors"`
+	Result     json.RawMessage     `json:"result"`
 	ResultInfo struct {
 		TotalPages int `json:"total_pages"`
 		TotalCount int `json:"total_count"`
@@ -217,7 +230,7 @@ func (a *cloudflareAPI) failure(resp *http.Response, response *cloudflareRespons
 	var messages []string
 	for _, item := range response.Errors {
 		e.codes = append(e.codes, item.Code)
-		messages = append(messages, fmt.Sprintf("error %d: %s", item.Code, item.Message))
+		messages = append(messages, string(item.appendTo(nil)))
 	}
 	e.detail = cmp.Or(a.redact(strings.Join(messages, "; ")), "not a response of its API")
 	return e

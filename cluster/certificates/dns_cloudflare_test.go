@@ -143,6 +143,11 @@ func TestCloudflareErrors(t *testing.T) {
 		"echo":           {intercept: failing("", 400, 1, "bad\nBearer "+mockToken+"!"), want: "bad Bearer [redacted]!"},
 		"partial echo":   {intercept: failing("", 400, 1, strings.ToUpper(mockToken[:30])), want: "[redacted]"},
 		"echo in header": {intercept: responding(307, "", "Location", "://"+mockToken), want: "[redacted]"},
+		"error chain": {
+			intercept: responding(400, `{"errors":[{"code":1004,"message":"DNS Validation Error",`+
+				`"error_chain":[{"code":9021,"message":"Invalid TTL","error_chain":[{"code":1,"message":"`+mockToken+`"}]}]}]}`),
+			want: "DNS Validation Error, caused by error 9021: Invalid TTL, caused by error 1: [redacted]",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMockCloudflare(t, "example.com")
