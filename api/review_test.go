@@ -180,6 +180,16 @@ func harms(t *testing.T) []harm {
 			{"putSecret", "", password, reportedOnRequest},
 			{"rollbackSecret", "", "{}", reportedOnRequest},
 		}},
+		{"misnamed key", wire.CodeUnusableSecret, func(r *rig) {
+			r.put(secretsPath+"/site", secretWithKey("htpasswd")).is(201)
+			r.put(secretsPath+"/site", secretWithKey(".htpasswd")).is(200)
+			login := policyOn("SecurityPolicy", "own", "HTTPRoute", "app.example.com", `"basicAuth":{"users":{"name":"site"}}`)
+			r.post(changePath, withDocuments("", login)).is(201)
+		}, []harmfulWrite{
+			{"putSecret", "", secretWithKey("htpasswd"), reportedOnRequest},
+			{"putSecret", force, password, reportedOnRequest},
+			{"rollbackSecret", "", "{}", reportedOnRequest},
+		}},
 		{"replaced secret", wire.CodeSecretReplaced, func(r *rig) { r.put(secretsPath+"/site", good).is(201) }, []harmfulWrite{
 			{"applyResources", "", bundled(password), reportedOnRequest},
 		}},

@@ -109,7 +109,7 @@ const (
 
 	CodeSiteRemoved        Code = "site_removed"        // a rollback removes a site
 	CodeProtectionBypassed Code = "protection_bypassed" // a rule opens a second way to a protected path of the site's backend
-	CodeUnusableSecret     Code = "unusable_secret"     // a secret is not of the kind that its users need
+	CodeUnusableSecret     Code = "unusable_secret"     // a secret is not of the kind that its users need, or lacks a key that they read
 	CodeSecretReplaced     Code = "secret_replaced"     // a bundle replaces the value of a secret that was stored separately
 	CodeCredentialExposed  Code = "credential_exposed"  // a header value that viewers can read seems to be a credential
 	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints

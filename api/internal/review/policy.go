@@ -45,6 +45,7 @@ var checks = [...]check{
 	{find: (*Review).exposedCredentials, policy: onRequest},
 	{find: (*Review).pendingCertificates, policy: onRequest},
 	{find: (*Review).unusableSecrets, policy: onRequest},
+	{find: (*Review).missingKeys, policy: onRequest},
 	{find: (*Review).replacedSecrets, policy: onRequest},
 	{find: (*Review).unusableEndpoints, policy: onRequest},
 }
