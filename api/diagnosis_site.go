@@ -19,6 +19,7 @@ const idleProbeTimeout = 20 * time.Second
 // addSites lists the problems of sites and stream routes. Those with a listed cause make it critical instead.
 func (t *tenantCheckup) addSites(ctx context.Context, report sitelist.Report) {
 	t.checked.Sites += report.Sites
+	t.addSiteNotes(report)
 	affected := map[*diagnosis.Problem][]string{}
 	for _, p := range report.Problems {
 		if cause := t.listedCause(ctx, p); cause != nil {

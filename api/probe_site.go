@@ -47,6 +47,7 @@ func (s *Server) probeSite(c *call) (*answer, error) {
 	if err != nil {
 		return nil, refuse(wire.CodeNoProbe, "cannot probe site %s: %v", host, err)
 	}
+	s.shareProbe(c.ctx, tenant, fleet, plan.Probed())
 	return &answer{body: result}, nil
 }
 

@@ -16,10 +16,11 @@ import (
 
 func (s *Server) newReview(c *call, intent review.Intent) *review.Review {
 	return review.New(review.Deps{
-		Probes:   s.deps.Probes,
-		LogProbe: func(fleet string, plan *preflight.Plan) { s.logProbe(c, fleet, plan) },
-		Traffic:  s.earlierTraffic,
-		Sites:    s.sites,
+		Probes:     s.deps.Probes,
+		LogProbe:   func(fleet string, plan *preflight.Plan) { s.logProbe(c, fleet, plan) },
+		ShareProbe: s.shareProbe,
+		Traffic:    s.earlierTraffic,
+		Sites:      s.sites,
 		Explained: func(st *fsm.State, fleet string, rev *fsm.Revision) explain.Fleet {
 			return explainedFleet(c, st, fleet, rev)
 		},

@@ -100,29 +100,50 @@ func (s *Server) currentJudgements(ctx context.Context, st *fsm.State, fleets []
 
 // addStreamProblems adds the failing stream routes of some fleets of one tenant.
 func (s *Server) addStreamProblems(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, report *sitelist.Report) {
-	q := &trafficpb.Query{Tenant: fleets[0].GetTenant(), Rows: &trafficpb.Selection{WindowMs: streamWindow.Milliseconds(), Brief: true}}
-	for _, f := range fleets {
-		q.Fleets = append(q.Fleets, f.GetName())
-	}
-	answers, absent := s.gatherTraffic(ctx, q)
-	live := traffic.Merge(q, answers)
+	current := s.judgeStreams(ctx, st, fleets, streamWindow)
+	var troubled []*fsmpb.Fleet
 	for _, f := range fleets {
 		name := f.GetName()
-		list, err := s.sitesOf(ctx, st, f)
-		if err != nil {
+		routes, judged := current[f]
+		if !judged {
 			report.AddUnchecked(name, name, outOfTime)
-			continue
 		}
-		rev, _ := st.Revision(q.Tenant, name, f.GetRevision())
-		found := &siteFleet{Fleet: f, all: list, backend: list.Backends(ctx, storedFleet(st, q.Tenant, name, rev))}
-		for _, r := range rankStreams(st, found, live[name], absent, "") {
+		for _, r := range routes {
 			if r.Traffic.Health == wire.TrafficFailing && !r.pending {
 				report.Problems = append(report.Problems, sitelist.Problem{
 					Kind: sitelist.StreamFailing, Fleet: name, Subject: r.Name, Cause: r.Traffic.Reason, Origin: r.origin,
 				})
 			}
 		}
+		if slices.ContainsFunc(routes, func(r rankedStream) bool { return r.hadFailures || r.pending }) {
+			troubled = append(troubled, f)
+		}
 	}
+	if len(troubled) > 0 {
+		s.addStreamNotes(ctx, st, troubled, report)
+	}
+}
+
+// judgeStreams returns the stream routes of some fleets of one tenant. It omits fleets once ctx has ended.
+func (s *Server) judgeStreams(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, window time.Duration) map[*fsmpb.Fleet][]rankedStream {
+	q := &trafficpb.Query{Tenant: fleets[0].GetTenant(), Rows: &trafficpb.Selection{WindowMs: window.Milliseconds(), Brief: true}}
+	for _, f := range fleets {
+		q.Fleets = append(q.Fleets, f.GetName())
+	}
+	answers, absent := s.gatherTraffic(ctx, q)
+	live := traffic.Merge(q, answers)
+	out := map[*fsmpb.Fleet][]rankedStream{}
+	for _, f := range fleets {
+		name := f.GetName()
+		list, err := s.sitesOf(ctx, st, f)
+		if err != nil {
+			continue
+		}
+		rev, _ := st.Revision(q.Tenant, name, f.GetRevision())
+		found := &siteFleet{Fleet: f, all: list, backend: list.Backends(ctx, storedFleet(st, q.Tenant, name, rev))}
+		out[f] = rankStreams(st, found, live[name], absent, "")
+	}
+	return out
 }
 
 // probeIdleSites probes the rules without current successes, and returns the problems that siteProblems
@@ -143,6 +164,7 @@ func (s *Server) probeIdleSites(ctx context.Context, st *fsm.State, tenant strin
 	var all sitelist.Report
 	for _, r := range reports {
 		all.Problems = append(all.Problems, r.Problems...)
+		all.Notes = append(all.Notes, r.Notes...)
 	}
 	return all
 }
@@ -168,6 +190,11 @@ func (s *Server) probeIdleFleet(ctx context.Context, st *fsm.State, f *fsmpb.Fle
 		batch := preflight.ProbeTargets(ctx, s.deps.Probes, preflight.Latest(st, f.GetTenant(), name), targets[len(results):])
 		results = append(results, batch...)
 	}
+	var probed []preflight.ProbedBackend
+	for _, result := range results {
+		probed = append(probed, result.Backends...)
+	}
+	s.shareProbe(ctx, f.GetTenant(), name, probed)
 	report.AddProbes(name, targets, results)
 	return report
 }

@@ -24,6 +24,9 @@ type rankedStream struct {
 	// origin is that of a failure. pending is set if the route only waits for its first certificate.
 	origin  sitelist.Origin
 	pending bool
+	// hadFailures and notableFailures are the results of [sitelist.Streams.Failures].
+	hadFailures     bool
+	notableFailures string
 	wire.StreamRoute
 }
 
@@ -103,6 +106,7 @@ func rankStreams(st *fsm.State, f *siteFleet, live traffic.Fleet, absent []wire.
 			r.Backends = append(r.Backends, f.backend(cluster))
 		}
 		r.Traffic = judge.Traffic(stream, r.Backends)
+		r.hadFailures, r.notableFailures = judge.Failures(stream)
 		served := explain.Site{Host: r.Hostnames[0], Secrets: stream.Secrets}
 		if problem, pending := served.CertificateProblem(st, f.GetTenant(), f.GetName(), time.Now()); problem != "" {
 			r.Traffic.Health = wire.TrafficFailing

@@ -187,6 +187,7 @@ func (w *siteWatch) startProbe(ctx context.Context, f *watchedFleet, live *sitel
 func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watchedFleet) map[*watchedFleet]*sitelist.Live {
 	now := time.Now()
 	q := siteQuery(fleets[0].GetTenant(), traffic.MaxWindow, true, now)
+	q.Watches = map[string]*trafficpb.Watch{}
 	lists := map[*watchedFleet]*sitelist.List{}
 	for _, f := range fleets {
 		list, err := s.sitesOf(ctx, st, f.Fleet)
@@ -196,6 +197,8 @@ func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watch
 		lists[f] = list
 		if len(list.Sites) > 0 {
 			q.Fleets = append(q.Fleets, f.GetName())
+			last, _ := s.judgements.Get(f.Fleet, now)
+			q.Watches[f.GetName()] = &trafficpb.Watch{Clusters: last.GetWatch().GetClusters()}
 			q.WantsJudgements = q.WantsJudgements || f.judge == nil
 		}
 	}
@@ -221,6 +224,7 @@ func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watch
 		live := liveOf(f.Fleet)
 		live.Missing = len(absent)
 		live.Listeners = f.listeners
+		f.judge.RecordBackends(s.judgements.TakeProbed(&live))
 		f.judge.Update(&live, f.Fleet, list.SiteList)
 		out[f] = &live
 	}

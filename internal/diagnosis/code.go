@@ -14,6 +14,7 @@ const (
 	ArchiveDown             Code = "ArchiveDown"
 	ArchiveGap              Code = "ArchiveGap"
 	ArchiveLag              Code = "ArchiveLag"
+	BackendUnreachable      Code = "BackendUnreachable"
 	BackupFailed            Code = "BackupFailed"
 	BackupTooOld            Code = "BackupTooOld"
 	CertificateExpires      Code = "CertificateExpires"
@@ -41,12 +42,14 @@ const (
 	RolloutStopped          Code = "RolloutStopped"
 	SecretsUnreadable       Code = "SecretsUnreadable"
 	SiteFailing             Code = "SiteFailing"
+	SiteSlow                Code = "SiteSlow"
 	SourceFailing           Code = "SourceFailing"
 	SourceHeld              Code = "SourceHeld"
 	SourceServiceEmpty      Code = "SourceServiceEmpty"
 	StateNearBound          Code = "StateNearBound"
 	StorageFull             Code = "StorageFull"
 	StreamRouteFailing      Code = "StreamRouteFailing"
+	TrafficErrors           Code = "TrafficErrors"
 	UnsafeSetting           Code = "UnsafeSetting"
 	UpgradeStopped          Code = "UpgradeStopped"
 	UpgradeUnfinished       Code = "UpgradeUnfinished"
@@ -76,9 +79,12 @@ var severities = map[Code]Severity{
 	StorageFull:        Critical,
 	StreamRouteFailing: Critical,
 
-	FeatureNotEnabled: Note,
-	NotChecked:        Note,
-	UnsafeSetting:     Note,
+	BackendUnreachable: Note,
+	FeatureNotEnabled:  Note,
+	NotChecked:         Note,
+	SiteSlow:           Note,
+	TrafficErrors:      Note,
+	UnsafeSetting:      Note,
 }
 
 // Finding is a problem whose subject is known from the context.

@@ -26,6 +26,7 @@ func (k countKey) size() int { return countSize + len(k.route) }
 // separate from the queues, so that it stays exact during a flood.
 type count struct {
 	newest int64 // slot number
+	lastAt int64 // nanoseconds since the Unix epoch
 	slots  [slots]uint32
 }
 
@@ -51,6 +52,7 @@ func (s *Store) count(f *fleet, key countKey, now time.Time) {
 	}
 	c.newest = max(c.newest, slot)
 	c.slots[slot%slots]++
+	c.lastAt = now.UnixNano()
 }
 
 func (s *Store) sweepCounts(f *fleet, now time.Time) {
@@ -112,7 +114,7 @@ func (f *fleet) countsSince(start time.Time, timelineSlot int64) (out []*traffic
 		if sum > 0 {
 			out = append(out, &trafficpb.RequestCount{
 				Site: key.site, Route: key.route, Cause: key.cause, Reason: key.reason, Effect: uint32(key.effect), Count: sum,
-				Timeline: c.timeline(timelineSlot),
+				Timeline: c.timeline(timelineSlot), LastAt: c.lastAt,
 			})
 		}
 	}

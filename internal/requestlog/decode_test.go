@@ -132,6 +132,7 @@ func TestOutcomes(t *testing.T) {
 		{401, "invalid_credential_for_basic_auth", record{}, wire.CauseBasicAuth, "wrong", isClientError | local},
 		{403, "rbac_access_denied_matched_policy[none]", record{}, wire.CauseDenied, "denied", isClientError | local},
 		{429, "local_rate_limited", record{}, wire.CauseRateLimited, "limit", isClientError | local},
+		{503, "overload", record{}, wire.CauseOther, "overloaded", isError | local},
 		{404, "route_not_found", record{}, wire.CauseNoRoute, "route", isClientError | local},
 		{400, "http1.codec_error", record{}, wire.CauseBadRequest, "HTTP", isClientError | local},
 		{400, "http1.unexpected_underscore", record{}, wire.CauseBadRequest, "underscore", isClientError | local},

@@ -20,7 +20,13 @@ const drained = "downstream_local_disconnect(filter_chain_is_being_removed"
 // tokenFailure begins the details of an OIDC callback for which Envoy got no token.
 const tokenFailure = "Failed to get access token"
 
-const reasonOIDC = "the sign-in failed or has expired"
+// ReasonNoKeys is the reason of a request whose JWT could not be verified for lack of keys.
+const ReasonNoKeys = "the proxy could not fetch the keys that verify JWTs"
+
+const (
+	reasonInvalidJWT = "the request's JWT is not valid"
+	reasonOIDC       = "the sign-in failed or has expired"
+)
 
 // outcome says how a request ended. Its texts never quote the request.
 type outcome struct {
@@ -99,7 +105,7 @@ var flagDetails = [...]string{
 	2: "no_healthy_upstream", 3: "response_timeout", 5: "upstream_reset_before",
 	6: "upstream_reset_before{connection_failure}", 7: "upstream_reset_before", 8: "upstream_reset_before{overflow}",
 	11: "fault_filter_abort", 12: "local_rate_limited", 13: "ext_authz_denied", 17: "stream_idle_timeout",
-	24: "upstream_reset_before{protocol_error}", 25: "cluster_not_found",
+	24: "upstream_reset_before{protocol_error}", 25: "cluster_not_found", 26: "overload",
 }
 
 // replacedDetails infers the details that Envoy has cleared when it sent an error page, or returns "".
@@ -200,9 +206,9 @@ func localCause(details string) (cause, reason string) {
 	case is("jwt_authn_access_denied{Jwt_is_expired"):
 		return wire.CauseJWT, "the request's JWT has expired"
 	case is("jwt_authn_access_denied{Jwks_remote"):
-		return wire.CauseJWT, "the proxy could not fetch the keys that verify JWTs"
+		return wire.CauseJWT, ReasonNoKeys
 	case is("jwt_authn_access_denied"):
-		return wire.CauseJWT, "the request's JWT is not valid"
+		return wire.CauseJWT, reasonInvalidJWT
 	case is("no_credential_for_basic_auth"):
 		return wire.CauseBasicAuth, "the request has no user name and password"
 	case strings.HasSuffix(details, "_for_basic_auth"):
@@ -241,6 +247,8 @@ func localCause(details string) (cause, reason string) {
 		return wire.CauseBadRequest, "the request is not valid HTTP"
 	case is("cluster_not_found"):
 		return wire.CauseOther, "the route's backend does not exist"
+	case is("overload"):
+		return wire.CauseOther, "the proxy is overloaded, and its overload manager refused the request"
 	case is("direct_response"):
 		return wire.CauseOther, "the route has a fixed response, for example because its backend is not valid"
 	}

@@ -77,3 +77,19 @@ func (s *Summary) Trend(site string, names ...string) (out Trend) {
 	}
 	return out
 }
+
+// LastJWTFailures returns when some routes of a site last lacked the keys for a JWT, and when they last
+// found one invalid, in nanoseconds since the Unix epoch.
+func (s *Summary) LastJWTFailures(site string, names []string) (noKeys, invalid int64) {
+	for _, name := range names {
+		for _, c := range s.routes[countKey{site: site, route: name}] {
+			switch c.Reason {
+			case ReasonNoKeys:
+				noKeys = max(noKeys, c.LastAt)
+			case reasonInvalidJWT:
+				invalid = max(invalid, c.LastAt)
+			}
+		}
+	}
+	return noKeys, invalid
+}

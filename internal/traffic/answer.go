@@ -25,6 +25,9 @@ func (s *Store) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.Flee
 			if q.GetTimelineSlot() != 0 {
 				f.addTrends(answer, q.GetTimelineSlot(), now)
 			}
+			if watch, wanted := q.GetWatches()[name]; wanted {
+				f.addClusterUse(answer, watch.GetClusters(), now)
+			}
 			out = append(out, answer)
 		}
 	}

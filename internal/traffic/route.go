@@ -42,6 +42,7 @@ func (f *fleet) answerRoutes(q *trafficpb.Selection, now time.Time) *trafficpb.F
 		}
 	}
 	lag /= max(current, 1)
+	out.LagSeconds = lag.Seconds()
 	w := f.window(min(length, MaxWindow), now)
 	out.Reporting, out.Seconds = uint32(len(proxies)), max(0, w.seconds-lag.Seconds())
 	width := int(routeCounters)
@@ -84,11 +85,17 @@ type Routes struct {
 	Fleet
 	// Interval is the longest time between a proxy's reports.
 	Interval time.Duration
+	// Lag is the mean age of the proxies' latest reports.
+	Lag time.Duration
 	// Unhealthy has the clusters with unhealthy hosts, by statistics name.
 	Unhealthy map[string]*trafficpb.Hosts
+	// NoCluster has the statistics names of the listeners that have just lacked a route's cluster.
+	NoCluster []string
 
 	rows   map[string]*trafficpb.Row
 	trends map[string][]*trafficpb.Trend
+	// clusters has an element for each node to which proxies report.
+	clusters []map[string]*trafficpb.ClusterUse
 }
 
 // MergeRoutes sums the nodes' answers to a query for routes, by fleet. It reuses their rows.
@@ -104,6 +111,12 @@ func MergeRoutes(answers []*trafficpb.Answer) map[string]Routes {
 			sum.Reporting, sum.Starting = sum.Reporting+int(f.Reporting), sum.Starting+int(f.Starting)
 			sum.Truncated, sum.Seconds = sum.Truncated || f.Truncated, max(sum.Seconds, f.Seconds)
 			sum.Interval = max(sum.Interval, time.Duration(f.IntervalSeconds*float64(time.Second)))
+			if f.Reporting > 0 {
+				lag := time.Duration(f.LagSeconds * float64(time.Second))
+				sum.Lag += (lag - sum.Lag) * time.Duration(f.Reporting) / time.Duration(sum.Reporting)
+				sum.clusters = append(sum.clusters, f.Clusters)
+				sum.NoCluster = append(sum.NoCluster, f.NoCluster...)
+			}
 			for name, h := range f.Unhealthy {
 				sum.Unhealthy[name] = worseHosts(sum.Unhealthy[name], h)
 			}

@@ -71,6 +71,8 @@ type fleet struct {
 	moves   journal.Moves
 	bytes   int64
 	since   time.Time // start of the history
+	// lastError is the latest of all rows. It spares a healthy fleet the search for troubled clusters.
+	lastError time.Time
 	// truncatedUntil is when the last report that exceeded a limit stops being current.
 	truncatedUntil, routesTruncatedUntil time.Time
 }
@@ -82,6 +84,9 @@ type row struct {
 	history         *[slots]slot // nil until there is traffic
 	// lastSuccess and lastUnanswered are a route's, in nanoseconds since the Unix epoch, or 0.
 	lastSuccess, lastUnanswered int64
+	// lastConnected is when a cluster's request last got a connection. lastUnreachable is when a
+	// connection failed, or a listener lacked a cluster.
+	lastConnected, lastUnreachable int64
 	// hosts is the latest count from a proxy that sees no unhealthy host. Keeping it here means that
 	// an idle cluster costs no memory per proxy.
 	hosts      uint32

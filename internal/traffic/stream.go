@@ -352,6 +352,13 @@ func (s *Stream) count(r *row, x *series, m Metric, n float64) {
 	s.spread(r, func(a *amounts, share float64) { a.counters[m] += float32(n * share) })
 	if m == Responses5xx || m == ConnectFailures || m == NoHealthyUpstream || m == NoCluster || m == GRPCErrors {
 		r.lastError = s.at
+		s.fleet.lastError = s.at
+	}
+	switch m {
+	case ConnectFailures, NoHealthyUpstream, NoCluster:
+		r.lastUnreachable = s.at.UnixNano()
+	case Attempts:
+		r.lastConnected = s.at.UnixNano()
 	}
 	if r.route && m <= Responses3xx {
 		r.lastSuccess = s.at.UnixNano()

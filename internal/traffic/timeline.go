@@ -30,6 +30,21 @@ func (o *Outcomes) Net() (successes, errors float64) {
 // Timeline has the outcomes in each slot of the history, newest first.
 type Timeline [slots]Outcomes
 
+// Between estimates the outcomes in a period, from a timeline that was read at now and has the
+// requests up to known. Slots that overlap the period count in proportion.
+func (t *Timeline) Between(from, to, known, now time.Time) (out Outcomes) {
+	for i, o := range t {
+		start := slotStart(slotAt(now) - int64(i))
+		covered := min(MinWindow, known.Sub(start))
+		overlap := min(covered, to.Sub(start)) - max(0, from.Sub(start))
+		if overlap > 0 {
+			share := float64(overlap) / float64(covered)
+			out.Add(Outcomes{share * o.Successes, share * o.Errors, share * o.Masked, share * o.Redirects})
+		}
+	}
+	return out
+}
+
 // TimelineSlot returns the Query.timeline_slot of timelines that end now.
 func TimelineSlot(now time.Time) int64 { return slotAt(now) }
 

@@ -106,6 +106,7 @@ func (r *Review) runProbes(ctx context.Context, probes []fleetProbe, limit time.
 		running.Go(func() { findings[i], errs[i] = p.plan.Run(ctx, r.deps.Probes, p.refusesFrom == 0) })
 	}
 	running.Wait()
+	r.finished = append(r.finished, probes...)
 	for i, p := range probes {
 		r.record(p, findings[i])
 	}

@@ -32,6 +32,8 @@ type Deps struct {
 	// Probes is nil if the node cannot probe.
 	Probes   probe.Sender
 	LogProbe func(fleet string, plan *preflight.Plan)
+	// ShareProbe receives the results of the probes of a write that has been applied.
+	ShareProbe func(ctx context.Context, tenant, fleet string, probed []preflight.ProbedBackend)
 	// Traffic returns the recent statistics of the old rules.
 	Traffic func(ctx context.Context, tenant, fleet string, changes []impact.Change) traffic.Routes
 	// Sites caches the site lists of stored revisions, and Explained returns the input for such a list.
@@ -55,9 +57,9 @@ type Review struct {
 	// found has the findings of each check that has run, by its position. A check runs only once: if the
 	// write has to be translated again, somebody else has changed the fleet, and not this write.
 	found map[int][]wire.FieldError
-	// early has the probes that may refuse the write, and late those that follow it. Each is emptied
-	// when it has run.
-	early, late []fleetProbe
+	// early has the probes that may refuse the write, and late those that follow it. They move to
+	// finished when they have run.
+	early, late, finished []fleetProbe
 	// probed has the findings of the probes, and passed describes the other backends.
 	probed []wire.FieldError
 	passed []string
@@ -157,10 +159,13 @@ func (r *Review) Report(ctx context.Context) {
 	}
 }
 
-// Probe runs the probes whose findings are only notices.
+// Probe runs the probes whose findings are only notices, and shares the results of all.
 func (r *Review) Probe(ctx context.Context) {
 	r.runProbes(ctx, r.late, maxReportWait)
 	r.late = nil
+	for _, p := range r.finished {
+		r.deps.ShareProbe(ctx, r.change.Tenant, p.fleet, p.plan.Probed())
+	}
 }
 
 // Findings returns the findings so far.

@@ -24,6 +24,8 @@ const (
 type Alarms struct {
 	slot  int64             // of the timelines; 0 before the first update
 	sites map[string]*alarm // only those that have had requests
+	// excused has the reasons of the sites that are failing without being down.
+	excused map[string]string
 }
 
 // alarm outlasts the nodes' history, so that only a success ends an outage.
@@ -98,9 +100,12 @@ func (a *Alarms) noteProbe(host, rule string, repaired bool) {
 // Update takes in the current traffic, and returns the hosts of the sites that are down.
 func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 	slot, next := traffic.TimelineSlot(l.Now), make(map[string]*alarm, len(a.sites))
+	a.excused = map[string]string{}
 	for _, site := range sites {
 		if a.sites[site.Host] == nil && l.isIdle(site) {
-			if f := l.fault(site); f.health == wire.TrafficFailing && !f.pending {
+			if f := l.fault(site); f.pending {
+				a.excused[site.Host] = f.reason
+			} else if f.health == wire.TrafficFailing {
 				down = append(down, site.Host)
 			}
 			continue
@@ -136,6 +141,8 @@ func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 		excused := f.backend && t.Latest.Successes > 0 || f.pending && !x.succeeded
 		if x.raised || f.health == wire.TrafficFailing && !excused {
 			down = append(down, site.Host)
+		} else if f.health == wire.TrafficFailing {
+			a.excused[site.Host] = f.reason
 		}
 	}
 	a.slot, a.sites = slot, next

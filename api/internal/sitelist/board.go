@@ -24,6 +24,8 @@ type Board struct {
 	mu     sync.Mutex
 	copies map[fleetKey]judgementCopy
 	swept  time.Time
+	// probed has the results of probes that no Judge has taken yet, by cluster.
+	probed map[fleetKey]map[string]*trafficpb.ProbedBackend
 }
 
 type judgementCopy struct {
@@ -65,10 +67,13 @@ func (b *Board) Get(f *fsmpb.Fleet, now time.Time) (_ *trafficpb.Judgement, curr
 	return c.judgement, now.Sub(c.at) < judgementLifetime
 }
 
-// Answer keeps the judgements in a query, and returns those that it asks for.
+// Answer keeps the judgements and probe results in a query, and returns the judgements that it asks for.
 func (b *Board) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.JudgementCopy) {
 	for _, j := range q.GetJudgements() {
 		b.Put(q.GetTenant(), j, now)
+	}
+	if len(q.GetProbed()) > 0 && len(q.GetFleets()) > 0 {
+		b.PutProbed(q.GetTenant(), q.GetFleets()[0], q.GetProbed(), now)
 	}
 	if !q.GetWantsJudgements() {
 		return nil

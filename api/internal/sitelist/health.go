@@ -57,6 +57,8 @@ type Live struct {
 	StatName func(name string, body []byte) string
 
 	rejections Rejections
+	// watched collects the statistics names of the clusters that the next judgement needs.
+	watched []string
 	// routeNames has the names of a site's rules by their statistics. It is filled on demand.
 	routeNames map[*explain.Site]map[wire.RouteMetrics][]string
 }

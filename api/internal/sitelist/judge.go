@@ -19,8 +19,10 @@ const metricsGrace = time.Minute
 
 // Judge decides which of a fleet's sites are down. It does no I/O, and is not safe for concurrent use.
 type Judge struct {
-	alarms   Alarms
-	suspects map[string][]*suspect // by site
+	alarms       Alarms
+	suspects     map[string][]*suspect               // by site
+	incidents    map[string][]*trafficpb.Incident    // by site
+	deadBackends map[string]*trafficpb.ProbedBackend // by cluster
 	// last is nil at first, unless it is inherited.
 	last *trafficpb.Judgement
 	// silentSince is zero while a proxy sends metrics, or the fleet has no sites.
@@ -43,6 +45,12 @@ func NewJudge(inherited *trafficpb.Judgement) *Judge {
 	for _, s := range inherited.GetSuspects() {
 		j.suspects[s.Site] = append(j.suspects[s.Site], &suspect{Suspect: proto.CloneOf(s)})
 	}
+	j.incidents = map[string][]*trafficpb.Incident{}
+	for _, x := range inherited.GetIncidents() {
+		j.incidents[x.Site] = append(j.incidents[x.Site], proto.CloneOf(x))
+	}
+	j.deadBackends = map[string]*trafficpb.ProbedBackend{}
+	j.RecordBackends(inherited.GetDeadBackends())
 	return j
 }
 
@@ -57,22 +65,39 @@ func (j *Judge) Update(l *Live, f *fsmpb.Fleet, list *explain.SiteList) {
 	}
 	next := &trafficpb.Judgement{
 		Fleet: f.GetName(), CreatedIndex: f.GetCreatedIndex(), Sites: uint32(len(list.Sites)), Streams: uint32(len(list.Streams)),
-		Unchecked: j.whyUnchecked(l, list),
+		Unchecked: j.whyUnchecked(l, list), DeadBackends: j.updateDeadBackends(l),
 	}
 	alarmed := j.alarms.Update(l, list.Sites)
 	before := j.suspects
 	j.suspects = map[string][]*suspect{}
+	earlierIncidents := j.incidents
+	j.incidents = map[string][]*trafficpb.Incident{}
 	for _, site := range list.Sites {
 		if f.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_OFF {
 			if suspects := l.updateSuspects(site, before[site.Host]); suspects != nil {
 				j.suspects[site.Host] = suspects
 			}
 		}
+		earlier := earlierIncidents[site.Host]
+		troubled := !site.Maintenance && (len(earlier) > 0 || l.hasErrors(site) || l.hasTroubledCluster(site))
+		if troubled {
+			j.incidents[site.Host] = l.updateIncidents(site, earlier)
+			next.Incidents = append(next.Incidents, j.incidents[site.Host]...)
+		}
 		_, isAlarmed := slices.BinarySearch(alarmed, site.Host)
 		if o := j.outage(l, site, isAlarmed); o != nil {
 			next.Outages = append(next.Outages, o)
+			continue
+		}
+		if note := j.note(l, site, troubled); note != nil {
+			next.Notes = append(next.Notes, note)
+		}
+		if !l.isMeasured(site) {
+			next.Unmeasured++
 		}
 	}
+	slices.Sort(l.watched)
+	next.Watch = &trafficpb.Watch{Clusters: slices.Compact(l.watched)}
 	j.last = next
 }
 
@@ -101,6 +126,7 @@ func (j *Judge) outage(l *Live, site *explain.Site, isAlarmed bool) *trafficpb.O
 	}
 	suspects := j.suspects[site.Host]
 	down := slices.IndexFunc(suspects, func(s *suspect) bool { return isDown(s.Suspect) })
+	incident := slices.IndexFunc(j.incidents[site.Host], isConfirmed)
 	previous := outageOf(j.last, site.Host)
 	since := l.Now.UnixNano()
 	switch {
@@ -111,6 +137,9 @@ func (j *Judge) outage(l *Live, site *explain.Site, isAlarmed bool) *trafficpb.O
 		if len(s.routes) < len(site.Rules) {
 			f.reason = s.Rule + ": " + s.Cause
 		}
+	case incident >= 0:
+		x := j.incidents[site.Host][incident]
+		f, since = fault{reason: describeIncident(site, x)}, x.Since
 	case isAlarmed:
 		f = fault{reason: j.alarms.raised(site.Host).GetReason()}
 	case previous != nil && Origin(previous.Origin) == FromRequests && !site.Maintenance && j.awaitsMetrics(l.Now):

@@ -21,11 +21,11 @@ func outageOf(j *trafficpb.Judgement, host string) *trafficpb.Outage {
 	return nil
 }
 
-func suspectsOf(j *trafficpb.Judgement, host string) []*trafficpb.Suspect {
-	all := j.GetSuspects()
-	start, _ := slices.BinarySearchFunc(all, host, func(s *trafficpb.Suspect, host string) int { return cmp.Compare(s.Site, host) })
+// ofSite returns a site's part of a list that is sorted by site.
+func ofSite[T interface{ GetSite() string }](all []T, host string) []T {
+	start, _ := slices.BinarySearchFunc(all, host, func(x T, host string) int { return cmp.Compare(x.GetSite(), host) })
 	end := start
-	for end < len(all) && all[end].Site == host {
+	for end < len(all) && all[end].GetSite() == host {
 		end++
 	}
 	return all[start:end]
@@ -45,6 +45,15 @@ func (f fault) amend(x *wire.SiteTraffic) {
 	AddReason(x, f.reason)
 }
 
+// amendProven is like amend, for an incident. That is data, even if the row has no figures.
+func (f fault) amendProven(x *wire.SiteTraffic) {
+	if x.Health == wire.TrafficNoData {
+		f.addTo(x)
+	} else {
+		f.amend(x)
+	}
+}
+
 // AddReason appends a text, which may be empty, to the reason of a row that lacks it.
 func AddReason(x *wire.SiteTraffic, text string) {
 	if !strings.Contains(x.Reason, text) {
@@ -56,7 +65,12 @@ func AddReason(x *wire.SiteTraffic, text string) {
 func (l *Live) amendSite(site *explain.Site, x *wire.SiteTraffic) {
 	cmp.Or(l.listenerFault(site), l.redirectFault(site)).amend(x)
 	if !site.Maintenance {
-		l.judgedFault(site).amend(x)
+		f := l.judgedFault(site)
+		if slices.ContainsFunc(ofSite(l.Judgement.GetIncidents(), site.Host), isConfirmed) {
+			f.amendProven(x)
+		} else {
+			f.amend(x)
+		}
 	}
 	AddReason(x, l.ProxiesGone)
 }
@@ -64,7 +78,7 @@ func (l *Live) amendSite(site *explain.Site, x *wire.SiteTraffic) {
 func (l *Live) judgedFault(site *explain.Site) fault {
 	o := outageOf(l.Judgement, site.Host)
 	switch {
-	case o == nil && slices.ContainsFunc(suspectsOf(l.Judgement, site.Host), isUnverifiable):
+	case o == nil && slices.ContainsFunc(ofSite(l.Judgement.GetSuspects(), site.Host), isUnverifiable):
 		return fault{reason: unverifiable}
 	case o == nil, Origin(o.Origin) != FromRequests: // the state shows the other origins without a delay
 		return fault{}
@@ -74,9 +88,15 @@ func (l *Live) judgedFault(site *explain.Site) fault {
 	return fault{health: wire.TrafficFailing, reason: o.Cause}
 }
 
-// amendRule adds the failed probes of a rule.
+// amendRule adds the incidents and failed probes of a rule.
 func (l *Live) amendRule(site *explain.Site, r *wire.SiteRule) {
-	for _, s := range suspectsOf(l.Judgement, site.Host) {
+	for _, x := range ofSite(l.Judgement.GetIncidents(), site.Host) {
+		if isConfirmed(x) && x.Rule == ruleKey(r) {
+			fault{health: wire.TrafficFailing, reason: x.Cause}.amendProven(&r.Traffic)
+			break
+		}
+	}
+	for _, s := range ofSite(l.Judgement.GetSuspects(), site.Host) {
 		if isDown(s) && s.Rule == ruleKey(r) {
 			fault{health: wire.TrafficFailing, reason: s.Cause}.amend(&r.Traffic)
 		}

@@ -16,6 +16,8 @@ const silentProxies = "no proxy sends metrics, so failing sites can go unnoticed
 type Report struct {
 	Problems       []Problem
 	Sites, Streams int
+	// Notes are failures that may need no action.
+	Notes []Problem
 }
 
 // Problem is something that an operator must be told about.
@@ -30,7 +32,7 @@ type Problem struct {
 	Origin Origin
 }
 
-// ProblemKind says what is wrong with the subject of a problem.
+// ProblemKind says what is wrong with the subject of a problem. Nodes exchange these numbers, so only append.
 type ProblemKind uint32
 
 // The kinds of problems.
@@ -43,6 +45,14 @@ const (
 	Unchecked
 	// NoMetrics means that no proxy of the fleet sends metrics, which may be intended.
 	NoMetrics
+	// SiteErrors are failures that do not prove an outage.
+	SiteErrors
+	// BackendErrors are like SiteErrors, but only the statistics of clusters show them.
+	BackendErrors
+	// SiteSlow means that neither a visitor nor a probe has waited long enough for a response.
+	SiteSlow
+	// BackendUnreachable means that the last probe could not connect to one of a site's backends.
+	BackendUnreachable
 )
 
 // Origin is the kind of a problem's cause. Nodes exchange these numbers, so only append.
@@ -63,13 +73,16 @@ const (
 
 // Add adds a fleet's judgement.
 func (r *Report) Add(j *trafficpb.Judgement, now time.Time) {
-	r.Sites += int(j.Sites)
+	r.Sites += int(j.Sites - j.Unmeasured)
 	r.Streams += int(j.Streams)
 	for _, o := range j.Outages {
 		r.Problems = append(r.Problems, Problem{
 			Kind: SiteFailing, Fleet: j.Fleet, Subject: o.Site, Cause: o.Cause, Since: time.Unix(0, o.Since).UTC(),
 			Origin: Origin(o.Origin),
 		})
+	}
+	for _, n := range j.Notes {
+		r.Notes = append(r.Notes, Problem{Kind: ProblemKind(n.Kind), Fleet: j.Fleet, Subject: n.Site, Cause: n.Cause})
 	}
 	previous := ""
 	for _, s := range j.Suspects {
@@ -103,6 +116,12 @@ func (r *Report) AddProbes(fleet string, targets []preflight.Target, results []p
 		case results[i].Condition != preflight.Responding:
 			r.Problems = append(r.Problems, Problem{Kind: SiteFailing, Fleet: fleet, Subject: target.Site, Cause: results[i].Detail})
 			lastFailing = target.Site
+		default:
+			for _, b := range results[i].Backends {
+				if b.Failure != "" {
+					r.Notes = append(r.Notes, Problem{Kind: BackendUnreachable, Fleet: fleet, Subject: target.Site, Cause: describeDeadBackend(b.Failure)})
+				}
+			}
 		}
 	}
 	switch unchecked = slices.Compact(unchecked); len(unchecked) {

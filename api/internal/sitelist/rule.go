@@ -1,6 +1,7 @@
 package sitelist
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -15,6 +16,15 @@ type rule struct {
 	key               string
 	routes            []*wire.SiteRule
 	names, statistics []string
+}
+
+// clusters returns the distinct clusters to which the rule forwards. Mirrors are not among them.
+func (r *rule) clusters() (names []string) {
+	for _, route := range r.routes {
+		names = append(names, route.Clusters...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func ruleKey(r *wire.SiteRule) string {

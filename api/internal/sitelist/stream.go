@@ -18,7 +18,7 @@ type Streams struct {
 	// listeners has the traffic by statistics name, and users the number of routes that count there.
 	listeners map[streamKey]wire.TrafficStats
 	users     map[streamKey]int
-	clusters  map[string]wire.TrafficStats
+	clusters  map[string]wire.ClusterTraffic
 }
 
 type streamKey struct {
@@ -39,7 +39,7 @@ func NewStreams(all []*explain.Stream, live *traffic.Fleet, summary wire.Traffic
 		partial:   incomplete || summary.Truncated || summary.ReportingProxies < summary.ConnectedProxies,
 		listeners: map[streamKey]wire.TrafficStats{},
 		users:     map[streamKey]int{},
-		clusters:  map[string]wire.TrafficStats{},
+		clusters:  map[string]wire.ClusterTraffic{},
 	}
 	for _, stream := range all {
 		s.users[keyOf(stream)]++
@@ -53,7 +53,7 @@ func NewStreams(all []*explain.Stream, live *traffic.Fleet, summary wire.Traffic
 		s.listeners[streamKey{true, l.Name}] = l.TrafficStats
 	}
 	for _, c := range live.Clusters {
-		s.clusters[c.Name] = c.TrafficStats
+		s.clusters[c.Name] = c
 	}
 	return s
 }
@@ -71,6 +71,21 @@ func (s *Streams) Traffic(stream *explain.Stream, backends []wire.SiteBackend) w
 	}
 	out.Health, out.Reason = s.health(key, backends)
 	return out
+}
+
+// Failures reports whether a route's backends have had any failure within the nodes' history. cause is
+// set if a notable share of the connections to one of them has failed in the window.
+func (s *Streams) Failures(stream *explain.Stream) (found bool, cause string) {
+	found = !s.listeners[keyOf(stream)].LastErrorAt.IsZero()
+	for _, name := range stream.Clusters {
+		c := s.clusters[name]
+		found = found || !c.LastErrorAt.IsZero()
+		failed := c.ConnectFailuresPerSecond + c.NoHealthyUpstreamPerSecond
+		if failed > 0 && failed >= traffic.NotableShare*(c.ConnectionsPerSecond+c.NoHealthyUpstreamPerSecond) {
+			cause = "many recent connections to " + backendName(name) + " failed"
+		}
+	}
+	return found, cause
 }
 
 // health needs the clusters too, because a listener counts a connection whether or not it reaches a backend.

@@ -2,6 +2,7 @@ package sitelist
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	recheckInterval = 30 * time.Second
 	// confirmations is the number of probes that must agree.
 	confirmations = 2
+	// minUnanswered is the number of requests without a response from which a probe's timeout is a failure.
+	minUnanswered = 3
 	// writeHeadStart is how long probes wait for the delivery of a revision.
 	writeHeadStart = 10 * time.Second
 )
@@ -41,6 +44,15 @@ func isDown(s *trafficpb.Suspect) bool { return s.Failures >= confirmations }
 func isUnverifiable(s *trafficpb.Suspect) bool {
 	return s.Inconclusive >= confirmations && s.ServerError
 }
+
+// mayBeSlow reports whether a slow page and an impatient visitor explain a suspect. Further probes would
+// only time out too, so they wait for more failed requests.
+func mayBeSlow(s *trafficpb.Suspect) bool {
+	visitorsFail := s.ServerError || s.Unanswered >= minUnanswered
+	return s.Slow && !visitorsFail && !isDown(s)
+}
+
+func describeSlow(s *trafficpb.Suspect) string { return "a visitor got no response, and " + s.Cause }
 
 // updateSuspects returns the suspects of a site after its latest requests.
 func (l *Live) updateSuspects(site *explain.Site, before []*suspect) (after []*suspect) {
@@ -81,9 +93,15 @@ func (l *Live) updateSuspect(site *explain.Site, r *rule, s *suspect) *suspect {
 	if failed := max(last.Error, last.Unanswered); failed >= last.Success && failed > s.FailedAt {
 		s.Since = cmp.Or(s.Since, l.Now.UnixNano())
 		s.ServerError = s.ServerError || last.Error >= last.Success && last.Error > s.FailedAt
+		if last.Unanswered > s.FailedAt {
+			// The window misses earlier requests, and a report may have several.
+			inWindow := l.Routes.Responses(r.statistics).Unanswered - t.log.Interrupted
+			s.Unanswered = uint32(max(float64(s.Unanswered+1), math.Round(inWindow)))
+		}
 		s.FailedAt = failed
 	}
-	if !isDown(s.Suspect) && !l.isRecent(s.FailedAt) {
+	lasting := isDown(s.Suspect) || mayBeSlow(s.Suspect)
+	if !lasting && !l.isRecent(s.FailedAt) {
 		return nil
 	}
 	s.routes = r.routes
@@ -130,7 +148,8 @@ func (j *Judge) NextBatch(l *Live) (targets []preflight.Target) {
 	}
 	for _, suspects := range j.suspects {
 		for _, s := range suspects {
-			if s.Since != 0 && s.dueAt() <= l.Now.UnixNano() {
+			undecided := s.Since != 0 && !mayBeSlow(s.Suspect)
+			if undecided && s.dueAt() <= l.Now.UnixNano() {
 				j.batch = append(j.batch, s)
 			}
 		}
@@ -150,7 +169,11 @@ func (j *Judge) Record(results []preflight.TargetResult) {
 	for i, result := range results {
 		s := j.batch[i]
 		s.ProbedAt = j.probedAt.UnixNano()
+		s.Slow = result.TimedOut
+		j.RecordBackends(EncodeProbed(result.Backends, j.probedAt))
 		switch c := result.Condition; {
+		case mayBeSlow(s.Suspect):
+			s.Cause = result.Detail
 		case c == preflight.Inconclusive:
 			s.Inconclusive++
 		case c == preflight.Unresponsive, c == preflight.Erring && s.ServerError:
@@ -161,7 +184,7 @@ func (j *Judge) Record(results []preflight.TargetResult) {
 		case c == preflight.Responding:
 			// Otherwise, the probe has never shown the errors that visitors get.
 			if s.Failures > 0 || s.unreachable {
-				j.alarms.noteProbe(s.Site, s.Rule, true)
+				j.noteRepair(s)
 			}
 			s.acquit()
 		case !isDown(s.Suspect):

@@ -42,6 +42,7 @@ func (f Finding) String() string { return fmt.Sprintf("%s %s: %s", f.Site, f.Rul
 // those that need no request, such as a loop.
 func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]Finding, error) {
 	results, err := p.observe(ctx, sender, optional)
+	p.probed = p.fleet.probedBackends(p.trials, results)
 	var findings []Finding
 	for _, t := range p.trials {
 		o := t.outcome(results)

@@ -58,11 +58,14 @@ type Plan struct {
 	full bool
 	// passed is set by Run.
 	passed []string
+	// probed is set by Run and Results.
+	probed []ProbedBackend
 }
 
 // trial compares one new backend of a rule with the rule's predecessor.
 type trial struct {
 	rule    probe.Rule
+	cluster string
 	backend []attempt
 	// isAuthServer is set for an authorization server, whose status says nothing about its health.
 	isAuthServer bool
@@ -156,6 +159,7 @@ func (p *Plan) addRule(r, old *rule) {
 	var trials []trial
 	for _, b := range fresh {
 		t := trial{rule: r.id, isAuthServer: b == authServer, path: b.path, ownPath: r.serves(path), predecessor: predecessor}
+		t.cluster = b.name
 		t.backend = p.attempts(b, append(slices.Clip(oldBackends), oldAuthServer))
 		if t.isAuthServer && oldAuthServer != nil {
 			t.oldAuthServer = p.attempts(oldAuthServer, fresh)

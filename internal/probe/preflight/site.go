@@ -44,6 +44,7 @@ func (p *Plan) Results(ctx context.Context, sender probe.Sender) (*wire.SiteProb
 	if err != nil {
 		return nil, err
 	}
+	p.probed = p.fleet.probedBackends(p.trials, results)
 	out := &wire.SiteProbe{}
 	for _, t := range p.trials {
 		for _, a := range t.backend {

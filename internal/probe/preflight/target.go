@@ -40,6 +40,10 @@ type TargetResult struct {
 	Condition Condition
 	// Detail is, for example, "10.0.0.5:3000 refused the connection".
 	Detail string
+	// TimedOut is set if an Unresponsive backend has accepted the connection, and so may only be slow.
+	TimedOut bool
+	// Backends says to which of the rule's clusters the probe could connect.
+	Backends []ProbedBackend
 }
 
 // ProbeTargets sends one probe, and returns the results of as many leading targets as fit into it, which
@@ -69,6 +73,7 @@ func ProbeTargets(ctx context.Context, sender probe.Sender, f Fleet, targets []T
 	results := make([]TargetResult, len(trials))
 	for i, own := range trials {
 		results[i] = resultOf(own, observations)
+		results[i].Backends = f.probedBackends(own, observations)
 	}
 	return results
 }
@@ -98,14 +103,14 @@ func resultOf(trials []trial, observations []observation) TargetResult {
 		if !t.isAuthServer {
 			backends = append(backends, t.backend...)
 		} else if o := bestOf(t.backend, observations); o.health >= silent {
-			return TargetResult{o.condition(), "the authorization server " + o.address + " " + o.reason()}
+			return TargetResult{Condition: o.condition(), Detail: "the authorization server " + o.address + " " + o.reason()}
 		}
 	}
 	if len(backends) == 0 {
 		return TargetResult{Condition: Unsupported}
 	}
 	best := bestOf(backends, observations)
-	return TargetResult{best.condition(), best.address + " " + best.reason()}
+	return TargetResult{Condition: best.condition(), Detail: best.address + " " + best.reason(), TimedOut: best.health == silent}
 }
 
 func (o observation) condition() Condition {

@@ -47,6 +47,8 @@ type Site struct {
 	RouteSources []string
 	// Listeners and RouteConfigs are the resources that serve URLs.
 	Listeners, RouteConfigs []string
+	// ListenerStatistics has the statistics names of the connection managers that forward.
+	ListenerStatistics []string
 	// OtherListeners serve the hostname without forwarding, usually with a redirect to HTTPS.
 	OtherListeners []string
 	// Rules are the routes that forward. They have no Traffic.
@@ -195,6 +197,7 @@ func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection []s
 		urls, s.Logged = &s.URLs, s.Logged && g.logged
 		s.Listeners = append(s.Listeners, in.listener.GetName())
 		s.RouteConfigs = append(s.RouteConfigs, routeConfig)
+		s.ListenerStatistics = append(s.ListenerStatistics, g.statistics)
 	} else {
 		s.OtherListeners = append(s.OtherListeners, in.listener.GetName())
 		s.otherRouteConfigs = append(s.otherRouteConfigs, routeConfig)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
@@ -19,6 +20,8 @@ type gate struct {
 	protection []string
 	filters    []guard
 	logged     bool
+	// statistics is the statistics name of the connection manager.
+	statistics string
 }
 
 // guard is an HTTP filter that controls access.
@@ -72,6 +75,7 @@ func (m *mapper) newGate(settings revision.ChainSettings) *gate {
 	g := &gate{logged: slices.ContainsFunc(settings.Manager.GetAccessLog(), func(l *accesslogv3.AccessLog) bool {
 		return l.GetTypedConfig().MessageName().Name() == "HttpGrpcAccessLogConfig"
 	})}
+	g.statistics = names.Stat(settings.Manager.GetStatPrefix())
 	for _, secret := range settings.TLS.GetCommonTlsContext().GetTlsCertificateSdsSecretConfigs() {
 		if revision.FromUs(secret.GetSdsConfig()) {
 			g.secrets = append(g.secrets, secret.GetName())

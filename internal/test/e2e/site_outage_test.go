@@ -112,7 +112,9 @@ func TestOutagesWithoutAChange(t *testing.T) {
 	testkit.Until(t, "Envoy serves", func() bool { return o.visit("closed", "/") == http.StatusServiceUnavailable })
 	o.awaitRow(0, "idle", "^idle")
 
-	go o.visit("hanging", "/")
+	for range 3 { // fewer could be impatient visitors of a slow page
+		go o.visit("hanging", "/")
+	}
 	o.visit("rebooted", "/")
 	o.visit("quiet", "/")
 	o.visit("provoked", "/crash")

@@ -23,6 +23,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Incident_Kind int32
+
+const (
+	// Successes have turned into errors.
+	Incident_COLLAPSE      Incident_Kind = 0
+	Incident_NO_CONNECTION Incident_Kind = 1
+	Incident_NO_CLUSTER    Incident_Kind = 2
+	Incident_NO_KEYS       Incident_Kind = 3
+)
+
+// Enum value maps for Incident_Kind.
+var (
+	Incident_Kind_name = map[int32]string{
+		0: "COLLAPSE",
+		1: "NO_CONNECTION",
+		2: "NO_CLUSTER",
+		3: "NO_KEYS",
+	}
+	Incident_Kind_value = map[string]int32{
+		"COLLAPSE":      0,
+		"NO_CONNECTION": 1,
+		"NO_CLUSTER":    2,
+		"NO_KEYS":       3,
+	}
+)
+
+func (x Incident_Kind) Enum() *Incident_Kind {
+	p := new(Incident_Kind)
+	*p = x
+	return p
+}
+
+func (x Incident_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Incident_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_internal_traffic_trafficpb_traffic_proto_enumTypes[0].Descriptor()
+}
+
+func (Incident_Kind) Type() protoreflect.EnumType {
+	return &file_internal_traffic_trafficpb_traffic_proto_enumTypes[0]
+}
+
+func (x Incident_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Incident_Kind.Descriptor instead.
+func (Incident_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5, 0}
+}
+
 // Query asks a node about the proxies and agents that report to it.
 type Query struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -43,8 +96,12 @@ type Query struct {
 	Judgements []*Judgement `protobuf:"bytes,8,rep,name=judgements,proto3" json:"judgements,omitempty"`
 	// Asks for the node's copies of the fleets' judgements.
 	WantsJudgements bool `protobuf:"varint,9,opt,name=wants_judgements,json=wantsJudgements,proto3" json:"wants_judgements,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Asks for Fleet.clusters and Fleet.no_cluster, by fleet.
+	Watches map[string]*Watch `protobuf:"bytes,10,rep,name=watches,proto3" json:"watches,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Results of a probe in the first of the fleets, which the node keeps for the next judgement.
+	Probed        []*ProbedBackend `protobuf:"bytes,11,rep,name=probed,proto3" json:"probed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Query) Reset() {
@@ -140,6 +197,65 @@ func (x *Query) GetWantsJudgements() bool {
 	return false
 }
 
+func (x *Query) GetWatches() map[string]*Watch {
+	if x != nil {
+		return x.Watches
+	}
+	return nil
+}
+
+func (x *Query) GetProbed() []*ProbedBackend {
+	if x != nil {
+		return x.Probed
+	}
+	return nil
+}
+
+// Watch has the statistics names of the clusters that a node returns even if they have no failures.
+type Watch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Clusters      []string               `protobuf:"bytes,1,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Watch) Reset() {
+	*x = Watch{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Watch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Watch) ProtoMessage() {}
+
+func (x *Watch) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Watch.ProtoReflect.Descriptor instead.
+func (*Watch) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Watch) GetClusters() []string {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
 // Selection chooses the rows of each fleet.
 type Selection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -158,7 +274,7 @@ type Selection struct {
 
 func (x *Selection) Reset() {
 	*x = Selection{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[1]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -170,7 +286,7 @@ func (x *Selection) String() string {
 func (*Selection) ProtoMessage() {}
 
 func (x *Selection) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[1]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -183,7 +299,7 @@ func (x *Selection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Selection.ProtoReflect.Descriptor instead.
 func (*Selection) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{1}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Selection) GetWindowMs() int64 {
@@ -229,7 +345,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[2]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -241,7 +357,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[2]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -254,7 +370,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{2}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Answer) GetFleets() []*Fleet {
@@ -310,14 +426,23 @@ type Judgement struct {
 	// Why some sites could not be judged, or empty.
 	Unchecked string `protobuf:"bytes,8,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
 	// Since when no proxy has sent metrics, or 0.
-	SilentSince   int64 `protobuf:"varint,9,opt,name=silent_since,json=silentSince,proto3" json:"silent_since,omitempty"`
+	SilentSince int64 `protobuf:"varint,9,opt,name=silent_since,json=silentSince,proto3" json:"silent_since,omitempty"`
+	// Both are sorted by site. A site has at most one note, and none during an outage.
+	Incidents []*Incident `protobuf:"bytes,10,rep,name=incidents,proto3" json:"incidents,omitempty"`
+	Notes     []*Note     `protobuf:"bytes,11,rep,name=notes,proto3" json:"notes,omitempty"`
+	// The backends to which the last probe could not connect, sorted by cluster.
+	DeadBackends []*ProbedBackend `protobuf:"bytes,12,rep,name=dead_backends,json=deadBackends,proto3" json:"dead_backends,omitempty"`
+	// The clusters that the next judgement needs from all nodes.
+	Watch *Watch `protobuf:"bytes,13,opt,name=watch,proto3" json:"watch,omitempty"`
+	// The number of sites about which nothing is known.
+	Unmeasured    uint32 `protobuf:"varint,14,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -329,7 +454,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[3]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,7 +467,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{3}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Judgement) GetFleet() string {
@@ -408,6 +533,306 @@ func (x *Judgement) GetSilentSince() int64 {
 	return 0
 }
 
+func (x *Judgement) GetIncidents() []*Incident {
+	if x != nil {
+		return x.Incidents
+	}
+	return nil
+}
+
+func (x *Judgement) GetNotes() []*Note {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *Judgement) GetDeadBackends() []*ProbedBackend {
+	if x != nil {
+		return x.DeadBackends
+	}
+	return nil
+}
+
+func (x *Judgement) GetWatch() *Watch {
+	if x != nil {
+		return x.Watch
+	}
+	return nil
+}
+
+func (x *Judgement) GetUnmeasured() uint32 {
+	if x != nil {
+		return x.Unmeasured
+	}
+	return 0
+}
+
+// Incident is a failure of a rule that its traffic proves, even if some requests or probes succeed.
+type Incident struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Site  string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	Rule  string                 `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	Kind  Incident_Kind          `protobuf:"varint,3,opt,name=kind,proto3,enum=ecp.traffic.v1.Incident_Kind" json:"kind,omitempty"`
+	// Set for NO_CONNECTION and NO_CLUSTER.
+	Cluster string `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// Empty while a collapse is unconfirmed.
+	Cause string `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
+	Since int64  `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	// The latest failed request, for NO_CONNECTION and NO_KEYS.
+	FailedAt int64 `protobuf:"varint,7,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
+	// When a probe that used to fail has succeeded, or 0.
+	RepairedAt int64 `protobuf:"varint,8,opt,name=repaired_at,json=repairedAt,proto3" json:"repaired_at,omitempty"`
+	// The successes and errors per second before a collapse.
+	SuccessRate float64 `protobuf:"fixed64,9,opt,name=success_rate,json=successRate,proto3" json:"success_rate,omitempty"`
+	ErrorRate   float64 `protobuf:"fixed64,10,opt,name=error_rate,json=errorRate,proto3" json:"error_rate,omitempty"`
+	// Since when a collapsed rule has had more successes than errors, or 0.
+	RecoveringSince int64 `protobuf:"varint,11,opt,name=recovering_since,json=recoveringSince,proto3" json:"recovering_since,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Incident) Reset() {
+	*x = Incident{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Incident) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Incident) ProtoMessage() {}
+
+func (x *Incident) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Incident.ProtoReflect.Descriptor instead.
+func (*Incident) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Incident) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *Incident) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Incident) GetKind() Incident_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Incident_COLLAPSE
+}
+
+func (x *Incident) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Incident) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Incident) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Incident) GetFailedAt() int64 {
+	if x != nil {
+		return x.FailedAt
+	}
+	return 0
+}
+
+func (x *Incident) GetRepairedAt() int64 {
+	if x != nil {
+		return x.RepairedAt
+	}
+	return 0
+}
+
+func (x *Incident) GetSuccessRate() float64 {
+	if x != nil {
+		return x.SuccessRate
+	}
+	return 0
+}
+
+func (x *Incident) GetErrorRate() float64 {
+	if x != nil {
+		return x.ErrorRate
+	}
+	return 0
+}
+
+func (x *Incident) GetRecoveringSince() int64 {
+	if x != nil {
+		return x.RecoveringSince
+	}
+	return 0
+}
+
+// Note is a failure of a site that does not prove an outage.
+type Note struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Site  string                 `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	// A sitelist.ProblemKind.
+	Kind          uint32 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Cause         string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Note) Reset() {
+	*x = Note{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Note) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Note) ProtoMessage() {}
+
+func (x *Note) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Note.ProtoReflect.Descriptor instead.
+func (*Note) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Note) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *Note) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *Note) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+// ProbedBackend says whether a probe could connect to a cluster.
+type ProbedBackend struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Cluster string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// Identifies the cluster's settings and endpoints.
+	Fingerprint uint64 `protobuf:"fixed64,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// Empty if the probe has connected.
+	Failure string `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	// Nanoseconds since the Unix epoch.
+	At            int64 `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbedBackend) Reset() {
+	*x = ProbedBackend{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbedBackend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbedBackend) ProtoMessage() {}
+
+func (x *ProbedBackend) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbedBackend.ProtoReflect.Descriptor instead.
+func (*ProbedBackend) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ProbedBackend) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ProbedBackend) GetFingerprint() uint64 {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return 0
+}
+
+func (x *ProbedBackend) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *ProbedBackend) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
 type JudgementCopy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Judgement     *Judgement             `protobuf:"bytes,1,opt,name=judgement,proto3" json:"judgement,omitempty"`
@@ -418,7 +843,7 @@ type JudgementCopy struct {
 
 func (x *JudgementCopy) Reset() {
 	*x = JudgementCopy{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -430,7 +855,7 @@ func (x *JudgementCopy) String() string {
 func (*JudgementCopy) ProtoMessage() {}
 
 func (x *JudgementCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[4]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -443,7 +868,7 @@ func (x *JudgementCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgementCopy.ProtoReflect.Descriptor instead.
 func (*JudgementCopy) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{4}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JudgementCopy) GetJudgement() *Judgement {
@@ -476,7 +901,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +913,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[5]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +926,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{5}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Outage) GetSite() string {
@@ -552,7 +977,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +989,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[6]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +1002,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{6}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Alarm) GetRule() string {
@@ -616,14 +1041,18 @@ type Suspect struct {
 	Failures     uint32 `protobuf:"varint,7,opt,name=failures,proto3" json:"failures,omitempty"`
 	Inconclusive uint32 `protobuf:"varint,8,opt,name=inconclusive,proto3" json:"inconclusive,omitempty"`
 	// The result of the last failed probe.
-	Cause         string `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
+	Cause string `protobuf:"bytes,9,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The visitors' requests without a response.
+	Unanswered uint32 `protobuf:"varint,10,opt,name=unanswered,proto3" json:"unanswered,omitempty"`
+	// A probe has connected, but timed out.
+	Slow          bool `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Suspect) Reset() {
 	*x = Suspect{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +1064,7 @@ func (x *Suspect) String() string {
 func (*Suspect) ProtoMessage() {}
 
 func (x *Suspect) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[7]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +1077,7 @@ func (x *Suspect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspect.ProtoReflect.Descriptor instead.
 func (*Suspect) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{7}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Suspect) GetSite() string {
@@ -714,6 +1143,20 @@ func (x *Suspect) GetCause() string {
 	return ""
 }
 
+func (x *Suspect) GetUnanswered() uint32 {
+	if x != nil {
+		return x.Unanswered
+	}
+	return 0
+}
+
+func (x *Suspect) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
 // Span selects the requests of a rule on the proxies that ran one of a range of revisions.
 type Span struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -729,7 +1172,7 @@ type Span struct {
 
 func (x *Span) Reset() {
 	*x = Span{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +1184,7 @@ func (x *Span) String() string {
 func (*Span) ProtoMessage() {}
 
 func (x *Span) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[8]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +1197,7 @@ func (x *Span) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Span.ProtoReflect.Descriptor instead.
 func (*Span) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{8}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Span) GetFirst() uint64 {
@@ -801,7 +1244,7 @@ type Evidence struct {
 
 func (x *Evidence) Reset() {
 	*x = Evidence{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +1256,7 @@ func (x *Evidence) String() string {
 func (*Evidence) ProtoMessage() {}
 
 func (x *Evidence) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[9]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +1269,7 @@ func (x *Evidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evidence.ProtoReflect.Descriptor instead.
 func (*Evidence) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{9}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Evidence) GetPeriods() []*Period {
@@ -872,7 +1315,7 @@ type Period struct {
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1327,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[10]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1340,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{10}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Period) GetStartAgeMs() int64 {
@@ -944,14 +1387,20 @@ type Fleet struct {
 	// A memory limit has recently caused metrics to be dropped.
 	Truncated bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The clusters with unhealthy hosts, by statistics name. Set only with Query.timeline_slot.
-	Unhealthy     map[string]*Hosts `protobuf:"bytes,8,rep,name=unhealthy,proto3" json:"unhealthy,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Unhealthy map[string]*Hosts `protobuf:"bytes,8,rep,name=unhealthy,proto3" json:"unhealthy,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The mean age of the proxies' latest reports. Set only for routes.
+	LagSeconds float64 `protobuf:"fixed64,9,opt,name=lag_seconds,json=lagSeconds,proto3" json:"lag_seconds,omitempty"`
+	// The troubled and the watched clusters, by statistics name.
+	Clusters map[string]*ClusterUse `protobuf:"bytes,10,rep,name=clusters,proto3" json:"clusters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The statistics names of the HTTP listeners that have lacked a route's cluster in the last minute.
+	NoCluster     []string `protobuf:"bytes,11,rep,name=no_cluster,json=noCluster,proto3" json:"no_cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Fleet) Reset() {
 	*x = Fleet{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1412,7 @@ func (x *Fleet) String() string {
 func (*Fleet) ProtoMessage() {}
 
 func (x *Fleet) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[11]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1425,7 @@ func (x *Fleet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fleet.ProtoReflect.Descriptor instead.
 func (*Fleet) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{11}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Fleet) GetName() string {
@@ -1035,6 +1484,113 @@ func (x *Fleet) GetUnhealthy() map[string]*Hosts {
 	return nil
 }
 
+func (x *Fleet) GetLagSeconds() float64 {
+	if x != nil {
+		return x.LagSeconds
+	}
+	return 0
+}
+
+func (x *Fleet) GetClusters() map[string]*ClusterUse {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *Fleet) GetNoCluster() []string {
+	if x != nil {
+		return x.NoCluster
+	}
+	return nil
+}
+
+// ClusterUse is one node's share of a traffic.ClusterUse.
+type ClusterUse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The last minute and the whole history, indexed by traffic.Metric. Both may be empty.
+	Minute        []float32 `protobuf:"fixed32,1,rep,packed,name=minute,proto3" json:"minute,omitempty"`
+	History       []float32 `protobuf:"fixed32,2,rep,packed,name=history,proto3" json:"history,omitempty"`
+	FailedAt      int64     `protobuf:"varint,3,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
+	ConnectedAt   int64     `protobuf:"varint,4,opt,name=connected_at,json=connectedAt,proto3" json:"connected_at,omitempty"`
+	Exists        bool      `protobuf:"varint,5,opt,name=exists,proto3" json:"exists,omitempty"`
+	Troubled      bool      `protobuf:"varint,6,opt,name=troubled,proto3" json:"troubled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterUse) Reset() {
+	*x = ClusterUse{}
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterUse) ProtoMessage() {}
+
+func (x *ClusterUse) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterUse.ProtoReflect.Descriptor instead.
+func (*ClusterUse) Descriptor() ([]byte, []int) {
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ClusterUse) GetMinute() []float32 {
+	if x != nil {
+		return x.Minute
+	}
+	return nil
+}
+
+func (x *ClusterUse) GetHistory() []float32 {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *ClusterUse) GetFailedAt() int64 {
+	if x != nil {
+		return x.FailedAt
+	}
+	return 0
+}
+
+func (x *ClusterUse) GetConnectedAt() int64 {
+	if x != nil {
+		return x.ConnectedAt
+	}
+	return 0
+}
+
+func (x *ClusterUse) GetExists() bool {
+	if x != nil {
+		return x.Exists
+	}
+	return false
+}
+
+func (x *ClusterUse) GetTroubled() bool {
+	if x != nil {
+		return x.Troubled
+	}
+	return false
+}
+
 // Row is the traffic of one cluster, listener or route.
 type Row struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1059,7 +1615,7 @@ type Row struct {
 
 func (x *Row) Reset() {
 	*x = Row{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1627,7 @@ func (x *Row) String() string {
 func (*Row) ProtoMessage() {}
 
 func (x *Row) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[12]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1640,7 @@ func (x *Row) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Row.ProtoReflect.Descriptor instead.
 func (*Row) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{12}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Row) GetKind() uint32 {
@@ -1173,7 +1729,7 @@ type Trend struct {
 
 func (x *Trend) Reset() {
 	*x = Trend{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1741,7 @@ func (x *Trend) String() string {
 func (*Trend) ProtoMessage() {}
 
 func (x *Trend) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[13]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1754,7 @@ func (x *Trend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trend.ProtoReflect.Descriptor instead.
 func (*Trend) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{13}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Trend) GetSuccesses() []float32 {
@@ -1294,7 +1850,7 @@ type Hosts struct {
 
 func (x *Hosts) Reset() {
 	*x = Hosts{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1862,7 @@ func (x *Hosts) String() string {
 func (*Hosts) ProtoMessage() {}
 
 func (x *Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[14]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1875,7 @@ func (x *Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hosts.ProtoReflect.Descriptor instead.
 func (*Hosts) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{14}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Hosts) GetHealthy() uint32 {
@@ -1374,7 +1930,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1942,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[15]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1955,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{15}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Agent) GetFleet() string {
@@ -1448,7 +2004,7 @@ type UnhealthyHost struct {
 
 func (x *UnhealthyHost) Reset() {
 	*x = UnhealthyHost{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +2016,7 @@ func (x *UnhealthyHost) String() string {
 func (*UnhealthyHost) ProtoMessage() {}
 
 func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[16]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +2029,7 @@ func (x *UnhealthyHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnhealthyHost.ProtoReflect.Descriptor instead.
 func (*UnhealthyHost) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{16}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *UnhealthyHost) GetCluster() string {
@@ -1510,7 +2066,7 @@ type RequestQuery struct {
 
 func (x *RequestQuery) Reset() {
 	*x = RequestQuery{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +2078,7 @@ func (x *RequestQuery) String() string {
 func (*RequestQuery) ProtoMessage() {}
 
 func (x *RequestQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[17]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +2091,7 @@ func (x *RequestQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestQuery.ProtoReflect.Descriptor instead.
 func (*RequestQuery) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{17}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RequestQuery) GetWindowMs() int64 {
@@ -1575,7 +2131,7 @@ type RequestFilter struct {
 
 func (x *RequestFilter) Reset() {
 	*x = RequestFilter{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +2143,7 @@ func (x *RequestFilter) String() string {
 func (*RequestFilter) ProtoMessage() {}
 
 func (x *RequestFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[18]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +2156,7 @@ func (x *RequestFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestFilter.ProtoReflect.Descriptor instead.
 func (*RequestFilter) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{18}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RequestFilter) GetHost() string {
@@ -1678,7 +2234,7 @@ type RequestCursor struct {
 
 func (x *RequestCursor) Reset() {
 	*x = RequestCursor{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[19]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +2246,7 @@ func (x *RequestCursor) String() string {
 func (*RequestCursor) ProtoMessage() {}
 
 func (x *RequestCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[19]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +2259,7 @@ func (x *RequestCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCursor.ProtoReflect.Descriptor instead.
 func (*RequestCursor) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{19}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RequestCursor) GetNodes() map[string]int64 {
@@ -1734,7 +2290,7 @@ type RequestAnswer struct {
 
 func (x *RequestAnswer) Reset() {
 	*x = RequestAnswer{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[20]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +2302,7 @@ func (x *RequestAnswer) String() string {
 func (*RequestAnswer) ProtoMessage() {}
 
 func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[20]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +2315,7 @@ func (x *RequestAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestAnswer.ProtoReflect.Descriptor instead.
 func (*RequestAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{20}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RequestAnswer) GetNode() string {
@@ -1810,7 +2366,7 @@ type FleetRequests struct {
 
 func (x *FleetRequests) Reset() {
 	*x = FleetRequests{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[21]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +2378,7 @@ func (x *FleetRequests) String() string {
 func (*FleetRequests) ProtoMessage() {}
 
 func (x *FleetRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[21]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +2391,7 @@ func (x *FleetRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetRequests.ProtoReflect.Descriptor instead.
 func (*FleetRequests) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{21}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FleetRequests) GetName() string {
@@ -1916,7 +2472,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[22]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +2484,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[22]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2497,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{22}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Request) GetArrival() int64 {
@@ -2081,14 +2637,16 @@ type RequestCount struct {
 	Count  float64 `protobuf:"fixed64,5,opt,name=count,proto3" json:"count,omitempty"`
 	Route  string  `protobuf:"bytes,6,opt,name=route,proto3" json:"route,omitempty"`
 	// The entries in each slot, newest first.
-	Timeline      []uint32 `protobuf:"varint,7,rep,packed,name=timeline,proto3" json:"timeline,omitempty"`
+	Timeline []uint32 `protobuf:"varint,7,rep,packed,name=timeline,proto3" json:"timeline,omitempty"`
+	// The arrival of the latest entry, in nanoseconds since the Unix epoch.
+	LastAt        int64 `protobuf:"varint,8,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RequestCount) Reset() {
 	*x = RequestCount{}
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[23]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2658,7 @@ func (x *RequestCount) String() string {
 func (*RequestCount) ProtoMessage() {}
 
 func (x *RequestCount) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[23]
+	mi := &file_internal_traffic_trafficpb_traffic_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2671,7 @@ func (x *RequestCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestCount.ProtoReflect.Descriptor instead.
 func (*RequestCount) Descriptor() ([]byte, []int) {
-	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{23}
+	return file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RequestCount) GetSite() string {
@@ -2165,11 +2723,18 @@ func (x *RequestCount) GetTimeline() []uint32 {
 	return nil
 }
 
+func (x *RequestCount) GetLastAt() int64 {
+	if x != nil {
+		return x.LastAt
+	}
+	return 0
+}
+
 var File_internal_traffic_trafficpb_traffic_proto protoreflect.FileDescriptor
 
 const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
-	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\xfa\x02\n" +
+	"(internal/traffic/trafficpb/traffic.proto\x12\x0eecp.traffic.v1\"\xc2\x04\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06fleets\x18\x02 \x03(\tR\x06fleets\x12-\n" +
@@ -2181,7 +2746,15 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"judgements\x18\b \x03(\v2\x19.ecp.traffic.v1.JudgementR\n" +
 	"judgements\x12)\n" +
-	"\x10wants_judgements\x18\t \x01(\bR\x0fwantsJudgements\"r\n" +
+	"\x10wants_judgements\x18\t \x01(\bR\x0fwantsJudgements\x12<\n" +
+	"\awatches\x18\n" +
+	" \x03(\v2\".ecp.traffic.v1.Query.WatchesEntryR\awatches\x125\n" +
+	"\x06probed\x18\v \x03(\v2\x1d.ecp.traffic.v1.ProbedBackendR\x06probed\x1aQ\n" +
+	"\fWatchesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecp.traffic.v1.WatchR\x05value:\x028\x01\"#\n" +
+	"\x05Watch\x12\x1a\n" +
+	"\bclusters\x18\x01 \x03(\tR\bclusters\"r\n" +
 	"\tSelection\x12\x1b\n" +
 	"\twindow_ms\x18\x01 \x01(\x03R\bwindowMs\x12\x14\n" +
 	"\x05brief\x18\x02 \x01(\bR\x05brief\x12\x1a\n" +
@@ -2194,7 +2767,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\bevidence\x18\x04 \x03(\v2\x18.ecp.traffic.v1.EvidenceR\bevidence\x12=\n" +
 	"\n" +
 	"judgements\x18\x05 \x03(\v2\x1d.ecp.traffic.v1.JudgementCopyR\n" +
-	"judgements\"\xbb\x02\n" +
+	"judgements\"\xb0\x04\n" +
 	"\tJudgement\x12\x14\n" +
 	"\x05fleet\x18\x01 \x01(\tR\x05fleet\x12#\n" +
 	"\rcreated_index\x18\x02 \x01(\x04R\fcreatedIndex\x12\x14\n" +
@@ -2204,7 +2777,45 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\bsuspects\x18\x06 \x03(\v2\x17.ecp.traffic.v1.SuspectR\bsuspects\x12\x1b\n" +
 	"\tprobed_at\x18\a \x01(\x03R\bprobedAt\x12\x1c\n" +
 	"\tunchecked\x18\b \x01(\tR\tunchecked\x12!\n" +
-	"\fsilent_since\x18\t \x01(\x03R\vsilentSince\"_\n" +
+	"\fsilent_since\x18\t \x01(\x03R\vsilentSince\x126\n" +
+	"\tincidents\x18\n" +
+	" \x03(\v2\x18.ecp.traffic.v1.IncidentR\tincidents\x12*\n" +
+	"\x05notes\x18\v \x03(\v2\x14.ecp.traffic.v1.NoteR\x05notes\x12B\n" +
+	"\rdead_backends\x18\f \x03(\v2\x1d.ecp.traffic.v1.ProbedBackendR\fdeadBackends\x12+\n" +
+	"\x05watch\x18\r \x01(\v2\x15.ecp.traffic.v1.WatchR\x05watch\x12\x1e\n" +
+	"\n" +
+	"unmeasured\x18\x0e \x01(\rR\n" +
+	"unmeasured\"\x9c\x03\n" +
+	"\bIncident\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x121\n" +
+	"\x04kind\x18\x03 \x01(\x0e2\x1d.ecp.traffic.v1.Incident.KindR\x04kind\x12\x18\n" +
+	"\acluster\x18\x04 \x01(\tR\acluster\x12\x14\n" +
+	"\x05cause\x18\x05 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x1b\n" +
+	"\tfailed_at\x18\a \x01(\x03R\bfailedAt\x12\x1f\n" +
+	"\vrepaired_at\x18\b \x01(\x03R\n" +
+	"repairedAt\x12!\n" +
+	"\fsuccess_rate\x18\t \x01(\x01R\vsuccessRate\x12\x1d\n" +
+	"\n" +
+	"error_rate\x18\n" +
+	" \x01(\x01R\terrorRate\x12)\n" +
+	"\x10recovering_since\x18\v \x01(\x03R\x0frecoveringSince\"D\n" +
+	"\x04Kind\x12\f\n" +
+	"\bCOLLAPSE\x10\x00\x12\x11\n" +
+	"\rNO_CONNECTION\x10\x01\x12\x0e\n" +
+	"\n" +
+	"NO_CLUSTER\x10\x02\x12\v\n" +
+	"\aNO_KEYS\x10\x03\"D\n" +
+	"\x04Note\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\"u\n" +
+	"\rProbedBackend\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12 \n" +
+	"\vfingerprint\x18\x02 \x01(\x06R\vfingerprint\x12\x18\n" +
+	"\afailure\x18\x03 \x01(\tR\afailure\x12\x0e\n" +
+	"\x02at\x18\x04 \x01(\x03R\x02at\"_\n" +
 	"\rJudgementCopy\x127\n" +
 	"\tjudgement\x18\x01 \x01(\v2\x19.ecp.traffic.v1.JudgementR\tjudgement\x12\x15\n" +
 	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x8d\x01\n" +
@@ -2218,7 +2829,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1d\n" +
 	"\n" +
-	"more_rules\x18\x03 \x03(\tR\tmoreRules\"\xfa\x01\n" +
+	"more_rules\x18\x03 \x03(\tR\tmoreRules\"\xae\x02\n" +
 	"\aSuspect\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x14\n" +
@@ -2228,7 +2839,12 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\tprobed_at\x18\x06 \x01(\x03R\bprobedAt\x12\x1a\n" +
 	"\bfailures\x18\a \x01(\rR\bfailures\x12\"\n" +
 	"\finconclusive\x18\b \x01(\rR\finconclusive\x12\x14\n" +
-	"\x05cause\x18\t \x01(\tR\x05cause\"d\n" +
+	"\x05cause\x18\t \x01(\tR\x05cause\x12\x1e\n" +
+	"\n" +
+	"unanswered\x18\n" +
+	" \x01(\rR\n" +
+	"unanswered\x12\x12\n" +
+	"\x04slow\x18\v \x01(\bR\x04slow\"d\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x14\n" +
@@ -2246,7 +2862,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"end_age_ms\x18\x02 \x01(\x03R\bendAgeMs\x12#\n" +
 	"\rproxy_seconds\x18\x03 \x01(\x02R\fproxySeconds\x12\x16\n" +
-	"\x06counts\x18\x04 \x03(\x02R\x06counts\"\xfa\x02\n" +
+	"\x06counts\x18\x04 \x03(\x02R\x06counts\"\xd4\x04\n" +
 	"\x05Fleet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x04rows\x18\x02 \x03(\v2\x13.ecp.traffic.v1.RowR\x04rows\x12\x18\n" +
@@ -2255,10 +2871,27 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\treporting\x18\x05 \x01(\rR\treporting\x12\x1a\n" +
 	"\bstarting\x18\x06 \x01(\rR\bstarting\x12\x1c\n" +
 	"\ttruncated\x18\a \x01(\bR\ttruncated\x12B\n" +
-	"\tunhealthy\x18\b \x03(\v2$.ecp.traffic.v1.Fleet.UnhealthyEntryR\tunhealthy\x1aS\n" +
+	"\tunhealthy\x18\b \x03(\v2$.ecp.traffic.v1.Fleet.UnhealthyEntryR\tunhealthy\x12\x1f\n" +
+	"\vlag_seconds\x18\t \x01(\x01R\n" +
+	"lagSeconds\x12?\n" +
+	"\bclusters\x18\n" +
+	" \x03(\v2#.ecp.traffic.v1.Fleet.ClustersEntryR\bclusters\x12\x1d\n" +
+	"\n" +
+	"no_cluster\x18\v \x03(\tR\tnoCluster\x1aS\n" +
 	"\x0eUnhealthyEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.ecp.traffic.v1.HostsR\x05value:\x028\x01\"\xaa\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecp.traffic.v1.HostsR\x05value:\x028\x01\x1aW\n" +
+	"\rClustersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.ecp.traffic.v1.ClusterUseR\x05value:\x028\x01\"\xb2\x01\n" +
+	"\n" +
+	"ClusterUse\x12\x16\n" +
+	"\x06minute\x18\x01 \x03(\x02R\x06minute\x12\x18\n" +
+	"\ahistory\x18\x02 \x03(\x02R\ahistory\x12\x1b\n" +
+	"\tfailed_at\x18\x03 \x01(\x03R\bfailedAt\x12!\n" +
+	"\fconnected_at\x18\x04 \x01(\x03R\vconnectedAt\x12\x16\n" +
+	"\x06exists\x18\x05 \x01(\bR\x06exists\x12\x1a\n" +
+	"\btroubled\x18\x06 \x01(\bR\btroubled\"\xaa\x02\n" +
 	"\x03Row\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -2361,7 +2994,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x10 \x01(\tR\trequestId\x12\x16\n" +
 	"\x06client\x18\x11 \x01(\tR\x06client\x12\x16\n" +
-	"\x06policy\x18\x12 \x01(\tR\x06policy\"\xb0\x01\n" +
+	"\x06policy\x18\x12 \x01(\tR\x06policy\"\xc9\x01\n" +
 	"\fRequestCount\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -2369,7 +3002,8 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\x06effect\x18\x04 \x01(\rR\x06effect\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\x01R\x05count\x12\x14\n" +
 	"\x05route\x18\x06 \x01(\tR\x05route\x12\x1a\n" +
-	"\btimeline\x18\a \x03(\rR\btimelineB?Z=github.com/org/envoy-control-plane/internal/traffic/trafficpbb\x06proto3"
+	"\btimeline\x18\a \x03(\rR\btimeline\x12\x17\n" +
+	"\alast_at\x18\b \x01(\x03R\x06lastAtB?Z=github.com/org/envoy-control-plane/internal/traffic/trafficpbb\x06proto3"
 
 var (
 	file_internal_traffic_trafficpb_traffic_proto_rawDescOnce sync.Once
@@ -2383,67 +3017,86 @@ func file_internal_traffic_trafficpb_traffic_proto_rawDescGZIP() []byte {
 	return file_internal_traffic_trafficpb_traffic_proto_rawDescData
 }
 
-var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_internal_traffic_trafficpb_traffic_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_internal_traffic_trafficpb_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_internal_traffic_trafficpb_traffic_proto_goTypes = []any{
-	(*Query)(nil),         // 0: ecp.traffic.v1.Query
-	(*Selection)(nil),     // 1: ecp.traffic.v1.Selection
-	(*Answer)(nil),        // 2: ecp.traffic.v1.Answer
-	(*Judgement)(nil),     // 3: ecp.traffic.v1.Judgement
-	(*JudgementCopy)(nil), // 4: ecp.traffic.v1.JudgementCopy
-	(*Outage)(nil),        // 5: ecp.traffic.v1.Outage
-	(*Alarm)(nil),         // 6: ecp.traffic.v1.Alarm
-	(*Suspect)(nil),       // 7: ecp.traffic.v1.Suspect
-	(*Span)(nil),          // 8: ecp.traffic.v1.Span
-	(*Evidence)(nil),      // 9: ecp.traffic.v1.Evidence
-	(*Period)(nil),        // 10: ecp.traffic.v1.Period
-	(*Fleet)(nil),         // 11: ecp.traffic.v1.Fleet
-	(*Row)(nil),           // 12: ecp.traffic.v1.Row
-	(*Trend)(nil),         // 13: ecp.traffic.v1.Trend
-	(*Hosts)(nil),         // 14: ecp.traffic.v1.Hosts
-	(*Agent)(nil),         // 15: ecp.traffic.v1.Agent
-	(*UnhealthyHost)(nil), // 16: ecp.traffic.v1.UnhealthyHost
-	(*RequestQuery)(nil),  // 17: ecp.traffic.v1.RequestQuery
-	(*RequestFilter)(nil), // 18: ecp.traffic.v1.RequestFilter
-	(*RequestCursor)(nil), // 19: ecp.traffic.v1.RequestCursor
-	(*RequestAnswer)(nil), // 20: ecp.traffic.v1.RequestAnswer
-	(*FleetRequests)(nil), // 21: ecp.traffic.v1.FleetRequests
-	(*Request)(nil),       // 22: ecp.traffic.v1.Request
-	(*RequestCount)(nil),  // 23: ecp.traffic.v1.RequestCount
-	nil,                   // 24: ecp.traffic.v1.Fleet.UnhealthyEntry
-	nil,                   // 25: ecp.traffic.v1.RequestCursor.NodesEntry
+	(Incident_Kind)(0),    // 0: ecp.traffic.v1.Incident.Kind
+	(*Query)(nil),         // 1: ecp.traffic.v1.Query
+	(*Watch)(nil),         // 2: ecp.traffic.v1.Watch
+	(*Selection)(nil),     // 3: ecp.traffic.v1.Selection
+	(*Answer)(nil),        // 4: ecp.traffic.v1.Answer
+	(*Judgement)(nil),     // 5: ecp.traffic.v1.Judgement
+	(*Incident)(nil),      // 6: ecp.traffic.v1.Incident
+	(*Note)(nil),          // 7: ecp.traffic.v1.Note
+	(*ProbedBackend)(nil), // 8: ecp.traffic.v1.ProbedBackend
+	(*JudgementCopy)(nil), // 9: ecp.traffic.v1.JudgementCopy
+	(*Outage)(nil),        // 10: ecp.traffic.v1.Outage
+	(*Alarm)(nil),         // 11: ecp.traffic.v1.Alarm
+	(*Suspect)(nil),       // 12: ecp.traffic.v1.Suspect
+	(*Span)(nil),          // 13: ecp.traffic.v1.Span
+	(*Evidence)(nil),      // 14: ecp.traffic.v1.Evidence
+	(*Period)(nil),        // 15: ecp.traffic.v1.Period
+	(*Fleet)(nil),         // 16: ecp.traffic.v1.Fleet
+	(*ClusterUse)(nil),    // 17: ecp.traffic.v1.ClusterUse
+	(*Row)(nil),           // 18: ecp.traffic.v1.Row
+	(*Trend)(nil),         // 19: ecp.traffic.v1.Trend
+	(*Hosts)(nil),         // 20: ecp.traffic.v1.Hosts
+	(*Agent)(nil),         // 21: ecp.traffic.v1.Agent
+	(*UnhealthyHost)(nil), // 22: ecp.traffic.v1.UnhealthyHost
+	(*RequestQuery)(nil),  // 23: ecp.traffic.v1.RequestQuery
+	(*RequestFilter)(nil), // 24: ecp.traffic.v1.RequestFilter
+	(*RequestCursor)(nil), // 25: ecp.traffic.v1.RequestCursor
+	(*RequestAnswer)(nil), // 26: ecp.traffic.v1.RequestAnswer
+	(*FleetRequests)(nil), // 27: ecp.traffic.v1.FleetRequests
+	(*Request)(nil),       // 28: ecp.traffic.v1.Request
+	(*RequestCount)(nil),  // 29: ecp.traffic.v1.RequestCount
+	nil,                   // 30: ecp.traffic.v1.Query.WatchesEntry
+	nil,                   // 31: ecp.traffic.v1.Fleet.UnhealthyEntry
+	nil,                   // 32: ecp.traffic.v1.Fleet.ClustersEntry
+	nil,                   // 33: ecp.traffic.v1.RequestCursor.NodesEntry
 }
 var file_internal_traffic_trafficpb_traffic_proto_depIdxs = []int32{
-	1,  // 0: ecp.traffic.v1.Query.rows:type_name -> ecp.traffic.v1.Selection
-	17, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
-	8,  // 2: ecp.traffic.v1.Query.spans:type_name -> ecp.traffic.v1.Span
-	3,  // 3: ecp.traffic.v1.Query.judgements:type_name -> ecp.traffic.v1.Judgement
-	11, // 4: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
-	15, // 5: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
-	20, // 6: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
-	9,  // 7: ecp.traffic.v1.Answer.evidence:type_name -> ecp.traffic.v1.Evidence
-	4,  // 8: ecp.traffic.v1.Answer.judgements:type_name -> ecp.traffic.v1.JudgementCopy
-	5,  // 9: ecp.traffic.v1.Judgement.outages:type_name -> ecp.traffic.v1.Outage
-	7,  // 10: ecp.traffic.v1.Judgement.suspects:type_name -> ecp.traffic.v1.Suspect
-	3,  // 11: ecp.traffic.v1.JudgementCopy.judgement:type_name -> ecp.traffic.v1.Judgement
-	6,  // 12: ecp.traffic.v1.Outage.alarm:type_name -> ecp.traffic.v1.Alarm
-	10, // 13: ecp.traffic.v1.Evidence.periods:type_name -> ecp.traffic.v1.Period
-	12, // 14: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
-	24, // 15: ecp.traffic.v1.Fleet.unhealthy:type_name -> ecp.traffic.v1.Fleet.UnhealthyEntry
-	14, // 16: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
-	13, // 17: ecp.traffic.v1.Row.trend:type_name -> ecp.traffic.v1.Trend
-	16, // 18: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
-	18, // 19: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
-	19, // 20: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
-	25, // 21: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
-	21, // 22: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
-	22, // 23: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
-	23, // 24: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
-	14, // 25: ecp.traffic.v1.Fleet.UnhealthyEntry.value:type_name -> ecp.traffic.v1.Hosts
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	3,  // 0: ecp.traffic.v1.Query.rows:type_name -> ecp.traffic.v1.Selection
+	23, // 1: ecp.traffic.v1.Query.requests:type_name -> ecp.traffic.v1.RequestQuery
+	13, // 2: ecp.traffic.v1.Query.spans:type_name -> ecp.traffic.v1.Span
+	5,  // 3: ecp.traffic.v1.Query.judgements:type_name -> ecp.traffic.v1.Judgement
+	30, // 4: ecp.traffic.v1.Query.watches:type_name -> ecp.traffic.v1.Query.WatchesEntry
+	8,  // 5: ecp.traffic.v1.Query.probed:type_name -> ecp.traffic.v1.ProbedBackend
+	16, // 6: ecp.traffic.v1.Answer.fleets:type_name -> ecp.traffic.v1.Fleet
+	21, // 7: ecp.traffic.v1.Answer.agents:type_name -> ecp.traffic.v1.Agent
+	26, // 8: ecp.traffic.v1.Answer.requests:type_name -> ecp.traffic.v1.RequestAnswer
+	14, // 9: ecp.traffic.v1.Answer.evidence:type_name -> ecp.traffic.v1.Evidence
+	9,  // 10: ecp.traffic.v1.Answer.judgements:type_name -> ecp.traffic.v1.JudgementCopy
+	10, // 11: ecp.traffic.v1.Judgement.outages:type_name -> ecp.traffic.v1.Outage
+	12, // 12: ecp.traffic.v1.Judgement.suspects:type_name -> ecp.traffic.v1.Suspect
+	6,  // 13: ecp.traffic.v1.Judgement.incidents:type_name -> ecp.traffic.v1.Incident
+	7,  // 14: ecp.traffic.v1.Judgement.notes:type_name -> ecp.traffic.v1.Note
+	8,  // 15: ecp.traffic.v1.Judgement.dead_backends:type_name -> ecp.traffic.v1.ProbedBackend
+	2,  // 16: ecp.traffic.v1.Judgement.watch:type_name -> ecp.traffic.v1.Watch
+	0,  // 17: ecp.traffic.v1.Incident.kind:type_name -> ecp.traffic.v1.Incident.Kind
+	5,  // 18: ecp.traffic.v1.JudgementCopy.judgement:type_name -> ecp.traffic.v1.Judgement
+	11, // 19: ecp.traffic.v1.Outage.alarm:type_name -> ecp.traffic.v1.Alarm
+	15, // 20: ecp.traffic.v1.Evidence.periods:type_name -> ecp.traffic.v1.Period
+	18, // 21: ecp.traffic.v1.Fleet.rows:type_name -> ecp.traffic.v1.Row
+	31, // 22: ecp.traffic.v1.Fleet.unhealthy:type_name -> ecp.traffic.v1.Fleet.UnhealthyEntry
+	32, // 23: ecp.traffic.v1.Fleet.clusters:type_name -> ecp.traffic.v1.Fleet.ClustersEntry
+	20, // 24: ecp.traffic.v1.Row.hosts:type_name -> ecp.traffic.v1.Hosts
+	19, // 25: ecp.traffic.v1.Row.trend:type_name -> ecp.traffic.v1.Trend
+	22, // 26: ecp.traffic.v1.Agent.hosts:type_name -> ecp.traffic.v1.UnhealthyHost
+	24, // 27: ecp.traffic.v1.RequestQuery.entries:type_name -> ecp.traffic.v1.RequestFilter
+	25, // 28: ecp.traffic.v1.RequestFilter.after:type_name -> ecp.traffic.v1.RequestCursor
+	33, // 29: ecp.traffic.v1.RequestCursor.nodes:type_name -> ecp.traffic.v1.RequestCursor.NodesEntry
+	27, // 30: ecp.traffic.v1.RequestAnswer.fleets:type_name -> ecp.traffic.v1.FleetRequests
+	28, // 31: ecp.traffic.v1.FleetRequests.entries:type_name -> ecp.traffic.v1.Request
+	29, // 32: ecp.traffic.v1.FleetRequests.counts:type_name -> ecp.traffic.v1.RequestCount
+	2,  // 33: ecp.traffic.v1.Query.WatchesEntry.value:type_name -> ecp.traffic.v1.Watch
+	20, // 34: ecp.traffic.v1.Fleet.UnhealthyEntry.value:type_name -> ecp.traffic.v1.Hosts
+	17, // 35: ecp.traffic.v1.Fleet.ClustersEntry.value:type_name -> ecp.traffic.v1.ClusterUse
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_internal_traffic_trafficpb_traffic_proto_init() }
@@ -2456,13 +3109,14 @@ func file_internal_traffic_trafficpb_traffic_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_traffic_trafficpb_traffic_proto_rawDesc), len(file_internal_traffic_trafficpb_traffic_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   26,
+			NumEnums:      1,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_internal_traffic_trafficpb_traffic_proto_goTypes,
 		DependencyIndexes: file_internal_traffic_trafficpb_traffic_proto_depIdxs,
+		EnumInfos:         file_internal_traffic_trafficpb_traffic_proto_enumTypes,
 		MessageInfos:      file_internal_traffic_trafficpb_traffic_proto_msgTypes,
 	}.Build()
 	File_internal_traffic_trafficpb_traffic_proto = out.File
