@@ -90,12 +90,15 @@ func TestOutagesThatProbesMiss(t *testing.T) {
 	signature.Write([]byte(token))
 	token += "." + encode(signature.Sum(nil))
 
+	impatient, leave := context.WithCancel(t.Context())
+	defer leave()
 	var databaseDown atomic.Bool
 	application := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/keys":
 			_, _ = io.WriteString(w, `{"keys": [{"kty": "oct", "alg": "HS256", "k": "`+encode(key)+`"}]}`)
 		case r.Host == "slow.test":
+			leave()
 			<-r.Context().Done()
 		case r.URL.Path == "/crash", r.URL.Path == "/orders" && databaseDown.Load():
 			w.WriteHeader(http.StatusInternalServerError)
@@ -142,14 +145,12 @@ func TestOutagesThatProbesMiss(t *testing.T) {
 			}
 		}
 	})
-	impatient, leave := context.WithTimeout(t.Context(), 2*time.Second)
-	defer leave()
 	req, _ := http.NewRequestWithContext(impatient, http.MethodGet, "http://"+local.Loopback(o.port), http.NoBody)
 	req.Host = "slow.test"
 	_, _, _ = do(req)
 	testkit.Until(t, "the sites have worked", func() bool { return rounds.Load() > 35 })
 
-	o.ecpctl(0, "", "delete", "cluster", "deleted", "--fleet", "edge", "--force", "--strategy", "now")
+	o.ecpctl(0, "", "resources", "delete", "cluster", "deleted", "--fleet", "edge", "--force", "--strategy", "now")
 	databaseDown.Store(true)
 	mortal.Close()
 	want := map[string]string{
