@@ -292,7 +292,7 @@ generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/refe
 	$(BUF) generate
 	$(GO) generate ./...
 	$(GO) run ./deploy/packages/gen >$(NOTICES)
-	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./deploy/released ./internal/agent/agentapi ./internal/gateway/ingress
+	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./deploy/released ./internal/agent/agentapi ./internal/diagnosis ./internal/gateway/ingress
 	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./internal/gateway/document
 
 .PHONY: generate-check

@@ -9,10 +9,21 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
 
+// diagnose returns the cluster's report, and the details of its nodes if there are any.
+func (s *Server) diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node, error) {
+	if s.deps.Diagnose == nil {
+		report, err := s.deps.Cluster.Report(ctx)
+		return report, nil, err
+	}
+	report, nodes := s.deps.Diagnose(ctx)
+	return report, nodes, nil
+}
+
 func getCluster(s *Server, c *call, st *fsm.State) (any, error) {
-	r, err := s.deps.Cluster.Report(c.ctx)
+	r, details, err := s.diagnose(c.ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -22,6 +33,7 @@ func getCluster(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	for i, n := range r.GetNodes() {
 		out.Nodes[i] = nodeJSON(n)
+		out.Nodes[i].Problem = detailFor(c.principal, nodeProblem(n, details[n.GetId()]))
 	}
 	out.Archive = wire.ArchiveStatus{LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), OutboxBytes: st.OutboxBytes()}
 	out.Archive.State, out.Archive.Reason = s.archiveState(r.GetArchive())

@@ -46,6 +46,8 @@ type checkup struct {
 
 	checked wire.StatusChecked
 	agents  agentstatus.Reports
+	// refusals has one of the nodes' findings about proxies for each fleet.
+	refusals map[diagnosis.Subject]diagnosis.Finding
 	// stale is set if st may lack committed entries.
 	stale bool
 	// nodesMissing is set if the list already says that some node cannot be asked.
@@ -79,6 +81,9 @@ func getStatus(s *Server, c *call, st *fsm.State) (any, error) {
 		c.ctx = peerwait.WithRenewable(c.ctx, peerSilence)
 	}
 	k.run(c.ctx, checkupTimeout)
+	if !k.onlyUpgrade {
+		k.noteFleetsWithoutProxies(c.ctx)
+	}
 	if probes {
 		s.log.Info("probing idle sites", "by", c.principal.Shown(), "address", c.address, "request_id", c.id)
 		k.probeIdleSites(c.ctx)
@@ -127,6 +132,7 @@ func (k *checkup) run(ctx context.Context, timeout time.Duration) {
 			t.checkCertificates()
 			t.checkSources()
 			t.checkProxies(ctx)
+			t.checkRefusals()
 			t.checkRollouts()
 			t.addSites(ctx, k.server.siteProblems(ctx, k.st, t.tenant, t.view.has))
 		}
@@ -179,6 +185,7 @@ func (t *tenantCheckup) ecpctl(args ...string) string {
 func (k *checkup) statusJSON(ignore []string) *wire.Status {
 	k.Sort()
 	out := &wire.Status{Problems: []wire.StatusProblem{}, Notes: []wire.StatusProblem{}, Checked: k.checked}
+	out.UnknownCodes = k.UnknownCodes(ignore)
 	for _, p := range k.List {
 		item := wire.StatusProblem{
 			Code: string(p.Code), Severity: p.Severity.String(), Tenant: p.Subject.Tenant, Fleet: p.Subject.Fleet,

@@ -39,6 +39,7 @@ func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 		return report
 	}
 	k.checkLeader(report)
+	k.refusals = map[diagnosis.Subject]diagnosis.Finding{}
 	for _, n := range report.GetNodes() {
 		k.checkNode(n, nodes[n.GetId()], hasLeader(report))
 	}
@@ -105,18 +106,18 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 	subject := diagnosis.Subject{Name: n.GetId()}
 	explained := !withLeader
 	for _, f := range details.Findings {
-		next := showCluster
-		if f.Code == diagnosis.ArchiveBaseFailing || f.Code == diagnosis.ArchiveDown {
-			next = showArchive
+		if f.Proxy.Fleet != "" {
+			k.refusals[diagnosis.Fleet(f.Proxy.Tenant, f.Proxy.Fleet)] = f
+			continue
 		}
-		k.Add(f.Code, subject, detailFor(k.who, f.Cause), next)
+		k.Add(f.Code, subject, detailFor(k.who, f.Cause), showCluster)
 		explained = explained || f.Code == diagnosis.StorageFull
 	}
 	if details.Older {
 		k.Add(diagnosis.NotChecked, subject, "its version does not report its disk space or its settings", showCluster)
 	}
-	if expiry := n.GetCertificateExpiry(); expiry != 0 && fsm.ExpiresSoon(&fsmpb.Certificate{NotAfter: expiry}, k.now) {
-		k.Add(diagnosis.CertificateExpires, subject, "its certificate "+k.expires(expiry), showCluster)
+	if cause := nodeCertificateProblem(n, k.now); cause != "" {
+		k.Add(diagnosis.CertificateExpires, subject, cause, showCluster)
 	}
 	switch reason := detailFor(k.who, n.GetReason()); {
 	case n.GetHealthy() || explained:
@@ -129,8 +130,31 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 	}
 }
 
-func (k *checkup) expires(nanos int64) string {
-	if k.age(nanos) >= 0 {
+// nodeProblem returns the causes of those problems of a node that its health and its warnings omit.
+func nodeProblem(n *fsmpb.NodeReport, details diagnosis.Node) string {
+	var causes []string
+	for _, f := range details.Findings {
+		isShown := f.Code == diagnosis.ClockSkew || slices.Contains(n.GetWarnings(), f.Cause)
+		if f.Proxy.Fleet == "" && !isShown {
+			causes = append(causes, f.Cause)
+		}
+	}
+	if cause := nodeCertificateProblem(n, time.Now()); cause != "" {
+		causes = append(causes, cause)
+	}
+	return strings.Join(causes, "; ")
+}
+
+func nodeCertificateProblem(n *fsmpb.NodeReport, now time.Time) string {
+	expiry := n.GetCertificateExpiry()
+	if expiry == 0 || !fsm.ExpiresSoon(&fsmpb.Certificate{NotAfter: expiry}, now) {
+		return ""
+	}
+	return "its certificate " + describeExpiry(expiry, now)
+}
+
+func describeExpiry(nanos int64, now time.Time) string {
+	if nanos <= now.UnixNano() {
 		return "expired at " + when(nanos)
 	}
 	return "expires at " + when(nanos)
@@ -156,6 +180,10 @@ func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport)
 	k.archiveAlarms = len(found) > 0
 	for _, f := range found {
 		k.Add(f.Code, diagnosis.Cluster(), f.Cause, showArchive)
+	}
+	if a.Database != nil && len(a.Database.MissingIndexes) > 0 {
+		k.Add(diagnosis.ArchiveIndexesMissing, diagnosis.Cluster(),
+			"the archive lacks indexes, so filters of the history and the audit log can be slow", showArchive)
 	}
 	lag := time.Duration(a.LagSeconds) * time.Second
 	if a.State == wire.ArchiveLagging && a.DatabaseError == "" && lag >= toleratedLag {

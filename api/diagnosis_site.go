@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // idleProbeTimeout limits the probes of all tenants together, and leaves time for the response.
@@ -33,15 +35,11 @@ func (t *tenantCheckup) addSites(ctx context.Context, report sitelist.Report) {
 		case sitelist.ProxiesGone:
 			t.Add(diagnosis.ProxiesLost, subject, p.Cause, t.ecpctl("proxies", "list", "--fleet", p.Fleet)).Severity = diagnosis.Critical
 		case sitelist.StreamFailing:
-			t.Add(diagnosis.StreamRouteFailing, subject, p.Cause, t.ecpctl("top", "--fleet", p.Fleet, "--window", "1m"))
+			t.Add(diagnosis.StreamRouteFailing, subject, p.Cause, t.streamCommand(ctx, p))
 		case sitelist.NoMetrics:
 			t.Add(diagnosis.NotChecked, subject, p.Cause, t.ecpctl("sites", "--fleet", p.Fleet))
 		case sitelist.SiteFailing:
-			command := "sites"
-			if p.Origin == sitelist.FromRequests {
-				command = "logs"
-			}
-			t.Add(diagnosis.SiteFailing, subject, p.Cause, t.ecpctl(command, p.Subject, "--fleet", p.Fleet))
+			t.Add(diagnosis.SiteFailing, subject, p.Cause, t.ecpctl("sites", p.Subject, "--fleet", p.Fleet))
 		default:
 			if p.Subject == p.Fleet {
 				t.addUnchecked(subject, p.Cause, t.ecpctl("sites", "--fleet", p.Fleet))
@@ -102,7 +100,7 @@ func (t *tenantCheckup) checkCertificates() {
 		if !x.Soon {
 			continue
 		}
-		cause := fmt.Sprintf("the %s %s", x.Kind, t.expires(x.Expires.UnixNano()))
+		cause := fmt.Sprintf("the %s %s", x.Kind, describeExpiry(x.Expires.UnixNano(), t.now))
 		subject := diagnosis.Subject{Tenant: t.tenant, Name: x.Name}
 		switch x.Kind {
 		case wire.ExpirySecret:
@@ -115,6 +113,25 @@ func (t *tenantCheckup) checkCertificates() {
 		}
 		t.Add(diagnosis.CertificatesNotRenewed, subject, cause, next)
 	}
+	t.sumUpUnusedCertificates()
+}
+
+// sumUpUnusedCertificates replaces the problems of unused certificates with one note.
+func (t *tenantCheckup) sumUpUnusedCertificates() {
+	unused := revision.UnusedCertificates(t.st, t.tenant, slices.Collect(maps.Keys(t.certificates)))
+	if len(unused) == 0 {
+		return
+	}
+	t.List = slices.DeleteFunc(t.List, func(p *diagnosis.Problem) bool {
+		return unused[p.Subject.Name] && t.certificates[p.Subject.Name] == p
+	})
+	example := slices.Min(slices.Collect(maps.Keys(unused)))
+	cause := "the unused certificate " + example + " is not being renewed, and can be deleted"
+	if len(unused) > 1 {
+		cause = fmt.Sprintf("%d unused certificates, such as %s, are not being renewed, and can be deleted", len(unused), example)
+	}
+	t.Add(diagnosis.CertificatesUnused, diagnosis.Subject{Tenant: t.tenant, Name: t.tenant}, cause, t.certificates[example].Next)
+	maps.DeleteFunc(t.certificates, func(name string, _ *diagnosis.Problem) bool { return unused[name] })
 }
 
 // orderProblem returns why a certificate is not issued or renewed, or "". A renewal that waits for its
@@ -181,7 +198,7 @@ func (t *tenantCheckup) checkStoppedRenewals() {
 					continue
 				}
 				if x, _ := t.st.Secret(t.tenant, name); fsm.Serves(x, f.GetName()) {
-					cause := "the certificate is served but no longer renewed; it " + t.expires(fsm.FirstToExpire(x).GetNotAfter())
+					cause := "the certificate is served but no longer renewed; it " + describeExpiry(fsm.FirstToExpire(x).GetNotAfter(), t.now)
 					t.addCertificate(diagnosis.CertificatesNotRenewed, name, cause, commands[name])
 				}
 			}

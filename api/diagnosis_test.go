@@ -76,7 +76,7 @@ func TestProblemsOfProxies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
 		r.change(web, rawSites("shop", "blog"))
-		r.get(problemsPath).lists() // the fleet has never had a proxy
+		r.get(problemsPath).lists("note NoProxies edge")
 		connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
 		connect(t, r.ledger, "default", "edge", "p2", "10.0.0.2:1", 2)
 		r.get(problemsPath).lists() // a running rollout
@@ -186,14 +186,15 @@ func TestProblemsRespectRoles(t *testing.T) {
 
 func TestProblemsOfUpgrade(t *testing.T) {
 	t.Parallel()
+	const unserved = "note NoProxies edge"
 	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy, withEnrolment, new(diagnosed).install).withFleet()
 	r.post(changePath, withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb))).is(201)
-	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished cluster"), "prevents a downgrade")
+	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished cluster", unserved), "prevents a downgrade")
 	r.post("/api/v1/cluster/finalize", "").is(200)
 	r.storeOlderTranslation()
-	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished edge", "note FeatureNotEnabled edge"), "--dry-run")
+	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished edge", "note FeatureNotEnabled edge", unserved), "--dry-run")
 	r.post(changePath, `{"retranslate":true,"enable":["requests","policies","discovered-managers"]}`).is(201)
-	r.get(problemsPath).lists()
+	r.get(problemsPath).lists(unserved)
 
 	r.join(decoded[wire.JoinTokenCreated](r.put(joinTokenPath+"k", ""), 201).Token, "a")
 	for version, want := range map[string][]string{"2.0.0": nil, "v1.0.0": {"warning UpgradeUnfinished edge"}} {
@@ -240,14 +241,16 @@ func TestProblemsAwaitTheReplayOfTheLog(t *testing.T) {
 	})
 }
 
+const postgresListener = `{"@type":"type.googleapis.com/envoy.config.listener.v3.Listener","name":"postgres",
+	"address":{"socket_address":{"address":"127.0.0.1","port_value":5432}},
+	"filter_chains":[{"filters":[{"name":"tcp","typed_config":{"stat_prefix":"postgres","cluster":"web",
+		"@type":"type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"}}]}]}`
+
 func TestProblemsOfStreamRoutes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
-	r.change(web, `{"@type":"type.googleapis.com/envoy.config.listener.v3.Listener","name":"postgres",
-		"address":{"socket_address":{"address":"127.0.0.1","port_value":5432}},
-		"filter_chains":[{"filters":[{"name":"tcp","typed_config":{"stat_prefix":"postgres","cluster":"web",
-			"@type":"type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"}}]}]}`)
+	r.change(web, postgresListener)
 	connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
 	// The service has no endpoints. "ecpctl sites" would not show the route.
-	contains(t, r.get(problemsPath).lists("critical StreamRouteFailing postgres"), "ecpctl top --fleet edge")
+	contains(t, r.get(problemsPath).lists("critical StreamRouteFailing postgres"), "ecpctl explain tcp://127.0.0.1:5432 --fleet edge")
 }

@@ -328,7 +328,10 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 	if out.Certificate != nil {
 		out.Certificate.RenewCommand = renewCommand(st, f.GetTenant(), out)
 		sitelist.AddReason(&out.Traffic, failingRenewal(st, f.Fleet, site.Secrets))
+		sitelist.AddReason(&out.Traffic, failingRenewal(st, f.Fleet, f.aliasSecrets(out)))
 	}
+	expiredCA, _ := site.ClientCAProblem(st, f.GetTenant(), f.GetName(), time.Now())
+	sitelist.AddReason(&out.Traffic, expiredCA)
 	if !detailed && out.Spec != nil && out.Spec.Maintenance != "" {
 		out.Spec = new(*out.Spec) // the original is cached
 		out.Spec.Maintenance = ""
@@ -374,6 +377,19 @@ func siteCertificate(st *fsm.State, f *fsmpb.Fleet, secrets []string) (out *wire
 		}
 	}
 	return out
+}
+
+// aliasSecrets returns the certificates of a site's aliases.
+func (f *siteFleet) aliasSecrets(site *wire.Site) (secrets []string) {
+	if site.Spec == nil || site.AliasOf != "" {
+		return nil
+	}
+	for _, host := range site.Spec.Alias {
+		for _, alias := range f.all.Find(host) {
+			secrets = append(secrets, alias.Secrets...)
+		}
+	}
+	return secrets
 }
 
 // failingRenewal describes the first of some certificates whose orders fail, or returns "".

@@ -119,7 +119,7 @@ func TestProblemsOfBlockedRenewal(t *testing.T) {
 	r.ledger.apply(&fsmpb.Command{By: "certificates", Op: &fsmpb.Command_RecordCertificate{RecordCertificate: &fsmpb.RecordCertificate{
 		Tenant: "default", Name: row.Name, Index: row.Index, Progress: &fsmpb.CertificateProgress{Detail: "no challenge route"},
 	}}})
-	r.get(problemsPath).lists() // the fleet has never had a proxy
+	r.get(problemsPath).lists("note NoProxies edge")
 	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
 	r.get(problemsPath).lists("warning CertificateFailing app.example.com")
 	contains(t, decoded[wire.Site](r.get(exposedPath), 200).Traffic, "cannot start: no challenge route")

@@ -5228,6 +5228,7 @@ components:
         ignored: {type: integer, description: The number of problems that the request has excluded}
         notes: {type: array, items: {$ref: '#/components/schemas/StatusProblem'}, description: Entries that need no action}
         checked: {$ref: '#/components/schemas/StatusChecked'}
+        unknown_codes: {type: array, items: {type: string}, description: The codes in `ignore` that the node does not know}
     StatusProblem:
       type: object
       additionalProperties: false
@@ -6033,6 +6034,7 @@ components:
         xds_address: {type: string}
         certificate_expiry: {type: string, format: date-time, description: 'Earliest expiry of the node''s certificates, if any'}
         warning: {type: string, description: 'Describes settings that let the node accept clients it should reject, a clock that differs from the others, and former members that run with data from before a recovery; absent if there are none'}
+        problem: {type: string, description: 'Describes further conditions that need attention even if the node is healthy, such as a full disk'}
         reason: {type: string}
     BackupStatus:
       type: object
@@ -6117,6 +6119,7 @@ components:
       additionalProperties: false
       required: [gaps, gap_events, quarantined, tables]
       properties:
+        missing_indexes: {type: array, items: {type: string}, description: The indexes for the history and audit filters that are not built yet}
         cursor:
           type: object
           description: Archiving progress in the current epoch, and the node that wrote last

@@ -99,6 +99,8 @@ type ArchiveDatabase struct {
 	// ReportsAsOf is the log time up to which reports are complete.
 	ReportsAsOf *time.Time     `json:"reports_as_of,omitempty"`
 	Tables      []ArchiveTable `json:"tables"`
+	// MissingIndexes are the indexes for the history and audit filters that are not built yet.
+	MissingIndexes []string `json:"missing_indexes,omitempty"`
 }
 
 // ArchiveCursor shows how far events are stored, and which node wrote last.

@@ -86,6 +86,9 @@ type Node struct {
 	// Warning names insecure settings, a clock that differs from the others, and former members that run
 	// with data from before a recovery. It is empty if there are none.
 	Warning string `json:"warning,omitempty"`
+	// Problem describes further conditions that need attention even if the node is healthy, such as a
+	// full disk.
+	Problem string `json:"problem,omitempty"`
 }
 
 // LeaderTransfer asks for another leader; with Node empty the cluster picks.

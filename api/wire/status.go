@@ -18,6 +18,8 @@ type Status struct {
 	Ignored int             `json:"ignored,omitempty"`
 	Notes   []StatusProblem `json:"notes"`
 	Checked StatusChecked   `json:"checked"`
+	// UnknownCodes are the codes that the request has excluded, but that the node does not know.
+	UnknownCodes []string `json:"unknown_codes,omitempty"`
 }
 
 // StatusProblem is a problem or a note.

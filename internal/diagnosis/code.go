@@ -3,6 +3,11 @@
 // judgements of the other packages. Nothing of it is replicated.
 package diagnosis
 
+import (
+	"maps"
+	"slices"
+)
+
 // Code identifies a kind of problem. Released codes must not change. A code has the name of the alert
 // for the same condition, if there is one: that is how the alert ProblemReported avoids duplicates.
 type Code string
@@ -13,12 +18,14 @@ const (
 	ArchiveBaseFailing      Code = "ArchiveBaseFailing"
 	ArchiveDown             Code = "ArchiveDown"
 	ArchiveGap              Code = "ArchiveGap"
+	ArchiveIndexesMissing   Code = "ArchiveIndexesMissing"
 	ArchiveLag              Code = "ArchiveLag"
 	BackupFailed            Code = "BackupFailed"
 	BackupTooOld            Code = "BackupTooOld"
 	CertificateExpires      Code = "CertificateExpires"
 	CertificateFailing      Code = "CertificateFailing"
 	CertificatesNotRenewed  Code = "CertificatesNotRenewed"
+	CertificatesUnused      Code = "CertificatesUnused"
 	CheckFailed             Code = "CheckFailed"
 	ClockSkew               Code = "ClockSkew"
 	DefaultPartitionHasRows Code = "DefaultPartitionHasRows"
@@ -29,6 +36,7 @@ const (
 	FeatureNotEnabled       Code = "FeatureNotEnabled"
 	FormerMemberRunning     Code = "FormerMemberRunning"
 	NoLeader                Code = "NoLeader"
+	NoProxies               Code = "NoProxies"
 	NodeDown                Code = "NodeDown"
 	NodeNotReady            Code = "NodeNotReady"
 	NotChecked              Code = "NotChecked"
@@ -36,6 +44,7 @@ const (
 	PartitionsOverdue       Code = "PartitionsOverdue"
 	ProxiesLost             Code = "ProxiesLost"
 	ProxiesMisconfigured    Code = "ProxiesMisconfigured"
+	ProxiesRefused          Code = "ProxiesRefused"
 	ProxiesReject           Code = "ProxiesReject"
 	ReadOnlyForLong         Code = "ReadOnlyForLong"
 	RolloutStopped          Code = "RolloutStopped"
@@ -66,7 +75,7 @@ func (s Severity) String() string {
 	return [...]string{Critical: "critical", Warning: "warning", Note: "note"}[s]
 }
 
-// severities has the default severity of each code that is not a warning.
+// severities has the default severity of every code.
 var severities = map[Code]Severity{
 	ArchiveGap:         Critical,
 	NoLeader:           Critical,
@@ -76,15 +85,56 @@ var severities = map[Code]Severity{
 	StorageFull:        Critical,
 	StreamRouteFailing: Critical,
 
-	FeatureNotEnabled: Note,
-	NotChecked:        Note,
-	UnsafeSetting:     Note,
+	AgentsDown:              Warning,
+	ArchiveBaseFailing:      Warning,
+	ArchiveDown:             Warning,
+	ArchiveLag:              Warning,
+	BackupFailed:            Warning,
+	BackupTooOld:            Warning,
+	CertificateExpires:      Warning,
+	CertificateFailing:      Warning,
+	CertificatesNotRenewed:  Warning,
+	CheckFailed:             Warning,
+	ClockSkew:               Warning,
+	DefaultPartitionHasRows: Warning,
+	DiskSpaceLow:            Warning,
+	EnvoyCrashed:            Warning,
+	EnvoyUnresponsive:       Warning,
+	EventsSetAside:          Warning,
+	FormerMemberRunning:     Warning,
+	NodeDown:                Warning,
+	NodeNotReady:            Warning,
+	OutboxNearBound:         Warning,
+	PartitionsOverdue:       Warning,
+	ProxiesLost:             Warning,
+	ProxiesMisconfigured:    Warning,
+	ProxiesRefused:          Warning,
+	ReadOnlyForLong:         Warning,
+	RolloutStopped:          Warning,
+	SourceFailing:           Warning,
+	SourceHeld:              Warning,
+	SourceServiceEmpty:      Warning,
+	StateNearBound:          Warning,
+	UpgradeStopped:          Warning,
+	UpgradeUnfinished:       Warning,
+
+	ArchiveIndexesMissing: Note,
+	CertificatesUnused:    Note,
+	FeatureNotEnabled:     Note,
+	NoProxies:             Note,
+	NotChecked:            Note,
+	UnsafeSetting:         Note,
 }
+
+// Codes returns all codes of this version, sorted.
+func Codes() []Code { return slices.Sorted(maps.Keys(severities)) }
 
 // Finding is a problem whose subject is known from the context.
 type Finding struct {
 	Code  Code
 	Cause string
+	// Proxy is set if a node reports a problem of a proxy. It has no Name if only the fleet is known.
+	Proxy Subject
 }
 
 // Node supplements the report on a control plane node.

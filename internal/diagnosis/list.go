@@ -53,3 +53,23 @@ func (l *List) Sort() {
 		)
 	})
 }
+
+// UnknownCodes returns the codes in patterns of the form CODE[=SUBJECT] that this version does not
+// define. Those in the list count as known, because a newer node may have reported them.
+func (l *List) UnknownCodes(patterns []string) (unknown []string) {
+	known := map[string]bool{}
+	for code := range severities {
+		known[strings.ToLower(string(code))] = true
+	}
+	for _, p := range *l {
+		known[strings.ToLower(string(p.Code))] = true
+	}
+	for _, pattern := range patterns {
+		code, _, _ := strings.Cut(pattern, "=")
+		if !known[strings.ToLower(code)] {
+			unknown = append(unknown, code)
+		}
+	}
+	slices.Sort(unknown)
+	return slices.Compact(unknown)
+}

@@ -53,6 +53,9 @@ func (l *Live) servingFault(site *explain.Site) fault {
 	if problem, pending := site.CertificateProblem(l.State, l.Tenant, l.Fleet, l.Now); problem != "" {
 		return fault{health: wire.TrafficFailing, reason: problem, pending: pending, origin: FromCertificate}
 	}
+	if problem, blocksAll := site.ClientCAProblem(l.State, l.Tenant, l.Fleet, l.Now); blocksAll {
+		return fault{health: wire.TrafficFailing, reason: problem, origin: FromSecret}
+	}
 	for _, name := range site.Credentials {
 		// The figures cannot tell these 401s from wrong passwords.
 		if secret, ok := l.State.Secret(l.Tenant, name); !ok || !fsm.Serves(secret, l.Fleet) {

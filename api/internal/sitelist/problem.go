@@ -54,7 +54,7 @@ const (
 	FromRequests Origin = iota
 	FromRejection
 	FromCertificate
-	// FromSecret is a missing secret with passwords or API keys.
+	// FromSecret is a missing secret with passwords or API keys, or an expired client CA.
 	FromSecret
 	// FromEndpoints is a service with an empty list of endpoints.
 	FromEndpoints

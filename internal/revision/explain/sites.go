@@ -68,6 +68,8 @@ type Site struct {
 
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs, otherRouteConfigs []string
+	// clientCAs has an item for each of Listeners that forwards requests and verifies its clients.
+	clientCAs []*clientCA
 }
 
 // Find returns the one site with a host, or none.
@@ -195,6 +197,9 @@ func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection []s
 		urls, s.Logged = &s.URLs, s.Logged && g.logged
 		s.Listeners = append(s.Listeners, in.listener.GetName())
 		s.RouteConfigs = append(s.RouteConfigs, routeConfig)
+		if g.clientCA != nil {
+			s.clientCAs = append(s.clientCAs, g.clientCA)
+		}
 	} else {
 		s.OtherListeners = append(s.OtherListeners, in.listener.GetName())
 		s.otherRouteConfigs = append(s.otherRouteConfigs, routeConfig)

@@ -14,7 +14,8 @@ import (
 
 // gate is what one filter chain contributes to the sites behind it.
 type gate struct {
-	secrets []string
+	secrets  []string
+	clientCA *clientCA
 	// protection applies to every connection. filters may protect single routes.
 	protection []string
 	filters    []guard
@@ -77,6 +78,7 @@ func (m *mapper) newGate(settings revision.ChainSettings) *gate {
 			g.secrets = append(g.secrets, secret.GetName())
 		}
 	}
+	g.clientCA = clientCAOf(settings.TLS)
 	if settings.TLS.GetRequireClientCertificate().GetValue() {
 		g.protection = append(g.protection, "client_certificate")
 	}
