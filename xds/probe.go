@@ -28,6 +28,9 @@ const (
 // probeSilence is the time after which a proxy has logged even a request to a backend that hangs.
 const probeSilence = 6 * time.Second
 
+// probeStopInterval batches the updates that stop a probe's failed requests.
+const probeStopInterval = 200 * time.Millisecond
+
 // probeOutcome is how a probe ended, as the metrics call it.
 type probeOutcome string
 
@@ -203,11 +206,7 @@ func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOut
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, probe.MaxTime)
 	defer cancel()
-	select {
-	case outcome = <-p.ended:
-	case <-ctx.Done():
-		outcome = probeUnfinished
-	}
+	outcome = st.awaitProbe(ctx, p)
 
 	st.mu.Lock()
 	if outcome == probeUnfinished && !plan.Attempted() && time.Since(began) >= probeSilence {
@@ -219,6 +218,30 @@ func (st *stream) probe(ctx context.Context, plan *probe.Plan) (outcome probeOut
 	st.mu.Unlock()
 	st.pump(false)
 	return outcome
+}
+
+// awaitProbe waits for the end of a probe, and meanwhile stops its failed requests.
+func (st *stream) awaitProbe(ctx context.Context, p *runningProbe) probeOutcome {
+	tick := time.NewTicker(probeStopInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case outcome := <-p.ended:
+			return outcome
+		case <-ctx.Done():
+			return probeUnfinished
+		case <-tick.C:
+		}
+		st.mu.Lock()
+		changed := p.plan.StopFailed()
+		if changed {
+			st.setProbes(st.probes.running)
+		}
+		st.mu.Unlock()
+		if changed {
+			st.pump(false)
+		}
+	}
 }
 
 // setProbes replaces the running probes, and updates the view; st.mu is held.

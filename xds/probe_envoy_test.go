@@ -359,6 +359,7 @@ func checkProbeCauses(t *testing.T, bin string, sotw bool) {
 		return nil
 	})
 	repeated := time.Since(began) > probe.MaxTime-time.Second // only on an overloaded machine
+	checkDualStackCause(t, sender, cases)
 	(&realEnvoy{process, t}).wantClusters("backend:")
 	backends.mu.Lock()
 	defer backends.mu.Unlock()
@@ -375,4 +376,18 @@ func checkProbeCauses(t *testing.T, bin string, sotw bool) {
 	if logged := f.loggedRequests(); logged != 0 {
 		t.Errorf("the request log has %d entries", logged)
 	}
+}
+
+// checkDualStackCause probes a bad certificate at localhost, whose IPv6 address refuses the connection.
+func checkDualStackCause(t *testing.T, sender probe.Sender, cases []probeCase) {
+	c := cases[slices.IndexFunc(cases, func(c probeCase) bool { return c.name == "untrusted" })]
+	c.cluster = changed(c.cluster, resolved(clusterv3.Cluster_LOGICAL_DNS))
+	c.cluster.DnsLookupFamily = clusterv3.Cluster_ALL
+	testkit.Eventually(t, "the certificate is named as the cause", func() error {
+		report, err := sender.Send(t.Context(), probeOf(c.request()))
+		if err == nil && !strings.Contains(report.Results[0].Reason, c.reason) {
+			return fmt.Errorf("the backend %s", report.Results[0].Reason)
+		}
+		return err
+	})
 }

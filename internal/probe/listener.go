@@ -78,7 +78,7 @@ func (p *Plan) driver(index int, r Request) *clusterv3.Cluster {
 			Send: payload(request), Receive: []*corev3.HealthCheck_Payload{payload(respondedHeader)},
 		}},
 	}
-	name := p.requestName(index) + "_driver"
+	name := p.driverName(index)
 	endpoint := &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: p.socket()}}
 	return &clusterv3.Cluster{
 		Name: name,

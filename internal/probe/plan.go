@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,7 +36,7 @@ type Proxy struct {
 }
 
 // Plan is one run of a probe: the resources that a proxy gets, and the results so far. It is not
-// safe for concurrent use, but ID and Resources never change.
+// safe for concurrent use, but ID never changes.
 type Plan struct {
 	// ID is in the names of the resources, and in their log entries.
 	ID string
@@ -90,6 +91,20 @@ func NewPlan(requests []*probepb.Request, proxy Proxy) (*Plan, error) {
 	return p, nil
 }
 
+// StopFailed removes the drivers of the failed requests from Resources, and reports whether there
+// were any. Those drivers would otherwise retry until the slowest request has its result.
+func (p *Plan) StopFailed() bool {
+	failed := map[string]bool{}
+	for i, r := range p.requests {
+		if r.done && r.result.Outcome != Responded {
+			failed[p.driverName(i)] = true
+		}
+	}
+	before := len(p.Resources)
+	p.Resources = slices.DeleteFunc(p.Resources, func(r *fsmpb.Resource) bool { return failed[r.GetName()] })
+	return len(p.Resources) < before
+}
+
 // namedMessage is a cluster or a listener.
 type namedMessage interface {
 	proto.Message
@@ -130,6 +145,8 @@ func (p *Plan) name() string { return probename.Prefix + "_" + p.ID }
 
 // requestName is that of a request's route and cluster.
 func (p *Plan) requestName(index int) string { return p.name() + "_" + strconv.Itoa(index) }
+
+func (p *Plan) driverName(index int) string { return p.requestName(index) + "_driver" }
 
 // parseRequestName is the inverse of requestName.
 func parseRequestName(name string) (id string, index uint32, ok bool) {

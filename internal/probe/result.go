@@ -26,6 +26,8 @@ type progress struct {
 	failures int
 	done     bool
 	result   Result
+	// cause is that of the attempt that gave the result.
+	cause probepb.Attempt_Cause
 }
 
 // Add records an attempt that has ended at about the given time.
@@ -63,6 +65,7 @@ func (r *progress) add(a *probepb.Attempt, now time.Time) {
 		result.Outcome = Silent
 	}
 	r.result = result
+	r.cause = a.GetCause()
 	r.done = true
 }
 
@@ -81,7 +84,7 @@ func (p *Plan) Report() *probepb.Report {
 	report := &probepb.Report{}
 	for _, r := range p.requests {
 		report.Results = append(report.Results, &probepb.Result{
-			Outcome: uint32(r.result.Outcome), Status: uint32(r.result.Status), Reason: r.result.Reason,
+			Outcome: uint32(r.result.Outcome), Status: uint32(r.result.Status), Reason: r.result.Reason, Cause: r.cause,
 		})
 	}
 	return report

@@ -71,6 +71,7 @@ func (s sender) Send(ctx context.Context, p Probe) (*Report, error) {
 	case len(answer.GetResults()) != len(requests):
 		return nil, fmt.Errorf("%w: node %s did not respond", ErrNoResult, stream.GetNode())
 	}
+	s.explainRefusals(ctx, p, stream, answer.GetResults())
 	for i, r := range answer.GetResults() {
 		report.Results[i] = Result{Outcome: Outcome(r.GetOutcome()), Status: int(r.GetStatus()), Reason: r.GetReason()}
 	}

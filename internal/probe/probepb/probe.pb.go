@@ -656,9 +656,11 @@ func (x *Report) GetFailure() string {
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A probe.Outcome.
-	Outcome       uint32 `protobuf:"varint,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	Status        uint32 `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Outcome uint32 `protobuf:"varint,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Status  uint32 `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
+	Reason  string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The cause of the last attempt.
+	Cause         Attempt_Cause `protobuf:"varint,4,opt,name=cause,proto3,enum=ecp.probe.v1.Attempt_Cause" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,6 +714,13 @@ func (x *Result) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Result) GetCause() Attempt_Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return Attempt_OTHER
 }
 
 // Forward passes a proxy's log entries to the node that has its xDS stream.
@@ -883,11 +892,12 @@ const file_internal_probe_probepb_probe_proto_rawDesc = "" +
 	"\x03get\x18\x05 \x01(\bR\x03get\"R\n" +
 	"\x06Report\x12.\n" +
 	"\aresults\x18\x01 \x03(\v2\x14.ecp.probe.v1.ResultR\aresults\x12\x18\n" +
-	"\afailure\x18\x02 \x01(\tR\afailure\"R\n" +
+	"\afailure\x18\x02 \x01(\tR\afailure\"\x85\x01\n" +
 	"\x06Result\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\rR\aoutcome\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\rR\x06status\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"R\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x121\n" +
+	"\x05cause\x18\x04 \x01(\x0e2\x1b.ecp.probe.v1.Attempt.CauseR\x05cause\"R\n" +
 	"\aForward\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x121\n" +
 	"\battempts\x18\x02 \x03(\v2\x15.ecp.probe.v1.AttemptR\battempts\"\xba\x04\n" +
@@ -959,13 +969,14 @@ var file_internal_probe_probepb_probe_proto_depIdxs = []int32{
 	4,  // 5: ecp.probe.v1.Run.stream:type_name -> ecp.probe.v1.Stream
 	6,  // 6: ecp.probe.v1.Run.requests:type_name -> ecp.probe.v1.Request
 	8,  // 7: ecp.probe.v1.Report.results:type_name -> ecp.probe.v1.Result
-	10, // 8: ecp.probe.v1.Forward.attempts:type_name -> ecp.probe.v1.Attempt
-	0,  // 9: ecp.probe.v1.Attempt.cause:type_name -> ecp.probe.v1.Attempt.Cause
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	0,  // 8: ecp.probe.v1.Result.cause:type_name -> ecp.probe.v1.Attempt.Cause
+	10, // 9: ecp.probe.v1.Forward.attempts:type_name -> ecp.probe.v1.Attempt
+	0,  // 10: ecp.probe.v1.Attempt.cause:type_name -> ecp.probe.v1.Attempt.Cause
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_internal_probe_probepb_probe_proto_init() }
