@@ -96,7 +96,9 @@ func (n *Node) sampleFindings(rt *runtime) {
 	add(diagnosis.ClockSkew, n.timekeeper.warnings()...)
 	if n.deps.Findings != nil {
 		for _, f := range n.deps.Findings() {
-			add(f.Code, f.Cause)
+			all = append(all, &clusterpb.Finding{
+				Code: string(f.Code), Cause: f.Cause, Tenant: f.Proxy.Tenant, Fleet: f.Proxy.Fleet, Proxy: f.Proxy.Name,
+			})
 		}
 	}
 	n.condition.mu.Lock()
@@ -121,7 +123,8 @@ func (n *Node) Diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]d
 			Older:      info != nil && info.Condition == nil,
 		}
 		for _, f := range info.GetCondition().GetFindings() {
-			node.Findings = append(node.Findings, diagnosis.Finding{Code: diagnosis.Code(f.Code), Cause: f.Cause})
+			proxy := diagnosis.Subject{Tenant: f.Tenant, Fleet: f.Fleet, Name: f.Proxy}
+			node.Findings = append(node.Findings, diagnosis.Finding{Code: diagnosis.Code(f.Code), Cause: f.Cause, Proxy: proxy})
 		}
 		for _, warning := range r.Warnings {
 			if !slices.Contains(info.GetWarnings(), warning) { // reportClocks has added it

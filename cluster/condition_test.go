@@ -10,7 +10,9 @@ import (
 
 func TestDiagnoseExcusesOnlyShortOutages(t *testing.T) {
 	simulated(t, func(t *testing.T) {
-		finding := diagnosis.Finding{Code: diagnosis.SecretsUnreadable, Cause: "no key"}
+		finding := diagnosis.Finding{
+			Code: diagnosis.ProxiesRefused, Cause: "expired", Proxy: diagnosis.Subject{Tenant: "acme", Fleet: "edge", Name: "p1"},
+		}
 		sites := newSites(t, 3, func(_ int, _ *Config, d *Deps) {
 			d.Findings = func() []diagnosis.Finding { return []diagnosis.Finding{finding} }
 		})

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 // Refusal is something that was refused because of who asked for it.
@@ -99,14 +100,18 @@ func (s *Server) rememberHandshake(raw net.Conn, err error) {
 	}
 	cert := refused.UnverifiedCertificates[0]
 	who, err := s.config.TLS.principalOf(cert)
-	if err != nil || who.ID == "" {
+	if err != nil {
 		return
 	}
+	id := Identity{Tenant: who.Tenant, Fleet: who.Fleet, Proxy: who.ID}
 	kind, reason := "unknown_authority", "its certificate was issued by a CA that the nodes do not trust"
 	if s.config.TLS.expired(refused.UnverifiedCertificates) {
 		kind, reason = "expired", "its certificate expired at "+cert.NotAfter.UTC().Format(time.RFC3339)
+		s.expired.add(id, expiredRefusal{at: time.Now(), reason: reason, enrolment: agentapi.EnrolmentOf(cert)})
 	}
-	s.rememberRefusal(Identity{Tenant: who.Tenant, Fleet: who.Fleet, Proxy: who.ID}, kind, raw.RemoteAddr().String(), reason)
+	if id.Proxy != "" {
+		s.rememberRefusal(id, kind, raw.RemoteAddr().String(), reason)
+	}
 }
 
 // expired reports whether a certificate was valid until it expired.

@@ -65,6 +65,7 @@ type Server struct {
 	refusalLogged atomic.Int64 // when a refusal was last logged, in nanoseconds since the Unix epoch
 	// refusals are the last ones, by proxy.
 	refusals *lru.Cache[proxyKey, *fsmpb.ProxyRefusal]
+	expired  expiredProxies
 
 	mu   sync.Mutex
 	open map[uint64]*stream

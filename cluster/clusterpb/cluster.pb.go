@@ -1491,8 +1491,12 @@ func (x *Condition) GetDownNodes() []string {
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A code of internal/diagnosis.
-	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	Cause         string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	Code  string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Cause string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Set if the finding is about a proxy. Its ID may be unknown.
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Fleet         string `protobuf:"bytes,4,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	Proxy         string `protobuf:"bytes,5,opt,name=proxy,proto3" json:"proxy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1537,6 +1541,27 @@ func (x *Finding) GetCode() string {
 func (x *Finding) GetCause() string {
 	if x != nil {
 		return x.Cause
+	}
+	return ""
+}
+
+func (x *Finding) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Finding) GetFleet() string {
+	if x != nil {
+		return x.Fleet
+	}
+	return ""
+}
+
+func (x *Finding) GetProxy() string {
+	if x != nil {
+		return x.Proxy
 	}
 	return ""
 }
@@ -2694,10 +2719,13 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
-	"down_nodes\x18\x02 \x03(\tR\tdownNodes\"3\n" +
+	"down_nodes\x18\x02 \x03(\tR\tdownNodes\"w\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
-	"\x05cause\x18\x02 \x01(\tR\x05cause\"C\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05fleet\x18\x04 \x01(\tR\x05fleet\x12\x14\n" +
+	"\x05proxy\x18\x05 \x01(\tR\x05proxy\"C\n" +
 	"\x0ePromiseRequest\x121\n" +
 	"\apromise\x18\x01 \x01(\v2\x17.ecp.cluster.v1.PromiseR\apromise\"p\n" +
 	"\fPromiseReply\x12\x18\n" +

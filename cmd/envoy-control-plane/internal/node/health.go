@@ -17,7 +17,8 @@ const (
 )
 
 // findings returns the problems that only this node can know.
-func (s *server) findings() (out []diagnosis.Finding) {
+func (s *server) findings() []diagnosis.Finding {
+	out := s.xds.ExpiredProxies()
 	if n := s.xds.UndecryptableSecrets(); n > 0 {
 		out = append(out, diagnosis.Finding{Code: diagnosis.SecretsUnreadable, Cause: fmt.Sprintf(lacksKey, n)})
 	}
