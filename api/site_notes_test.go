@@ -62,10 +62,7 @@ func TestNoteOfStreamRoute(t *testing.T) {
 		}
 	}).withFleet()
 	r.putWebEndpoint()
-	r.change(web, `{"@type":"type.googleapis.com/envoy.config.listener.v3.Listener","name":"postgres",
-		"address":{"socket_address":{"address":"127.0.0.1","port_value":5432}},
-		"filter_chains":[{"filters":[{"name":"tcp","typed_config":{"stat_prefix":"postgres","cluster":"web",
-			"@type":"type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"}}]}]}`)
+	r.change(web, postgresListener)
 	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
 	contains(t, r.get(problemsPath).lists("note TrafficErrors postgres"), "connections to web", "--window 5m")
 }

@@ -81,8 +81,11 @@ func (a *amounts) errorShare() float64 {
 	return ratio(max(a.sum(Responses5xx), a.sum(GRPCErrors)), a.requests())
 }
 
-// HasClusters reports whether any cluster is troubled or watched.
+// HasClusters reports whether any cluster is troubled, watched or missing.
 func (r *Routes) HasClusters() bool {
+	if len(r.NoCluster) > 0 {
+		return true
+	}
 	return slices.ContainsFunc(r.clusters, func(node map[string]*trafficpb.ClusterUse) bool { return len(node) > 0 })
 }
 

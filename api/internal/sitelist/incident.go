@@ -65,7 +65,7 @@ func (l *Live) hasErrors(site *explain.Site) bool {
 
 // hasTroubledCluster reports whether one of a site's clusters has failures, or may be missing.
 func (l *Live) hasTroubledCluster(site *explain.Site) bool {
-	if !l.Routes.HasClusters() && len(l.Routes.NoCluster) == 0 {
+	if !l.Routes.HasClusters() {
 		return false
 	}
 	return slices.ContainsFunc(site.Clusters, func(cluster string) bool {

@@ -68,37 +68,48 @@ func (j *Judge) Update(l *Live, f *fsmpb.Fleet, list *explain.SiteList) {
 		Unchecked: j.whyUnchecked(l, list), DeadBackends: j.updateDeadBackends(l),
 	}
 	alarmed := j.alarms.Update(l, list.Sites)
-	before := j.suspects
+	suspects, incidents := j.suspects, j.incidents
 	j.suspects = map[string][]*suspect{}
-	earlierIncidents := j.incidents
 	j.incidents = map[string][]*trafficpb.Incident{}
+	// Most fleets have nothing but their sites' own requests to judge, so an idle site needs no work.
+	findings := len(alarmed) + len(suspects) + len(incidents) + len(j.alarms.excused) + len(j.deadBackends) + len(j.last.GetOutages())
+	calm := findings == 0 && len(l.Listeners.byName) == 0 && !l.Routes.HasClusters()
 	for _, site := range list.Sites {
-		if f.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_OFF {
-			if suspects := l.updateSuspects(site, before[site.Host]); suspects != nil {
-				j.suspects[site.Host] = suspects
+		down := false
+		if !calm || !l.isIdle(site) {
+			if f.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_OFF {
+				if own := l.updateSuspects(site, suspects[site.Host]); own != nil {
+					j.suspects[site.Host] = own
+				}
 			}
+			_, isAlarmed := slices.BinarySearch(alarmed, site.Host)
+			down = j.addSite(next, l, site, incidents[site.Host], isAlarmed)
 		}
-		earlier := earlierIncidents[site.Host]
-		troubled := !site.Maintenance && (len(earlier) > 0 || l.hasErrors(site) || l.hasTroubledCluster(site))
-		if troubled {
-			j.incidents[site.Host] = l.updateIncidents(site, earlier)
-			next.Incidents = append(next.Incidents, j.incidents[site.Host]...)
-		}
-		_, isAlarmed := slices.BinarySearch(alarmed, site.Host)
-		if o := j.outage(l, site, isAlarmed); o != nil {
-			next.Outages = append(next.Outages, o)
-			continue
-		}
-		if note := j.note(l, site, troubled); note != nil {
-			next.Notes = append(next.Notes, note)
-		}
-		if !l.isMeasured(site) {
+		if !down && !l.isMeasured(site) {
 			next.Unmeasured++
 		}
 	}
 	slices.Sort(l.watched)
 	next.Watch = &trafficpb.Watch{Clusters: slices.Compact(l.watched)}
 	j.last = next
+}
+
+// addSite adds a site's incidents to a judgement, and its outage or note.
+func (j *Judge) addSite(next *trafficpb.Judgement, l *Live, site *explain.Site, earlier []*trafficpb.Incident, isAlarmed bool) (down bool) {
+	hasFailures := len(earlier) > 0 || l.hasErrors(site) || l.hasTroubledCluster(site)
+	troubled := hasFailures && !site.Maintenance
+	if troubled {
+		j.incidents[site.Host] = l.updateIncidents(site, earlier)
+		next.Incidents = append(next.Incidents, j.incidents[site.Host]...)
+	}
+	if o := j.outage(l, site, isAlarmed); o != nil {
+		next.Outages = append(next.Outages, o)
+		return true
+	}
+	if note := j.note(l, site, troubled); note != nil {
+		next.Notes = append(next.Notes, note)
+	}
+	return false
 }
 
 func (j *Judge) awaitsMetrics(now time.Time) bool {
