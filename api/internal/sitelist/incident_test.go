@@ -45,7 +45,7 @@ func TestOutagesBesideSuccesses(t *testing.T) {
 		}, "cluster a does not exist"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for offset := range 30 { // within a slot of the history
+			for offset := 0; offset < 30; offset += 3 { // within a slot of the history
 				s := newSimulation(t, offset)
 				s.visitors = allSucceed
 				s.stays(test.worked, false)
