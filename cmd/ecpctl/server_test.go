@@ -340,7 +340,7 @@ func TestProxies(t *testing.T) {
 	}
 	ecpctl(t, s, "", "proxies", "edge-1").exits(cli.ExitDone).
 		prints("Proxy:", "Problem:", "issue a new certificate for the proxy: ecpctl bootstrap edge-1 --fleet edge", "stage=canary", "TYPE  SENT", "NODE  PEER        PROTOCOL", "cp-0  10.0.0.9:1")
-	ecpctl(t, s, "", "certs", "expiries").exits(cli.ExitDone).prints("2020-01-02T03:04:05Z  soon  proxy  edge-1  edge")
+	ecpctl(t, s, "", "certs", "expiries").exits(cli.ExitDone).prints("2020-01-02T03:04:05Z  soon  proxy  edge-1  edge", "edge-1 has already expired\n")
 	ecpctl(t, s, "", "proxies", "edge-2").exits(cli.ExitFailed).complains("proxy_not_found")
 	ecpctl(t, s, "", "delete", "proxy", "edge-1").exits(cli.ExitFailed).complains("proxy_connected")
 	ecpctl(t, s, "", "delete", "fleet", "edge").exits(cli.ExitFailed).complains("fleet_has_proxies")

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,6 +64,10 @@ func archiveStatus(t *cli.Table, is *wire.Archive) {
 		t.Line("cursor %d, written by %s in term %d at %s", c.Seq, cli.Clean(c.Node), c.Term, cli.FormatTime(c.UpdatedAt))
 	}
 	t.Line("%s missing, in %s; %d rejected by Postgres and quarantined", cli.Plural(db.GapEvents, "event"), cli.Plural(db.Gaps, "gap"), db.Quarantined)
+	if len(db.MissingIndexes) > 0 {
+		t.Line("missing indexes: %s", cli.Clean(strings.Join(db.MissingIndexes, ", ")))
+		t.Line("the leader builds them if it owns the schema; otherwise, run as the owner: envoy-control-plane migrate --indexes")
+	}
 	if db.ReportsAsOf != nil {
 		t.Line("reports as of %s", cli.FormatTime(*db.ReportsAsOf))
 	}

@@ -91,6 +91,9 @@ func nodeRows(t *cli.Table, nodes ...wire.Node) {
 		t.Row(n.ID, n.Role, leaderMark(n.Leader), nodeHealth(n), n.Applied, n.Streams, n.Address, n.Zone, n.Build, n.SupportedLevel, n.CertificateExpiry)
 	}
 	for _, n := range nodes {
+		if n.Problem != "" {
+			t.Line("problem: %s: %s", n.ID, cli.Clean(n.Problem))
+		}
 		if n.Warning != "" {
 			t.Line("warning: %s: %s", n.ID, cli.Clean(n.Warning))
 		}

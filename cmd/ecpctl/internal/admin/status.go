@@ -51,13 +51,24 @@ node returns the list. Notes do not affect it.`,
 		if cmd.Flags().Changed("tenant") {
 			o.Tenant = env.Tenant
 		}
+		warned := false
+		list := func(ctx context.Context) (*wire.Status, error) {
+			status, err := c.Problems(ctx, o)
+			if err == nil && !warned {
+				warned = true
+				for _, code := range status.UnknownCodes {
+					env.Note("warning: --ignore has no effect for the unknown code %q", code)
+				}
+			}
+			return status, err
+		}
 		if watch {
 			return env.Watch(cmd.Context(), func(ctx context.Context) (any, func(*cli.Table), error) {
-				status, err := c.Problems(ctx, o)
+				status, err := list(ctx)
 				return status, func(t *cli.Table) { statusLines(t, status) }, err
 			})
 		}
-		status, err := c.Problems(cmd.Context(), o)
+		status, err := list(cmd.Context())
 		err = env.ShowResult(status, err, func(t *cli.Table) { statusLines(t, status) })
 		if err == nil && len(status.Problems) > 0 {
 			return &cli.ExitError{Code: cli.ExitProblems}
@@ -79,8 +90,12 @@ func statusLines(t *cli.Table, s *wire.Status) {
 	if s.Ignored > 0 {
 		summary += fmt.Sprintf(", %d ignored", s.Ignored)
 	}
-	t.Line("%s; checked %s, %s and %s", summary,
+	summary += fmt.Sprintf("; checked %s, %s and %s",
 		cli.Plural(s.Checked.Nodes, "node"), cli.Plural(s.Checked.Proxies, "proxy"), cli.Plural(s.Checked.Sites, "site"))
+	if len(s.Notes) > 0 {
+		summary += "; " + cli.Plural(len(s.Notes), "note")
+	}
+	t.Line("%s", summary)
 }
 
 // problemLines aligns the columns itself, because a table would shorten the causes.

@@ -2,7 +2,9 @@ package auth
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -58,9 +60,28 @@ For node certificates, see "ecpctl cluster".`,
 					}
 					t.Row(x.Expires, soon, x.Kind, x.Name, cmp.Or(strings.Join(x.Fleets, ","), "all"))
 				}
+				expiredLine(t, items)
 			})
 		}),
 	}
+}
+
+// expiredLine says which of the certificates that are marked "soon" have already expired. The items
+// are sorted by expiry.
+func expiredLine(t *cli.Table, items []wire.Expiry) {
+	expired := 0
+	for expired < len(items) && items[expired].Expires.Before(time.Now()) {
+		expired++
+	}
+	if expired == 0 {
+		return
+	}
+	last := items[expired-1]
+	text := fmt.Sprintf("%s %s has already expired", last.Kind, last.Name)
+	if expired > 1 {
+		text += ", like the " + cli.Plural(expired-1, "certificate") + " above it"
+	}
+	t.Line("warning: %s", cli.Clean(text))
 }
 
 func certsRevoked(env *cli.Env) *cobra.Command {
