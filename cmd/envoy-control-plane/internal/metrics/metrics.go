@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // NewRegistry makes the registry of the node's metrics, with those of the Go runtime
@@ -98,7 +99,7 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 			"Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. "+
 				"A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. "+
 				"Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter. "+
-				"The kind issuer counts local CAs that have at most 90 days left.",
+				"The kind issuer counts local CAs that have at most 90 days left. Unused site certificates do not count.",
 			"tenant", "kind"),
 		bytes: d("ecp_state_bytes", "Memory used by the data that Raft replicates, by kind: content (current configuration), "+
 			"history (old revisions), proxies (proxy records) or answers (responses stored for idempotency keys).", "kind"),
@@ -185,10 +186,14 @@ func (f *fleetCollector) countExpiring(st *fsm.State, gauge func(*prometheus.Des
 		}
 	}
 	for t := range st.Tenants("") {
+		var secrets []string
 		for x := range st.SecretsOf(t.Name, "") {
 			if fsm.ExpiresSoon(api.Validity(f.keys, x), now) {
-				expiring[key{t.Name, wire.ExpirySecret}]++
+				secrets = append(secrets, x.GetName())
 			}
+		}
+		if used := len(secrets) - len(revision.UnusedCertificates(st, t.Name, secrets)); used > 0 {
+			expiring[key{t.Name, wire.ExpirySecret}] = used
 		}
 		for x := range st.Issuers(t.Name, "") {
 			if _, soon := api.LocalCAExpiry(x.GetSpec().GetLocal(), now); soon {

@@ -143,6 +143,10 @@ func TestExpiringCertificates(t *testing.T) {
 				Info: &fsmpb.SecretInfo{Certificates: []*fsmpb.Certificate{certificate(left * 50)}},
 			}}})
 	}
+	commands = append(commands, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: &fsmpb.PutSecret{
+		Tenant: "default", Name: "unused", KeyId: "k", Sealed: []byte("x"), Hash: []byte("x"),
+		Info: &fsmpb.SecretInfo{Kind: "tls_certificate", Certificates: []*fsmpb.Certificate{certificate(time.Hour)}},
+	}}})
 	for name, daysLeft := range map[string]int{"old": 80, "new": 100} {
 		ca, err := pki.NewLocalCA(name, []string{"lab"}, now.AddDate(-10, 0, daysLeft))
 		if err != nil {
@@ -156,7 +160,7 @@ func TestExpiringCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const want = `# HELP ecp_expiring_certificates Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter. The kind issuer counts local CAs that have at most 90 days left.
+	const want = `# HELP ecp_expiring_certificates Proxy certificates and certificates stored in secrets (including service discovery credentials) that are overdue for renewal. A disconnected proxy's certificate counts only if it has expired and was already overdue when the proxy disconnected. Overdue means that at most a week is left, or a fifth of the lifetime if that is shorter. The kind issuer counts local CAs that have at most 90 days left. Unused site certificates do not count.
 # TYPE ecp_expiring_certificates gauge
 ecp_expiring_certificates{kind="issuer",tenant="default"} 1
 ecp_expiring_certificates{kind="proxy",tenant=""} 0
