@@ -99,7 +99,16 @@ func TestRestrictedWriterNeedsNoIndexes(t *testing.T) {
 	restricted := parseURL(t, dsn)
 	restricted.User = url.UserPassword(role, "test")
 	l.putFleet("default", "edge", "ann")
-	l.start(restricted.String(), 1, with(func(c *archive.Config) { c.MonthsAhead = 1 })).drainedWithoutError()
+	w := l.start(restricted.String(), 1, with(func(c *archive.Config) { c.MonthsAhead = 1 }))
+	w.drainedWithoutError()
+	wantMissing := func(want bool) {
+		t.Helper()
+		inventory, err := w.Inventory(t.Context())
+		if err != nil || (len(inventory.MissingIndexes) > 0) != want {
+			t.Errorf("inventory: %+v, %v", inventory, err)
+		}
+	}
+	wantMissing(true)
 	migrate(t, restricted.String())
 	migrate(t, dsn)
 	d.want("true", "SELECT to_regclass('idx_history_kind') IS NULL")
@@ -109,6 +118,7 @@ func TestRestrictedWriterNeedsNoIndexes(t *testing.T) {
 	buildIndexes(t, dsn)
 	d.awaitIndexes()
 	buildIndexes(t, restricted.String())
+	wantMissing(false)
 }
 
 func TestMigrateIndexesANewArchive(t *testing.T) {

@@ -72,6 +72,7 @@ func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) 
 	out := &wire.ArchiveDatabase{}
 	err := a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) (err error) {
 		out.Tables = nil
+		out.MissingIndexes = nil
 		id := a.cluster.State().Identity()
 		here := timeline{id.GetClusterId(), id.GetEpoch()}
 		if out.Cursor, out.ReportsAsOf, err = readCursor(ctx, tx, here); err != nil {
@@ -92,7 +93,11 @@ func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) 
 			}
 			out.Tables = append(out.Tables, t)
 		}
-		return nil
+		missing, err := missingFilterIndexes(ctx, tx.Conn())
+		for _, index := range missing {
+			out.MissingIndexes = append(out.MissingIndexes, index.Name)
+		}
+		return err
 	})
 	if err != nil {
 		return nil, err
