@@ -15,10 +15,28 @@ export const relayFailure = signal("");
 /** Whether the node has marked its last response as possibly out of date. */
 export const stale = signal(false);
 
-/** Updates `stale` on an idle page, which reads nothing while a cut-off node sends it no events. */
-export function checkStale() {
+/** Whether a health check has failed without any response since it began. A hung node fails no other request. */
+export const silent = signal(false);
+
+const healthTimeoutMs = 8000;
+let responses = 0;
+
+function noteResponse(response: Response) {
+  responses++;
+  silent.value = false;
+  stale.value = response.headers.has("Ecp-Stale");
+}
+
+/** Updates `stale` and `silent`, also on an idle page, which reads nothing while the node sends it no events. */
+export async function checkHealth() {
+  if (document.hidden) return;
   const headers = viaEcpctl ? { Authorization: "Bearer " + token.value } : undefined;
-  if (!document.hidden) fetch("/health", { cache: "no-store", headers }).then((r) => { stale.value = r.headers.has("Ecp-Stale"); }, () => {});
+  const before = responses;
+  try {
+    noteResponse(await fetch("/health", { cache: "no-store", headers, signal: AbortSignal.timeout(healthTimeoutMs) }));
+  } catch {
+    if (responses === before) silent.value = true;
+  }
 }
 
 /** Who uses the page. */
@@ -99,7 +117,7 @@ async function request<T>(url: string, init: RequestInit): Promise<T> {
     throw new Problem(0, "unreachable", viaEcpctl ? "ecpctl console is not responding." : "The node is not responding.");
   }
   reachable.value = true;
-  stale.value = answer.headers.has("Ecp-Stale");
+  noteResponse(answer);
   let body: any;
   try { body = JSON.parse(text); } catch { /* a proxy in between has answered */ }
   relayFailure.value = body?.code === "unreachable" ? body.detail : "";

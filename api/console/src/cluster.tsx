@@ -21,6 +21,8 @@ export function ClusterPage() {
         <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th><th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
         <tbody>{c.nodes.map((n) => <NodeRow key={n.id} node={n} index={c.index} />)}</tbody>
       </table>
+      {c.nodes.map((n) => n.problem && <p class="trouble">{n.id}: {n.problem}</p>)}
+      {c.nodes.map((n) => n.warning && <p class="hint">{n.id}: {n.warning}</p>)}
       <dl class="facts">
         {c.plan && <><dt>Next action</dt><dd>{c.plan}</dd></>}
         <dt>Archive</dt>

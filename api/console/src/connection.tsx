@@ -1,5 +1,5 @@
 // What users see when the node, or the `ecpctl console` in front of it, does not serve the page's requests.
-import { reachable, relayFailure, stale } from "./api";
+import { reachable, relayFailure, silent, stale } from "./api";
 import { useTitle } from "./parts";
 import { locked, viaEcpctl } from "./session";
 
@@ -14,6 +14,7 @@ function connectionProblem(): string {
   }
   if (!reachable.value) return "This node is not responding, so the data may be out of date. The page will update when the node is back.";
   if (relayFailure.value) return relayFailure.value + " The page retries automatically.";
+  if (silent.value) return "This node is not responding, or the connection to it is broken, so the data may be out of date.";
   if (stale.value) return "This node has no leader or is catching up, so the data may be out of date. Try the console of another node.";
   return "";
 }

@@ -2,7 +2,7 @@
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 import { Agents } from "./agents";
-import { checkStale, hasRole, me, path } from "./api";
+import { checkHealth, hasRole, me, path } from "./api";
 import { AuditPage } from "./audit";
 import { ChangePage } from "./change";
 import { ClusterPage } from "./cluster";
@@ -123,5 +123,5 @@ function Tenants({ now }: { now: string }) {
   );
 }
 
-setInterval(checkStale, 5000);
+setInterval(checkHealth, 5000);
 resume().then(() => render(<Root />, document.body));

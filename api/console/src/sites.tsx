@@ -2,7 +2,6 @@
 import { hasRole, path, query } from "./api";
 import { figure, MissingNodes, severity, useLive } from "./health";
 import { Badge, Command, count, few, Pager, Trouble, usePages, useTitle } from "./parts";
-import { Rejections } from "./proxies";
 import { link } from "./route";
 import { searched, SearchField } from "./search";
 import { Backends, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
@@ -20,6 +19,7 @@ export function Sites({ tenant }: { tenant: string }) {
   const streamPages = usePages(search + "\n" + window);
   const streams = useStreams(tenant, search, streamPages);
   const troubledStreams = streams.data?.items.filter((r) => severity(r.traffic.health)).length ?? 0;
+  const failing = [...sites, ...streams.data?.items ?? []].some((s) => s.traffic.health === "failing");
   const isEmpty = data?.total === 0 && !streams.data?.total;
   const isNew = isEmpty && !search;
   return (
@@ -28,8 +28,7 @@ export function Sites({ tenant }: { tenant: string }) {
         <h1>Sites</h1>
         {operator && <div class="actions"><a class="button main" href={link(tenant, "new-site")}>Add site</a></div>}
       </div>
-      {!search && <StatusCard tenant={tenant} />}
-      <Rejections tenant={tenant} />
+      {!search && <StatusCard tenant={tenant} failing={failing} />}
       {!isNew && (
         <div class="row filters">
           <SearchField label="Search sites" hint="hostname, request ID, client address" />

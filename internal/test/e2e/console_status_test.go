@@ -1,0 +1,51 @@
+//go:build full
+
+package e2e
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// TestConsoleProblems checks the card of problems, and the warning about a node that hangs.
+func TestConsoleProblems(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	node, err := url.Parse(c.urls[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	var hang sync.RWMutex
+	relay := httputil.NewSingleHostReverseProxy(node)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		hang.RLock()
+		if strings.HasSuffix(r.URL.Path, "/v1/status") {
+			r.URL.RawQuery += "&ignore=DiskSpaceLow" // the test cannot choose how full its machine's disk is
+		}
+		hang.RUnlock()
+		relay.ServeHTTP(w, r)
+	}))
+	t.Cleanup(front.Close)
+	b := openConsole(t, front.URL)
+	b.sees("No problems")
+
+	hang.Lock()
+	resume := sync.OnceFunc(hang.Unlock)
+	defer resume()
+	b.sees("This node is not responding", "Status unknown")
+	resume()
+	b.lacks("is not responding")
+
+	// The site is failing, but that is no problem in a fleet without proxies.
+	put(t, c.urls[0]+"/api/v1/tenants/default/endpoints/web", `{"endpoints": []}`)
+	c.ecpctl(0, "", "expose", "shop.test", "web", "--no-tls", "--fleet", "edge")
+	b.sees("no outage is confirmed", "no known proxy serves them")
+	b.accessible()
+	b.press("edge")
+	b.sees("No proxy has connected yet")
+}
