@@ -137,7 +137,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 		x.post(upgradePath, `{"to":"1.40.2"}`).is(200)
 		time.Sleep(24 * time.Hour)
 	}},
-	diagnosis.NoProxies: {"note", "proxies list --fleet edge", func(x *installation) {
+	diagnosis.NoProxies: {"note", "sites --fleet edge", func(x *installation) {
 		x.change(web, rawSites("shop"))
 	}},
 	diagnosis.ProxiesLost: {"critical", "proxies list --fleet edge", func(x *installation) {

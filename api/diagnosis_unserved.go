@@ -66,7 +66,7 @@ func (k *checkup) noteFleetsWithoutProxies(ctx context.Context) {
 			}
 			noted++
 			t.Add(diagnosis.NoProxies, diagnosis.Fleet(t.tenant, f.GetName()),
-				"the fleet has sites, but no known proxy serves them", t.ecpctl("proxies", "list", "--fleet", f.GetName()))
+				"the fleet has sites, but no known proxy serves them", t.ecpctl("sites", "--fleet", f.GetName()))
 		}
 	}
 }
