@@ -13,24 +13,30 @@ import (
 // explainTime limits the second probe of explainRefusals.
 const explainTime = 2 * time.Second
 
-// explainRefusals corrects the reasons for TLS backends with both IPv4 and IPv6 addresses, such as
-// localhost. After a failed handshake, Envoy tries the other address and reports only that failure,
-// which is usually a refusal. A second probe tries each family separately. No outcome changes.
+// HidesHandshakeFailures reports whether a cluster tries TLS on both IPv4 and IPv6, as for localhost.
+// After a failed handshake, Envoy tries the other address and reports only that failure, which is
+// usually a refusal.
+func HidesHandshakeFailures(c *clusterv3.Cluster) bool {
+	return c.GetDnsLookupFamily() == clusterv3.Cluster_ALL && describe(c).tls
+}
+
+// explainRefusals corrects the reasons of refusals that may hide a failed handshake. If there is time,
+// a second probe tries each address family separately. No outcome changes.
 func (s sender) explainRefusals(ctx context.Context, p Probe, stream *probepb.Stream, results []*probepb.Result) {
 	var separate []Request
 	var originals []*probepb.Result
 	for i, r := range p.Requests {
-		triesBoth := r.Cluster.GetDnsLookupFamily() == clusterv3.Cluster_ALL
-		if !triesBoth || !isRefusal(results[i]) || !describe(r.Cluster).tls {
+		if !isRefusal(results[i]) || !HidesHandshakeFailures(r.Cluster) {
 			continue
 		}
+		results[i].Reason = "has a bad certificate, or is not listening for TLS"
 		// AUTO prefers IPv6. Unlike V6_ONLY, it does not wait for an address that the name lacks.
 		for _, family := range []clusterv3.Cluster_DnsLookupFamily{clusterv3.Cluster_AUTO, clusterv3.Cluster_V4_PREFERRED} {
 			r.Cluster = proto.CloneOf(r.Cluster)
 			r.Cluster.DnsLookupFamily = family
 			separate = append(separate, r)
-			originals = append(originals, results[i])
 		}
+		originals = append(originals, results[i])
 	}
 	requests, err := encodeRequests(separate)
 	limit := explainTime
@@ -43,12 +49,17 @@ func (s sender) explainRefusals(ctx context.Context, p Probe, stream *probepb.St
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	second := s.run(ctx, p, &probepb.Run{Stream: stream, Requests: requests, Optional: true}).GetResults()
-	if len(second) != len(originals) {
+	if len(second) != len(separate) {
 		return
 	}
-	for i, r := range second {
-		if Outcome(r.GetOutcome()) == Unreachable && !isRefusal(r) {
-			originals[i].Reason = r.GetReason()
+	for i, original := range originals {
+		v6, v4 := second[2*i], second[2*i+1]
+		decisive := v4
+		if isRefusal(v4) && !isRefusal(v6) {
+			decisive = v6
+		}
+		if Outcome(decisive.GetOutcome()) == Unreachable {
+			original.Reason = decisive.GetReason()
 		}
 	}
 }

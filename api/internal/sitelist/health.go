@@ -193,7 +193,7 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 	case c.health == wire.TrafficNoData:
 		out.LoggedFailures, out.Reason = int64(math.Round(log.Logged)), l.whyNoData(site, statistics)
 		if log.Logged > 0 {
-			out.Reason = log.Top.Reason + "; " + out.Reason
+			out.Reason = l.qualifyRefusal(site, log.Top.Reason, log.Top) + "; " + out.Reason
 		}
 		return out
 	case c.health == wire.TrafficIdle:
@@ -211,6 +211,7 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 	case c.health == wire.TrafficDegraded, t.log.Refused > c.requests-half:
 		out.Reason = cmp.Or(log.TopClientError.Reason, "only 4xx responses")
 	}
+	out.Reason = l.qualifyRefusal(site, out.Reason, t.log.Recent, log.TopError)
 	percent := func(n float64) float64 { return round(100 * n / max(c.requests, half)) }
 	out.Requests, out.RequestsPerSecond = int64(math.Round(c.requests)), round(c.requests/max(l.Routes.Seconds, .1))
 	out.ErrorPercent, out.ClientErrorPercent, out.SlowPercent = new(percent(c.errors)), new(percent(c.clientErrors)), percent(c.slow)
