@@ -195,7 +195,7 @@ func (x *alarm) updateCause(l *Live, site *explain.Site, t *trend) {
 		x.cause = &alarmCause{repaired: map[string]bool{}}
 	}
 	c := x.cause
-	c.reason = cmp.Or(t.log.Recent.Reason, c.reason, "5xx responses")
+	c.reason = cmp.Or(l.qualifyRefusal(site, t.log.Recent.Reason, t.log.Recent), c.reason, "5xx responses")
 	c.addRules(l, site)
 	anyBroken := slices.ContainsFunc(site.Rules, func(r *wire.SiteRule) bool { return c.isBroken(ruleKey(r)) })
 	stillFails := t.Latest.Errors > 0 || t.log.Timeline[0].Errors+t.log.Timeline[1].Errors > 0

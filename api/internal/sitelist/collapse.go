@@ -124,7 +124,8 @@ func (l *Live) hasCollapsed(x *trafficpb.Incident, site *explain.Site, r *rule) 
 	case !c.hasFallenTo(suspectedShare, x):
 		return c.suspect(x)
 	case erring && l.age(x.Since) >= confirmationTime && c.hasFallenTo(collapsedShare, x):
-		x.Cause = "requests that used to succeed now fail: " + cmp.Or(logged.Recent.Reason, "5xx responses")
+		reason := l.qualifyRefusal(site, logged.Recent.Reason, logged.Recent)
+		x.Cause = "requests that used to succeed now fail: " + cmp.Or(reason, "5xx responses")
 	}
 	return true
 }

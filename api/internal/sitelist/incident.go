@@ -130,7 +130,7 @@ func (l *Live) cannotConnect(x *trafficpb.Incident, site *explain.Site, r *rule)
 		x.Cause = "the proxies cannot connect to " + backendName(l.servingCluster(x.Cluster))
 		detail := use.ConnectionProblem()
 		if logged := l.Log.Trend(site.Host, r.names...).Recent; logged.Unreachable() {
-			detail = cmp.Or(detail, logged.Reason)
+			detail = cmp.Or(detail, l.qualifyRefusal(site, logged.Reason, logged))
 		}
 		if detail != "" {
 			x.Cause += ": " + detail
