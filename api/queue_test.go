@@ -16,10 +16,9 @@ func numberedCluster(n int) string {
 }
 
 // starve supersedes a baking rollout of the fleet for two minutes.
-func (r *rig) starve(t *testing.T) {
-	t.Helper()
-	connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
-	connect(t, r.ledger, "default", "edge", "p2", "10.0.0.2:1", 2)
+func (r *rig) starve() {
+	connect(r.t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)
+	connect(r.t, r.ledger, "default", "edge", "p2", "10.0.0.2:1", 2)
 	r.change(numberedCluster(1))
 	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{
 		Verdicts: []*fsmpb.RolloutVerdict{{Tenant: "default", Fleet: "edge", To: 1, Action: fsmpb.RolloutVerdict_ADVANCE}},
@@ -41,7 +40,7 @@ func TestStarvedFleetNamesItsRemedy(t *testing.T) {
 				t.Errorf("no %s in %s", text, body)
 			}
 		}
-		r.starve(t)
+		r.starve()
 		r.get(problemsPath).lists("note RolloutStarved edge")
 		wantText(r.get(problemsPath).raw, "--changes independent")
 

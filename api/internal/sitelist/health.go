@@ -57,6 +57,8 @@ type Live struct {
 	StatName func(name string, body []byte) string
 
 	rejections Rejections
+	// watched collects the statistics names of the clusters that the next judgement needs.
+	watched []string
 	// routeNames has the names of a site's rules by their statistics. It is filled on demand.
 	routeNames map[*explain.Site]map[wire.RouteMetrics][]string
 }
@@ -193,7 +195,7 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 	case c.health == wire.TrafficNoData:
 		out.LoggedFailures, out.Reason = int64(math.Round(log.Logged)), l.whyNoData(site, statistics)
 		if log.Logged > 0 {
-			out.Reason = log.Top.Reason + "; " + out.Reason
+			out.Reason = l.qualifyRefusal(site, log.Top.Reason, log.Top) + "; " + out.Reason
 		}
 		return out
 	case c.health == wire.TrafficIdle:
@@ -211,6 +213,7 @@ func (l *Live) figures(site *explain.Site, statistics []string, log *requestlog.
 	case c.health == wire.TrafficDegraded, t.log.Refused > c.requests-half:
 		out.Reason = cmp.Or(log.TopClientError.Reason, "only 4xx responses")
 	}
+	out.Reason = l.qualifyRefusal(site, out.Reason, t.log.Recent, log.TopError)
 	percent := func(n float64) float64 { return round(100 * n / max(c.requests, half)) }
 	out.Requests, out.RequestsPerSecond = int64(math.Round(c.requests)), round(c.requests/max(l.Routes.Seconds, .1))
 	out.ErrorPercent, out.ClientErrorPercent, out.SlowPercent = new(percent(c.errors)), new(percent(c.clientErrors)), percent(c.slow)

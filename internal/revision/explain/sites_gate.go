@@ -8,17 +8,21 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // gate is what one filter chain contributes to the sites behind it.
 type gate struct {
-	secrets []string
+	secrets  []string
+	clientCA *clientCA
 	// protection applies to every connection. filters may protect single routes.
 	protection []string
 	filters    []guard
 	logged     bool
+	// statistics is the statistics name of the connection manager.
+	statistics string
 }
 
 // guard is an HTTP filter that controls access.
@@ -72,11 +76,13 @@ func (m *mapper) newGate(settings revision.ChainSettings) *gate {
 	g := &gate{logged: slices.ContainsFunc(settings.Manager.GetAccessLog(), func(l *accesslogv3.AccessLog) bool {
 		return l.GetTypedConfig().MessageName().Name() == "HttpGrpcAccessLogConfig"
 	})}
+	g.statistics = names.Stat(settings.Manager.GetStatPrefix())
 	for _, secret := range settings.TLS.GetCommonTlsContext().GetTlsCertificateSdsSecretConfigs() {
 		if revision.FromUs(secret.GetSdsConfig()) {
 			g.secrets = append(g.secrets, secret.GetName())
 		}
 	}
+	g.clientCA = clientCAOf(settings.TLS)
 	if settings.TLS.GetRequireClientCertificate().GetValue() {
 		g.protection = append(g.protection, "client_certificate")
 	}
