@@ -3,12 +3,13 @@ package main
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
 // excusedTests returns, by suite, the tests that the entries "compat: RELEASE SUITE TEST" excuse.
-// An entry applies only to its own release: in the next one, the test describes the new behaviour.
-func excusedTests(exceptions, release string) (map[string][]string, error) {
+// Only the entries of the given releases apply.
+func excusedTests(exceptions string, releases ...string) (map[string][]string, error) {
 	excused := map[string][]string{}
 	lines := strings.Split(exceptions, "\n")
 	for i, line := range lines {
@@ -23,7 +24,7 @@ func excusedTests(exceptions, release string) (map[string][]string, error) {
 		if i+1 == len(lines) || !reason.MatchString(lines[i+1]) {
 			return nil, fmt.Errorf("line %d has no reason: write it below, indented with spaces", i+1)
 		}
-		if fields[0] == release {
+		if slices.Contains(releases, fields[0]) {
 			suite := fields[1]
 			excused[suite] = append(excused[suite], fields[2])
 		}

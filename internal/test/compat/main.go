@@ -1,4 +1,4 @@
-// Command compat runs the black-box tests of the latest release against the programs in bin. Those
+// Command compat runs the black-box tests of an earlier release against the programs in bin. Those
 // tests stand for the scripts of the release's users: today's tests cannot notice a break that was
 // committed together with a matching change of a test. Run it with "make compat".
 package main
@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -32,6 +33,8 @@ const peerTest = "TestIngressNginxRecording"
 type runner struct {
 	// root is the absolute path of the checkout whose programs are tested.
 	root string
+	// release is the entry of releasesFile whose tests run. If it is empty, the latest is used.
+	release string
 	// tests is a regular expression that selects tests. If it is empty, all tests run.
 	tests string
 	out   io.Writer
@@ -40,6 +43,7 @@ type runner struct {
 func main() {
 	r := runner{out: os.Stdout}
 	flag.StringVar(&r.root, "root", "", "absolute path of the checkout")
+	flag.StringVar(&r.release, "release", "", "the release whose tests run (default: the latest)")
 	flag.StringVar(&r.tests, "tests", "", "run only the tests that match this regular expression")
 	flag.Parse()
 
@@ -56,15 +60,16 @@ func (r *runner) run(ctx context.Context, suites []string) error {
 	if len(suites) == 0 {
 		return errors.New("name at least one suite in " + suitesDir)
 	}
-	release, err := r.latestRelease()
+	releases, err := r.releaseAndLater()
 	if err != nil {
 		return err
 	}
+	release := releases[0]
 	exceptions, err := os.ReadFile(filepath.Join(r.root, exceptionsFile))
 	if err != nil {
 		return err
 	}
-	excused, err := excusedTests(string(exceptions), release)
+	excused, err := excusedTests(string(exceptions), releases...)
 	if err != nil {
 		return fmt.Errorf("%s: %w", exceptionsFile, err)
 	}
@@ -110,16 +115,25 @@ func (r *runner) runSuites(ctx context.Context, dir, release string, suites []st
 	return nil
 }
 
-func (r *runner) latestRelease() (string, error) {
+// releaseAndLater returns the chosen release and all later ones, whose exceptions apply. Those of
+// earlier releases do not, because the chosen release's tests already describe the new behaviour.
+func (r *runner) releaseAndLater() ([]string, error) {
 	list, err := os.ReadFile(filepath.Join(r.root, releasesFile))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	commits := strings.Fields(string(list))
 	if len(commits) == 0 {
-		return "", errors.New(releasesFile + " lists no release")
+		return nil, errors.New(releasesFile + " lists no release")
 	}
-	return commits[len(commits)-1], nil
+	if r.release == "" {
+		return commits[len(commits)-1:], nil
+	}
+	first := slices.Index(commits, r.release)
+	if first < 0 {
+		return nil, fmt.Errorf("%s does not list the release %q", releasesFile, r.release)
+	}
+	return commits[first:], nil
 }
 
 // checkOut fills dir with the release's files, and with today's programs.

@@ -56,6 +56,8 @@ func TestOnlyAnExceptionExcusesABreak(t *testing.T) {
 	write("api/console/package.json", "{}")
 	write(openAPIFile, "released")
 	write(suitesDir+"/e2e/e2e_test.go", releasedSuite)
+	commit("older")
+	write(openAPIFile, "released again")
 	commit("latest")
 	write(openAPIFile, "today")
 	write(suitesDir+"/e2e/e2e_test.go", "package e2e\n")
@@ -64,15 +66,19 @@ func TestOnlyAnExceptionExcusesABreak(t *testing.T) {
 
 	const entry = " e2e TestPrograms/ecp\n    A permitted change.\n"
 	for _, c := range []struct {
-		name, broken, exceptions string
-		passes                   bool
+		name, release, broken, exceptions string
+		passes                            bool
 	}{
 		{name: "no break", passes: true},
 		{name: "a break", broken: "ecp"},
 		{name: "an excused break", broken: "ecp", exceptions: "compat: latest" + entry, passes: true},
-		{name: "an entry for another release", broken: "ecp", exceptions: "compat: older" + entry},
+		{name: "an entry for an earlier release", broken: "ecp", exceptions: "compat: older" + entry},
 		{name: "an entry for another test", broken: "ecpctl", exceptions: "compat: latest" + entry},
+		{name: "a break of an older release", release: "older", broken: "ecp"},
+		{name: "its own entry", release: "older", broken: "ecp", exceptions: "compat: older" + entry, passes: true},
+		{name: "a later entry", release: "older", broken: "ecp", exceptions: "compat: latest" + entry, passes: true},
 	} {
+		r.release = c.release
 		write("bin/ecp", "compatible")
 		write("bin/ecpctl", "compatible")
 		if c.broken != "" {
@@ -92,5 +98,10 @@ func TestOnlyAnExceptionExcusesABreak(t *testing.T) {
 		if err := r.run(t.Context(), []string{suite}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+
+	r.release = "today"
+	if err := r.run(t.Context(), []string{"e2e"}); err == nil || !strings.Contains(err.Error(), "does not list") {
+		t.Errorf("a commit that is no release: got %v", err)
 	}
 }
