@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestEventSchedules has subscribers disconnect, change nodes and read slowly at
@@ -30,7 +31,8 @@ import (
 func TestEventSchedules(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	for seed := range testkit.Seeds(t, 30) {
+	schedules := short.Tiers{Full: 30, Soak: 2100}
+	for seed := range schedules.Seeds(t) {
 		w.schedule(seed)
 		if t.Failed() {
 			t.Fatalf("that was seed %d", seed)

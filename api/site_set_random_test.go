@@ -186,7 +186,8 @@ func TestRandomSiteSets(t *testing.T) {
 	}
 	g := siteGenerator{rand.New(rand.NewPCG(testkit.Seed(t), 0)), chain}
 	var previous []wire.SiteEntry
-	for round := range short.Count(12 * testkit.Scale(t)) {
+	rounds := short.Tiers{Quick: 3, Full: 12, Soak: 840}
+	for round := range rounds.Count(t) {
 		set := wire.SiteSet{Bind: g.maybe("::", "0.0.0.0"), AccessLog: g.some("stdout|none"), TrustedProxies: g.some("10.1.0.0/16|none")}
 		for _, host := range []string{":9000", "a.example.com", "b.example.com"} {
 			set.Sites = append(set.Sites, g.entry(host))

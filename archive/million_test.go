@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/archive"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // If a plan has changed on purpose, this writes the new one:
@@ -90,6 +91,7 @@ type reportCase struct {
 // TestReportsOnAMillionRows runs each report on six months of events. Its plan must match the
 // stored one, which uses indexes and opens only the partitions that it needs.
 func TestReportsOnAMillionRows(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	a, major := loadMillion(t)
 	for _, c := range reportCases() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // writers write on several nodes at the same time, until they are stopped.
@@ -49,6 +50,7 @@ func (w *writers) on(n *Node, pace time.Duration) (stop func() error) {
 }
 
 func TestGrowToTwentyAndShrinkBack(t *testing.T) {
+	short.Soak(t)
 	simulated(t, func(t *testing.T) {
 		const count, keep, batch = 20, 3, 4
 		sites := grown(t, keep, count, func(i int, c *Config, _ *Deps) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestSimulationFinds breaks an assumption of the nodes, or a duty of the clients, in
@@ -16,6 +18,7 @@ import (
 // transfer that is stuck. They have tests of their own: TestCrashInAVoteGivesNoSecondVote,
 // TestStuckTransferDoesNotStopWrites.
 func TestSimulationFinds(t *testing.T) {
+	short.Soak(t)
 	for name, broken := range map[string]func(p *simPlan, seed uint64){
 		"a disk that loses a synced vote": func(p *simPlan, seed uint64) {
 			p.forgets = "vote"

@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/test/neighbours"
+	"github.com/org/envoy-control-plane/internal/test/short"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -110,7 +111,7 @@ func (n *neighbourhood) wantBlamed(site *neighbours.Site) {
 func TestStandingRejection(t *testing.T) {
 	for i, url := range neighbours.Types {
 		for _, p := range []content.Protocol{content.StateOfTheWorld, content.Delta} {
-			if testkit.Scale(t) > 1 || i%2 == int(p) {
+			if short.Soaking() || i%2 == int(p) {
 				t.Run(fsm.ShortType(url)+"/"+p.String(), func(t *testing.T) { testStandingRejection(t, url, p) })
 			}
 		}

@@ -389,7 +389,8 @@ func TestModel(t *testing.T) {
 	seeds := []uint64{ // these have found bugs
 		203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 32999, 791038571, 900002921,
 	}
-	seeds = slices.AppendSeq(seeds, short.Seeds(t, 50))
+	schedules := short.Tiers{Quick: 10, Full: 250, Soak: 14000}
+	seeds = slices.AppendSeq(seeds, schedules.Seeds(t))
 	for _, seed := range seeds {
 		t.Run("seed="+strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()

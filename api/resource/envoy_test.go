@@ -16,12 +16,14 @@ import (
 	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestWhatEnvoyTakes changes the corpus at random and asks the real Envoy about each
 // change: what it takes is taken here too. Null in a list is not, nor is a listener
 // without a name, which xDS needs.
 func TestWhatEnvoyTakes(t *testing.T) {
+	short.Soak(t)
 	envoy, err := local.FindEnvoy()
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +34,7 @@ func TestWhatEnvoyTakes(t *testing.T) {
 	}
 	seed := testkit.Seed(t)
 	random, taken := rand.New(rand.NewPCG(seed, 0)), 0
-	changes := 125 * int(testkit.Scale(t)) // each one starts an Envoy
+	changes := 500 * int(testkit.Scale(t)) // each one starts an Envoy
 	for range changes {
 		item := read(t, files[random.IntN(len(files))])
 		typeURL := item["@type"]

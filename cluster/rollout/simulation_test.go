@@ -17,7 +17,8 @@ import (
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	fleets := []string{"a", "aa", "aaa", "aaaaa", "ab", "aab", "aaabbb", "aaaaaaabbbcc"}
-	for seed := range short.Seeds(t, 40) {
+	schedules := short.Tiers{Quick: 8, Full: 200, Soak: 20000}
+	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, seed, fleets[seed%uint64(len(fleets))], func(w *world) {

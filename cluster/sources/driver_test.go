@@ -19,9 +19,9 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // fake is a cluster of one node, which leads while follow runs, and applies commands at once. Its registries answer what the test
@@ -347,7 +347,8 @@ func TestFailingSource(t *testing.T) {
 // has what the sources say, as far as these can be believed.
 func TestRandomSources(t *testing.T) {
 	t.Parallel()
-	for seed := range testkit.Seeds(t, 30) {
+	schedules := short.Tiers{Full: 30, Soak: 2100}
+	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))

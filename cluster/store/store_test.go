@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func open(t *testing.T, dir string) *Stores {
@@ -383,7 +383,8 @@ func TestFlippedBits(t *testing.T) {
 		t.Fatal(err)
 	}
 	seeds := []uint64{841325166} // makes a cycle of pages
-	for _, seed := range slices.AppendSeq(seeds, testkit.Seeds(t, 20)) {
+	corruptions := short.Tiers{Full: 20, Soak: 1400}
+	for _, seed := range slices.AppendSeq(seeds, corruptions.Seeds(t)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		file := []string{logFile, stableFile}[random.IntN(2)]
 		dir := t.TempDir()

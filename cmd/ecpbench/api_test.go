@@ -13,9 +13,11 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func TestAPI(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
 	"github.com/org/envoy-control-plane/deploy/local"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // measuredClusters runs write or failover. write also measures etcd, if that is
@@ -49,6 +50,7 @@ func wantFigures(t *testing.T, r *result, names ...string) {
 }
 
 func TestWrite(t *testing.T) {
+	tier.Soak(t)
 	r := measuredClusters(t, "write", "--clients", "6", "--for", "500ms")
 	wantFigures(t, r, "writes per second", "writes: time, p50", "writes: time, max")
 	for _, o := range r.Servers {
@@ -62,6 +64,7 @@ func TestWrite(t *testing.T) {
 }
 
 func TestWriteAtARate(t *testing.T) {
+	tier.Soak(t)
 	r := measuredClusters(t, "write", "--clients", "3", "--rate", "60", "--for", "1s", "--busy", "1", "--syncs=false")
 	wantFigures(t, r, "writes per second")
 	if f := r.Servers[len(r.Servers)-1].figure("writes per second"); f != nil && f.Value > 90 {
@@ -70,6 +73,7 @@ func TestWriteAtARate(t *testing.T) {
 }
 
 func TestFailover(t *testing.T) {
+	tier.Soak(t)
 	for _, args := range [][]string{{"--kills", "1"}, {"--kills", "2", "--orderly"}, {"--kills", "1", "--pause", "300ms"}} {
 		r := measuredClusters(t, append([]string{"failover", "--clients", "2"}, args...)...)
 		wantFigures(t, r, "until the next acknowledged write, p50", "until the next acknowledged write, max")
@@ -77,6 +81,7 @@ func TestFailover(t *testing.T) {
 }
 
 func TestStrategy(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -94,6 +99,7 @@ func TestStrategy(t *testing.T) {
 }
 
 func TestFanoutBesideRequestLogs(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -106,6 +112,7 @@ func TestFanoutBesideRequestLogs(t *testing.T) {
 }
 
 func TestClusterMisuse(t *testing.T) {
+	tier.Soak(t)
 	bin, err := exec.LookPath("true")
 	if err != nil {
 		t.Fatal(err)
@@ -135,6 +142,7 @@ func TestClusterMisuse(t *testing.T) {
 }
 
 func TestSources(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -155,6 +163,7 @@ func TestSources(t *testing.T) {
 }
 
 func TestRoutes(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -169,6 +178,7 @@ func TestRoutes(t *testing.T) {
 }
 
 func TestRoutesWithCertificatesInSeveralFleets(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -181,11 +191,13 @@ func TestRoutesWithCertificatesInSeveralFleets(t *testing.T) {
 }
 
 func TestRequests(t *testing.T) {
+	tier.Soak(t)
 	r := measuredClusters(t, "requests", "--requests", "2000", "--neighbor")
 	wantFigures(t, r, "CPU per request")
 }
 
 func TestRelease(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -9,9 +9,11 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/namespace"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func TestRoutesInKubernetes(t *testing.T) {
+	tier.Soak(t)
 	if !namespace.Enter(t, func() error {
 		if _, err := local.Binaries(t.Context()); err != nil {
 			return err

@@ -10,9 +10,11 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
 	"github.com/org/envoy-control-plane/deploy/local"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func TestIsolation(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // smallCluster runs the cluster benchmark with a few proxies.
@@ -37,6 +38,7 @@ func smallCluster(t *testing.T, args ...string) *result {
 }
 
 func TestCluster(t *testing.T) {
+	tier.Soak(t)
 	r := smallCluster(t)
 	for _, v := range r.Violations {
 		// The others depend on the speed of the machine.
@@ -55,6 +57,7 @@ func TestCluster(t *testing.T) {
 }
 
 func TestClusterReportsAPhaseThatDoesNotConverge(t *testing.T) {
+	tier.Soak(t)
 	r := smallCluster(t, "--phase-timeout", "1ns")
 	for _, size := range []string{"20", "40"} {
 		if !slices.ContainsFunc(r.Violations, func(v violation) bool {

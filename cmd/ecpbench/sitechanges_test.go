@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/local"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func measuredSites(t *testing.T, args ...string) *result {
@@ -20,6 +21,7 @@ func measuredSites(t *testing.T, args ...string) *result {
 }
 
 func TestSitesWithOrders(t *testing.T) {
+	tier.Soak(t)
 	ours := measuredSites(t, "--orders", "--broken", "3", "--changes", "1").Servers[0]
 	for _, name := range []string{
 		"until all certificates are served", "a renewal meanwhile, until served", "one more site meanwhile, until its certificate",
@@ -37,6 +39,7 @@ func TestSitesWithOrders(t *testing.T) {
 
 // TestSites includes Caddy, whose reloads close connections, to show that the benchmark notices that.
 func TestSites(t *testing.T) {
+	tier.Soak(t)
 	r := measuredSites(t, "--servers", "caddy,ecp", "--changes", "1", "--rest", "100ms")
 	for i, survives := range []float64{0, 1} {
 		server := r.Servers[i]

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // ecpbench runs a command line and returns what it wrote.
@@ -50,6 +52,7 @@ func measured(t *testing.T, args ...string) *result {
 }
 
 func TestFanout(t *testing.T) {
+	tier.Soak(t)
 	for _, p := range []protocol{delta, stateOfTheWorld} {
 		t.Run(string(p), func(t *testing.T) {
 			r := measured(t, append(small("fanout", p), "--changes", "20")...)
@@ -67,6 +70,7 @@ func TestFanout(t *testing.T) {
 }
 
 func TestFleets(t *testing.T) {
+	tier.Soak(t)
 	r := measured(t, append(small("fanout", delta), "--changes", "20", "--fleets", "10", "--clusters", "3", "--distinct", "--rounds", "1")...)
 	if r.Fleets != 10 || !r.Distinct {
 		t.Errorf("head of the result: %+v", *r)
@@ -82,6 +86,7 @@ func TestFleets(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
+	tier.Soak(t)
 	r := measured(t, append(small("fanout", delta), "--tls", "--changes", "20", "--fleets", "10", "--clusters", "3", "--rounds", "1")...)
 	if r.Baseline != "ecp" || len(r.Servers) != 2 || r.Servers[1].Server != ecpTLS {
 		t.Fatalf("result: %+v", *r)
@@ -93,6 +98,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestRate(t *testing.T) {
+	tier.Soak(t)
 	r := measured(t, append(small("fanout", delta), "--rate", "200", "--for", "600ms", "--rounds", "1", "--servers", "ecp")...)
 	if r.Changes != 120 || r.Rate != 200 || len(r.Servers[0].Figures) != 9 {
 		t.Errorf("result: %+v", *r)
@@ -105,6 +111,7 @@ func TestRate(t *testing.T) {
 }
 
 func TestAgain(t *testing.T) {
+	tier.Soak(t)
 	for _, p := range []protocol{delta, stateOfTheWorld} {
 		r := measured(t, append(small("connect", p), "--again", "--rounds", "1", "--servers", "b0,ecp")...)
 		for _, o := range r.Servers {
@@ -120,6 +127,7 @@ func TestAgain(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
+	tier.Soak(t)
 	for _, p := range []protocol{delta, stateOfTheWorld} {
 		r := measured(t, append(small("connect", p), "--drain", "--rounds", "1", "--servers", "b0,ecp")...)
 		for _, o := range r.Servers {
@@ -134,6 +142,7 @@ func TestDrain(t *testing.T) {
 }
 
 func TestConnect(t *testing.T) {
+	tier.Soak(t)
 	for _, p := range []protocol{delta, stateOfTheWorld} {
 		t.Run(string(p), func(t *testing.T) {
 			r := measured(t, small("connect", p)...)
@@ -189,6 +198,7 @@ func checkFigure(t *testing.T, server string, f figure) {
 }
 
 func TestTableAndProfiles(t *testing.T) {
+	tier.Soak(t)
 	dir := filepath.Join(t.TempDir(), "profiles")
 	stdout, stderr := ecpbench(t, exitDone, "connect", "--streams", "5", "--rounds", "1", "--clusters", "2",
 		"--settle", "0s", "--servers", "ecp,b0", "--profile", dir)
@@ -212,6 +222,7 @@ func TestTableAndProfiles(t *testing.T) {
 
 // TestTimeout checks that a run that is cut off says so and leaves no process.
 func TestTimeout(t *testing.T) {
+	tier.Soak(t)
 	_, stderr := ecpbench(t, exitTimeout, "fanout", "--streams", "20", "--changes", "5000", "--rounds", "1",
 		"--settle", "0s", "--timeout", "1s")
 	if !strings.Contains(stderr, errTimeout.Error()) {
@@ -221,6 +232,7 @@ func TestTimeout(t *testing.T) {
 }
 
 func TestInterrupt(t *testing.T) {
+	tier.Soak(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	interrupted, stop := context.WithCancel(context.Background())
@@ -249,6 +261,7 @@ func noChildren(t *testing.T) {
 }
 
 func TestMisuse(t *testing.T) {
+	tier.Soak(t)
 	for _, args := range [][]string{
 		{},
 		{"nothing"},
@@ -290,6 +303,7 @@ func TestMisuse(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
+	tier.Soak(t)
 	for _, command := range []string{"fanout", "connect"} {
 		stdout, _ := ecpbench(t, exitDone, command, "--help")
 		for _, want := range []string{"Raft, disk and the REST API are not involved", "Examples:", "--streams"} {
@@ -306,6 +320,7 @@ func TestHelp(t *testing.T) {
 // TestStorm checks that all newcomers are configured and the bystanders get
 // their changes.
 func TestStorm(t *testing.T) {
+	tier.Soak(t)
 	for _, p := range []protocol{delta, stateOfTheWorld} {
 		t.Run(string(p), func(t *testing.T) {
 			r := measured(t, append(small("connect", p), "--storm")...)

@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // firstRoutineBaseline is the oldest release that make api-check compares. It is compatible with those
-// before it, so they are compared only if ECP_ALL_RELEASES is set, as in make soak.
+// before it, so they are compared only in make soak.
 const firstRoutineBaseline = "8e015195"
 
 // TestGoAPICompatibility checks that programs written against a release still compile.
@@ -25,7 +27,7 @@ func TestGoAPICompatibility(t *testing.T) {
 		t.Fatal(err)
 	}
 	baselines := strings.Fields(string(list))
-	all := os.Getenv("ECP_ALL_RELEASES") != ""
+	all := short.Soaking()
 	if !all {
 		baselines = baselines[slices.Index(baselines, firstRoutineBaseline):]
 	}

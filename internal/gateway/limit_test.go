@@ -177,7 +177,8 @@ func TestKnownMultipliers(t *testing.T) {
 
 // TestAllocationsFollowInputAndOutputLimit makes each dimension minimal, maximal or something between.
 func TestAllocationsFollowInputAndOutputLimit(t *testing.T) {
-	for seed := range short.Seeds(t, 4) {
+	shapes := short.Tiers{Quick: 1, Full: 20}
+	for seed := range shapes.Seeds(t) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		size := func(least, most int) int {
 			return []int{least, least, most, least + random.IntN(most-least)}[random.IntN(4)]

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // These are the two properties of property_test.go, for Ingresses.
@@ -75,7 +75,8 @@ func TestBrokenIngressAdmitsNobody(t *testing.T) {
 			urls = append(urls, fmt.Sprintf(origin, path))
 		}
 	}
-	for seed := range testkit.Seeds(t, 2) {
+	rounds := short.Tiers{Full: 2, Soak: 60}
+	for seed := range rounds.Seeds(t) {
 		m := ingressSite(rand.New(rand.NewPCG(seed, 0)))
 		base := m.settle(t, nil).base
 		before := m.responses(t, base, urls...)
@@ -93,7 +94,8 @@ func TestIngressNamespacesDoNotAffectEachOther(t *testing.T) {
 	for _, origin := range []string{"http://shop.test", "https://shop.test", "http://alias.test", "https://alias.test"} {
 		urls = append(urls, origin+"/", origin+"/admin", origin+"/admin/a", origin+"/oauth2/x")
 	}
-	for seed := range testkit.Seeds(t, 10) {
+	rounds := short.Tiers{Full: 10, Soak: 300}
+	for seed := range rounds.Seeds(t) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := ingressSite(r)
 		base := m.settle(t, nil).base

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 const (
@@ -88,7 +88,8 @@ func TestBrokenObjectAdmitsNobody(t *testing.T) {
 		}
 	}
 	urls := slices.Sorted(maps.Keys(ordinary))
-	for seed := range testkit.Seeds(t, 8) {
+	rounds := short.Tiers{Full: 8, Soak: 240}
+	for seed := range rounds.Seeds(t) {
 		m := protectedSite(rand.New(rand.NewPCG(seed, 0)))
 		f := m.settle(t, nil)
 		before := m.responses(t, f.base, urls...)
@@ -145,7 +146,8 @@ func TestNamespacesDoNotAffectEachOther(t *testing.T) {
 		urls = append(urls, "http://"+host, "https://"+host)
 	}
 	urls = append(urls, "http://shop.test:8080", "https://shop.test:8443")
-	for seed := range testkit.Seeds(t, 40) {
+	rounds := short.Tiers{Full: 40, Soak: 1200}
+	for seed := range rounds.Seeds(t) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := append(model{
 			gatewayWith(listenerFor("a", "HTTPS", 443, "infra.test"), listenerFor("b", "HTTP", 80, "infra.test"), listenerFor("dns", "UDP", 53, "")),

@@ -19,7 +19,7 @@ import (
 func TestAgreesWithEnvoyOnDocuments(t *testing.T) {
 	t.Parallel()
 	validator := document.NewValidator()
-	outcomes := compareSeeds(t, 4, 3, func(seed uint64, ports []int) scenario {
+	outcomes := compareSeeds(t, 20, 3, func(seed uint64, ports []int) scenario {
 		g := newGenerator(seed)
 		documents := g.documents(ports[0], ports[1], ports[2])
 		s := scenario{seed: seed, source: strings.Join(documents, "\n---\n"), fleet: translate(t, validator, documents...)}

@@ -12,7 +12,7 @@ import (
 
 func TestAgreesWithEnvoyOnRawResources(t *testing.T) {
 	t.Parallel()
-	outcomes := compareSeeds(t, 10, 1, func(seed uint64, ports []int) scenario {
+	outcomes := compareSeeds(t, 50, 1, func(seed uint64, ports []int) scenario {
 		g := newGenerator(seed)
 		listener, secure := g.listener(ports[0])
 		s := scenario{seed: seed, source: listener}

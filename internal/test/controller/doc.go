@@ -4,5 +4,5 @@
 //
 // Each test has its own tenant, namespaces, GatewayClass and controller, and most run in parallel.
 // TestNextGatewayAPI also has its own API server.
-// With ECP_SCHEDULES above 1, as in `make soak`, faults are repeated and last longer.
+// With ECP_SOAK=1, as in `make soak`, faults are repeated and last longer.
 package controller

@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // fragileFleet is a scenario whose proxies die when they are sent the route "fatal".
@@ -191,7 +192,7 @@ func TestRemovalWhileRolloutWaitsForSpareProxy(t *testing.T) {
 	s.wantCondition("Gateway/edge", "Programmed=False Pending", "no other proxy of its build to spare")
 	s.delete("HTTPRoute/deleted")
 	s.await("the routes", "fatal steady", func() string { return s.documents("HTTPRoute") })
-	if testkit.Scale(t) > 1 { // the rollback takes two minutes
+	if short.Soaking() { // the rollback takes two minutes
 		s.wantResponse("deleted", "404")
 		s.wantHeld("HTTPRoute/$NS/fatal")
 		s.wantResponse("fatal", "404")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // updatesAround changes routes and endpoints immediately before and after a fault, under traffic, and
@@ -20,7 +21,8 @@ import (
 func (s *scenario) updatesAround(fault func()) {
 	s.traffic("steady", "a")
 	pod := "a"
-	for round := range testkit.Scale(s) {
+	rounds := short.Tiers{Full: 1, Soak: 4}
+	for round := range rounds.Count(s) {
 		name := func(prefix string) string { return fmt.Sprint(prefix, "-", round) }
 		s.route(name("deleted"), to("a"))
 		s.wantResponse(name("deleted"), pod)
@@ -48,7 +50,7 @@ func TestAPIServerKilled(t *testing.T) {
 	s := newScenario(t, sharedNodes).run()
 	s.updatesAround(func() {
 		kube.Kill()
-		if testkit.Scale(t) > 1 {
+		if short.Soaking() {
 			testkit.Until(t, "the controller has lost its Lease", func() bool { return s.controller.metric("leader") == 0 })
 		}
 		s.ok(nil, kube.Start(t.Context()))

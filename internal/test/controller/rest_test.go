@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // versions returns the Raft index, and the resourceVersion of everything but the Lease and the class.
@@ -59,7 +60,7 @@ func TestNothingIsWrittenAtRest(t *testing.T) {
 	})
 	s.restart()
 	testkit.Until(t, "the new controller has reconciled", func() bool { return s.controller.metric(`reconciles_total{queue="reports"}`) > 0 })
-	if testkit.Scale(t) > 1 {
+	if short.Soaking() {
 		testkit.Until(t, "the next audit", func() bool { return s.controller.metric(`reconciles_total{queue="audits"}`) > 1 })
 	}
 	time.Sleep(2 * time.Second)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 const podPort = 8080
@@ -159,7 +160,8 @@ func TestRollingUpdateFailsNoRequest(t *testing.T) {
 	hasHost := func(p *pod) bool {
 		return strings.Contains((&replica{url: "http://" + s.envoy.Admin}).read("/clusters"), "::"+p.Addr+"::")
 	}
-	for i := range 4 * int(testkit.Scale(t)) {
+	replacements := short.Tiers{Full: 4, Soak: 16}
+	for i := range int(replacements.Count(t)) {
 		leaving, staying, name := old[0], old[1], fmt.Sprint("a-", i+2)
 		// A pod that is not ready would answer with the wrong name.
 		s.slice("a", leaving.endpoint(ready), staying.endpoint(ready), startPod("not ready", podPort).endpoint(starting))

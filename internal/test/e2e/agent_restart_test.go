@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func (m *shopMachine) setMigration(value string) {
@@ -84,7 +85,8 @@ func TestAgentRestartsWithoutFailures(t *testing.T) {
 	m.setMigration("1")
 	current := m.join(m.oldest).envoy("active")
 	m.withoutFailures(func() {
-		for range testkit.Scale(t) {
+		rounds := short.Tiers{Full: 1, Soak: 4}
+		for range rounds.Count(t) {
 			t.Log("An upgrade survives the agent's death in every phase.")
 			// The candidate stops itself, so that the agent certainly dies before the gate opens.
 			slow := envoyScript(t, m.newest, `$(case "$*" in *--version* | *validate*) ;; *) kill -STOP $$ ;; esac)`)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func (f *agentFleet) startUpgrade(flags ...string) error {
@@ -47,7 +48,8 @@ func TestFleetUpgradeFailsNoRequest(t *testing.T) {
 	if f == nil {
 		return
 	}
-	for n := range min(6, 2*testkit.Scale(t)) {
+	size := short.Tiers{Full: 2, Soak: 6}
+	for n := range min(6, size.Count(t)) {
 		f.add(bin, fmt.Sprint("--zone=zone-", n%3))
 	}
 	machines, first := f.machines, f.machines[0]

@@ -25,6 +25,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // browser is a Chromium with the console of a node.
@@ -406,6 +407,7 @@ func (b *browser) lacks(text string) {
 
 // TestConsoleOfManyFleets: one fleet is found among thousands, and those that nobody uses yet do not call for attention.
 func TestConsoleOfManyFleets(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	const fleets = 3000
 	c := startCluster(t, 1, "")
@@ -590,6 +592,7 @@ func TestConsoleShowsText(t *testing.T) {
 
 // TestConsoleOfLargeFleet: the page reads ten thousand proxies piece by piece.
 func TestConsoleOfLargeFleet(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	const proxies, maxHeap = 10_000, 20 << 20
 	c := startCluster(t, 1, "")

@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // giteaConfig turns off everything that would contact another host.
@@ -39,9 +40,7 @@ ENABLED = false
 
 // TestGitea uses Gitea behind a password, with a browser and git.
 func TestGitea(t *testing.T) {
-	if testkit.Scale(t) == 1 {
-		t.Skip("runs in make soak, or with ECP_SCHEDULES=2")
-	}
+	short.Soak(t)
 	htpasswd, err := local.FindDebian(t.Context(), "htpasswd", "apache2-utils")
 	if err != nil {
 		t.Fatal(err)

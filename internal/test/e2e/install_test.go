@@ -15,6 +15,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // installed are commands that `go install` has built, and an empty folder to run them in.
@@ -91,6 +92,7 @@ func (i *installed) command(name string, args ...string) *exec.Cmd {
 // TestInstall installs the commands with `go install`, and uses them without a checkout. It compiles the whole
 // module again, so only make soak runs it.
 func TestInstall(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	i := install(t)
 	node := filepath.Join(i.bin, "envoy-control-plane")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // keycloakRealm has the user ann in the group ops. The last argument says whether the ID
@@ -36,9 +37,7 @@ const keycloakRealm = `{
 
 // TestKeycloak signs in to the console and ecpctl with a real Keycloak.
 func TestKeycloak(t *testing.T) {
-	if testkit.Scale(t) == 1 {
-		t.Skip("runs in make soak, or with ECP_SCHEDULES=2")
-	}
+	short.Soak(t)
 	port := freePorts(t, 1)[0]
 	base := "http://" + local.Loopback(port)
 	clusters, realms := map[string]*sso{}, map[string]string{}

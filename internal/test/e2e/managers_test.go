@@ -22,6 +22,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // inlineSites is the number of a fleet's first HTTPS sites, whose managers are not discovered.
@@ -237,7 +238,7 @@ func TestDiscoveredManagers(t *testing.T) {
 	c.ecpctl(0, "", "secrets", "put", "sites", "--cert", cert, "--key", key)
 	for i, binary := range oldestAndNewest(t) {
 		for j, protocol := range []string{"sotw", "delta"} {
-			if testkit.Scale(t) == 1 && i != j {
+			if !short.Soaking() && i != j {
 				continue
 			}
 			t.Run(binary.version+"/"+protocol, func(t *testing.T) {
@@ -337,7 +338,8 @@ func (m *managersTest) addSites() {
 func (m *managersTest) rejectRepeatedly() {
 	m.t.Log("Envoy rejects the listener each time, and the change is rolled back.")
 	m.proven(m.name)
-	for n := range 2 * testkit.Scale(m.t) {
+	rejections := short.Tiers{Full: 2, Soak: 8}
+	for n := range rejections.Count(m.t) {
 		rejected := m.stat("listener_manager.lds.update_rejected")
 		m.apply(4, rejectedSettings(n+1), "--wait=2m")
 		m.awaitSync(wire.SyncSynced)
@@ -382,7 +384,7 @@ func (m *managersTest) loseAllNodes() {
 	testkit.Until(m.t, "the listener is warming without a node", func() bool {
 		return m.breaker.breaks(nil) && m.stat("listener_manager.total_listeners_warming") == 1
 	})
-	if testkit.Scale(m.t) > 1 {
+	if short.Soaking() {
 		time.Sleep(20 * time.Second) // longer than Envoy's default timeout
 	}
 	m.check(m.visitAll())
@@ -417,7 +419,7 @@ func (m *managersTest) replaceWarmingManagers() {
 func TestColdStartWithDiscoveredManagers(t *testing.T) {
 	t.Parallel()
 	t.Run("newest", func(t *testing.T) { coldStartWithManagers(t, false) })
-	if testkit.Scale(t) > 1 {
+	if short.Soaking() {
 		t.Run("oldest", func(t *testing.T) { coldStartWithManagers(t, true) })
 	}
 }

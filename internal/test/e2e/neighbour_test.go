@@ -24,6 +24,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // memoryLimit is the memory of a node in the second row of the sizing guide.
@@ -36,6 +37,7 @@ const noisyProxies = 900
 // and does not stop at its limits. No write of another tenant fails, and no node runs out of memory.
 // "ecpbench isolation" measures the latency of those writes.
 func TestNoisyNeighbour(t *testing.T) {
+	short.Soak(t)
 	c := newCluster(t, 3, "")
 	for i := range c.options {
 		c.options[i].Env = append(c.options[i].Env, fmt.Sprintf("GOMEMLIMIT=%d", memoryLimit/10*9))
@@ -82,7 +84,7 @@ func TestNoisyNeighbour(t *testing.T) {
 		}
 		return nil
 	})
-	c.writeFor(t, 15*time.Second*time.Duration(testkit.Scale(t)))
+	c.writeFor(t, time.Minute*time.Duration(testkit.Scale(t)))
 	cancel()
 	noise.Wait()
 

@@ -20,6 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // outage is a fleet of real Envoys that share one port, and a stream of requests through them.
@@ -325,6 +326,7 @@ func crashAfter(ctx context.Context, p *supervised, text string, after time.Dura
 
 // TestBusyFleet changes a fleet all the time. Each change reaches all proxies, and the stable revision follows.
 func TestBusyFleet(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	o := startOutage(t, 4, 2000)
 	for n := range 30 {

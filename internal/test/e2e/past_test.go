@@ -14,11 +14,13 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestEventsOutOfTheArchive reads all events from each node: first the old ones, which only
 // Postgres has, then those in memory, then new ones. None may be missing or come twice.
 func TestEventsOutOfTheArchive(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	c := startCluster(t, 3, local.TestDatabase(t), "--archive-replay-window", "1ms")
 	to, err := client.New(client.Options{Servers: c.urls})

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // Resending is safe only for types that Envoy validates again. If it ACKed the repetition without
@@ -19,7 +20,7 @@ func TestEnvoyRejectsAResendAgain(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "")
 	binaries := envoys(t)
-	if testkit.Scale(t) == 1 {
+	if !short.Soaking() {
 		binaries = binaries[len(binaries)-1:]
 	}
 	const missing = "{filename: /nonexistent}"

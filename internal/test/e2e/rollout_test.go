@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // crashing is a listener that aborts Envoy if a file contains a text. Envoy runs the script on its main
@@ -160,7 +161,7 @@ func TestCrashingChangeStopsAtTheCanaries(t *testing.T) {
 		"on loading, with a leader change": {"/proc/self/comm", "", 3, []string{"", "", "", ""}},
 		"of one build":                     {"/proc/self/cmdline", oldest, 1, []string{"", oldest, oldest, oldest}},
 	}
-	if testkit.Scale(t) > 1 { // on a saturated machine, a worker can take longer to crash than the rollout waits
+	if short.Soaking() { // on a saturated machine, a worker can take longer to crash than the rollout waits
 		crashes["after the ACK"] = crash{"/proc/thread-self/comm", "wrk:", 1, []string{"", "", "", "", ""}}
 		crashes["without ADS"] = crash{"/proc/self/comm", "", 3, []string{"", "", "", ""}}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // outages is a fleet with one Envoy, whose sites are named NAME.test.
@@ -75,6 +76,7 @@ func (o outages) awaitDown(want int) {
 
 // None of these outages has the ten errors after a success that raise an alarm without a probe.
 func TestOutagesWithoutAChange(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	ports := freePorts(t, 2)
 	o := outages{startCluster(t, 3, "", "--proxy-grace", "1s"), ports[0]}

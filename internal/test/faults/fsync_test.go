@@ -20,6 +20,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/history"
 	"github.com/org/envoy-control-plane/deploy/load"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // What strace does to a node's fsyncs. Bolt calls fdatasync, and fsync when its
@@ -64,6 +65,7 @@ func brokenDisk(c *cluster, i int, hold time.Duration, _ *rand.Rand) error {
 // Every fsync on both followers takes half a second. Writes must go on, without
 // an election.
 func TestSlowFollowersElectNobody(t *testing.T) {
+	short.Soak(t)
 	seed, soak, dir := settings(t)
 	steps := history.NewTrace()
 	t.Cleanup(func() { keep(t, steps, dir, seed) })

@@ -19,6 +19,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // nginxCase is an Ingress with one path. The test writes it for both proxies.
@@ -253,6 +254,7 @@ func respell(r *rand.Rand, path string) string {
 
 // TestIngressAgainstNginx sends the same requests to Debian's nginx and to Envoy, for random Ingresses.
 func TestIngressAgainstNginx(t *testing.T) {
+	short.Soak(t)
 	const hosts = 60
 	r := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	f := startEdgeProxy(t, "ingress-nginx", "")

@@ -15,7 +15,7 @@ import (
 // checks that the recording has its results. With ECP_GENERATE=1, it writes the recording.
 func TestIngressNginxRecording(t *testing.T) {
 	if !ingressnginx.Available() {
-		t.Skip("run make ingress-nginx-record or make test-rare")
+		t.Skip("run make ingress-nginx-record or make soak-ingress-nginx")
 	}
 	servers := startParityServers(t)
 	nginx := &fleet{ip: "127.0.0.1"}

@@ -21,6 +21,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // sitesGateway has a shared chain for plain HTTP, one for a wildcard, and two for one hostname each.
@@ -100,7 +101,8 @@ func isProbe(r *http.Request) bool { return r.UserAgent() == "ecp-probe" }
 // TestAccessControlFailsClosed adds, changes and removes a protected route at random, while strangers
 // request it. The route never exists without its protection, so none of them may ever arrive.
 func TestAccessControlFailsClosed(t *testing.T) {
-	for seed := range testkit.Seeds(t, 1) {
+	rounds := short.Tiers{Full: 1, Soak: 30}
+	for seed := range rounds.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkFailsClosed(t, seed) })
 	}
 }

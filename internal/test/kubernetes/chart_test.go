@@ -13,7 +13,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/org/envoy-control-plane/cmd/pki"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 const release = "envoy-control"
@@ -44,7 +44,7 @@ func TestChart(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			rollBack := slices.Contains(rollbackCases, name) || testkit.Scale(t) > 1
+			rollBack := slices.Contains(rollbackCases, name) || short.Soaking()
 			c := chart{namespace: "chart-" + name, values: "deploy/helm/cases/" + name + ".yaml", replicas: replicas}
 			c.live(t, rollBack)
 		})

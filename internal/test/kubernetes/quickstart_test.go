@@ -18,6 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 const (
@@ -129,7 +130,7 @@ func (g *guide) scaleAndRestart() []startedPod {
 	}
 	must(g.t, "kubectl", "scale", "deployment", proxies, "--replicas=5")
 	// On a saturated machine, removing an endpoint can take longer than the application's preStop sleep.
-	if testkit.Scale(g.t) > 1 {
+	if short.Soaking() {
 		old = append(old, g.Pods("hello-")...)
 		must(g.t, "kubectl", "rollout", "restart", "deployment", "hello")
 	}
@@ -201,7 +202,7 @@ func (g *guide) checkMetrics() {
 // upgrade gives the controller another image. In make soak, Helm upgrades the nodes too.
 func (g *guide) upgrade() {
 	old := g.Pods(controller + "-")
-	if testkit.Scale(g.t) > 1 {
+	if short.Soaking() {
 		g.shell("helm -n " + plain + " upgrade " + release + " deploy/helm/envoy-control --reuse-values --set image.tag=v9 --wait")
 	} else {
 		must(g.t, "kubectl", "-n", plain, "set", "image", "deployment/"+controller, "*=envoy-control-plane:v9")

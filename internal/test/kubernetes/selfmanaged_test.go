@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // TestSelfManagedProxies follows docs/kubernetes/managed-proxies.md, and updates the proxies under load.
 func TestSelfManagedProxies(t *testing.T) {
-	soakOnly(t)
+	short.Soak(t)
 	g := openGuide(t)
 	if g == nil {
 		return
@@ -57,7 +58,7 @@ func TestSelfManagedProxiesWithCertManager(t *testing.T) {
 // TestSelfManagedProxiesBecomeManaged follows the variant with generated keys, and then hands the
 // proxies over to the controller under load.
 func TestSelfManagedProxiesBecomeManaged(t *testing.T) {
-	soakOnly(t)
+	short.Soak(t)
 	g := openGuide(t)
 	if g == nil {
 		return
@@ -72,12 +73,6 @@ func TestSelfManagedProxiesBecomeManaged(t *testing.T) {
 	g.waitUntilDeleted(old)
 	stop()
 	g.checkPermissions()
-}
-
-func soakOnly(t *testing.T) {
-	if testkit.Scale(t) == 1 {
-		t.Skip("runs in make soak, or with ECP_SCHEDULES=2")
-	}
 }
 
 // routeRequest gets a response from one proxy, and then waits until all of them serve the route.

@@ -1,5 +1,10 @@
-// Package short reduces the work of expensive tests under go test -short, which "make test" uses.
-// "make test-thorough" runs them in full.
+// Package short lets a test say in which tiers it runs, and how much work it does in each:
+//
+//   - the quick tier, "make test", passes -short;
+//   - the full tier, "make test-all", passes the build tag full;
+//   - the soak tier, "make soak", passes that tag and sets ECP_SOAK.
+//
+// Plain go test uses the counts of the full tier.
 package short
 
 import (
@@ -51,7 +56,10 @@ func Skip(t *testing.T) {
 // every commit. The only test of a rule about access or data loss never calls it.
 func Soak(t *testing.T) {
 	t.Helper()
-	if os.Getenv("ECP_SOAK") == "" {
+	if !Soaking() {
 		t.Skip("runs in make soak, or with ECP_SOAK=1")
 	}
 }
+
+// Soaking reports whether the soak tier is running, in which a test can add costly variants or steps.
+func Soaking() bool { return os.Getenv("ECP_SOAK") != "" }

@@ -15,11 +15,13 @@ import (
 
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // The number of voters in the chart changes while the cluster is in use. As with
 // Helm, the hook runs first, then the rest is applied.
 func TestChartChangesVoters(t *testing.T) {
+	short.Soak(t)
 	t.Parallel()
 	if !isolate(t) {
 		return

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // scenario is an event that the set must survive.
@@ -25,10 +25,10 @@ func (w *world) run(scenarios ...scenario) {
 	}
 }
 
-// runInSoak runs scenarios only in `make soak`, or with ECP_SCHEDULES=2. It is for slow ones whose
+// runInSoak runs scenarios only in `make soak`, or with ECP_SOAK=1. It is for slow ones whose
 // subject another test covers.
 func (w *world) runInSoak(scenarios ...scenario) {
-	if testkit.Scale(w.t) > 1 {
+	if short.Soaking() {
 		w.run(scenarios...)
 	}
 }

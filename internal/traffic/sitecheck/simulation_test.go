@@ -23,7 +23,8 @@ func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	results := map[fsmpb.SiteCheck_Result]int{}
-	for seed := range short.Seeds(t, 1000) {
+	changes := short.Tiers{Quick: 200, Full: 1000, Soak: 10000}
+	for seed := range changes.Seeds(t) {
 		synctest.Test(t, func(bubble *testing.T) { // its own failure would skip the other seeds
 			r, hazards := goodChange(bubble, seed)
 			results[r.Sites.Result]++
@@ -194,7 +195,7 @@ func addHazards(w *world, changeAt time.Duration, has func(hazard string) bool) 
 // TestDetection logs how many bad changes are rolled back at each rate of random requests.
 func TestDetection(t *testing.T) {
 	t.Parallel()
-	seeds := slices.Collect(short.Seeds(t, 20))
+	seeds := slices.Collect(short.Tiers{Quick: 4, Full: 20, Soak: 200}.Seeds(t))
 	for _, rate := range []float64{.05, .1, .2, .5, 1, 2, 10} {
 		line := fmt.Sprintf("%v requests/s:", rate)
 		for _, backend := range []string{"closed", "404", "500", "grpc"} {

@@ -20,13 +20,14 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/test/neighbours"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // These are the cold starts for the test of the same name in package xds.
 func TestStandingRejection(t *testing.T) {
 	for i, broken := range neighbours.Types {
 		for j, protocol := range []string{"delta", "sotw"} {
-			if testkit.Scale(t) > 1 || i%2 == j {
+			if short.Soaking() || i%2 == j {
 				t.Run(fsm.ShortType(broken)+"/"+protocol, func(t *testing.T) { testColdStart(t, broken, protocol == "sotw") })
 			}
 		}
