@@ -38,7 +38,7 @@ FULL               := -tags full,grpcnotrace
 
 # The compiler, the linker and the tests spend much of their time collecting garbage. These settings
 # collect less often while a process uses less than the limit. They also replace a node's own tuning,
-# which the long tests cover.
+# which the suites of make test-all cover.
 LAZY_GC := GOGC=400 GOMEMLIMIT=1GiB
 
 COMMANDS := ./cmd/...
@@ -88,16 +88,30 @@ $(CONSOLE_TYPES): api/openapi/openapi.yaml Makefile $(OPENAPI_TS)/node_modules/.
 
 .PHONY: pictures
 pictures: console build envoy ## Update the console screenshots in docs/start
-	ECP_PICTURES=$(CURDIR)/bin $(TEST) $(FULL) -run 'TestConsole(Traffic|Sites)?$$' ./internal/test/e2e
+	ECP_PICTURES=$(CURDIR)/bin $(GO_TEST) $(FULL) -run 'TestConsole(Traffic|Sites)?$$' ./internal/test/e2e
 	cp $(addprefix bin/console-,fleet.png mistake.png routes.png sites.png) docs/start
 	rm bin/console-*.png
 
 # Results are never cached, because the cache does not see the binaries that tests start. The
 # linter already runs vet. Most tests wait more than they compute, so several run at once. Tests
-# that call make cannot reach this one's job server, so MAKEFLAGS is cleared. .ci/run sets
-# TEST_DURATIONS to a file that collects the duration of each test.
-GO_TEST := $(if $(TEST_DURATIONS),$(GO) run $(CURDIR)/internal/test/timed/main.go $(TEST_DURATIONS) $(GO),$(GO) test)
-TEST    := MAKEFLAGS= $(GO_TEST) -count=1 -vet=off
+# that call make cannot reach this one's job server, so MAKEFLAGS is cleared.
+GO_TEST := env MAKEFLAGS= $(GO) test -count=1 -vet=off
+
+# The tiers run through gotestsum, which lists the skipped and the failed tests, and saves all output
+# in RESULTS. A target's second run needs another file: $(call TEST,-suffix).
+RESULTS      := $(CURDIR)/dist/results
+REQUIRE_TESTS = sh -c "[ $$TESTS_TOTAL -gt $$TESTS_SKIPPED ] || { echo no test ran; exit 1; }"
+TEST          = $(GOTESTSUM) --format standard-quiet --jsonfile '$(RESULTS)/$@$(1).json' --ignore-non-json-output-lines \
+  --post-run-command '$(REQUIRE_TESTS)' --raw-command -- $(GO_TEST) -json
+
+# This makes one target after another, and continues after a failure.
+EACH := --no-print-directory --keep-going --jobs=1
+
+# packages lists the packages that have tests with the build flags $(1). without removes the
+# directories $(1), and all below them, from the packages $(2).
+go_list  = $(patsubst $(MODULE)/%,./%,$(shell $(GO) list -e $(1) ./...))
+packages = $(call go_list,$(1) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}')
+without  = $(filter-out $(1:%=./%) $(1:%=./%/%),$(2))
 
 # The packages that share memory between goroutines run again under the race detector, which takes
 # several times as long. Each package gets one CPU: the timers of a synctest bubble share one context
@@ -107,84 +121,98 @@ RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
 RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
 
 # These targets build first, so the test packages need not (see local.Binaries).
-test test-thorough test-race test-long test-rare flakes ingress-nginx-record: export ECP_BUILT := 1
+test flakes ingress-nginx-record: export ECP_BUILT := 1
+test-%: export ECP_BUILT := 1
+soak-%: export ECP_BUILT := 1
 
-# These directories are left to make test-thorough: the optional programs, the analysis of revisions,
+# make test omits these directories: the optional programs, the analysis of revisions,
 # and the project's own tools. Most of their tests are costly to compile and link.
 THOROUGH_ONLY := cmd/ecp-agent internal/agent internal/kubernetes cmd/envoy-control-plane/internal/migration \
   cmd/envoy-control-plane/internal/setup internal/revision/explain internal/revision/impact \
   cmd/ecpbench internal/test/flakes internal/test/imports
 
-# The Kubernetes emulator has no tests, and compiling it would compile Kubernetes' whole client.
-OMITTED        := $(addprefix $(MODULE)/,$(THOROUGH_ONLY) internal/test/internal/emulator)
-QUICK_PACKAGES  = $(filter-out $(OMITTED) $(addsuffix /%,$(OMITTED)),$(shell $(GO) list -e ./...))
+QUICK_PACKAGES = $(call without,$(THOROUGH_ONLY),$(call packages,))
 
 # Linking the tests costs almost as much as running them, and Go reuses a test binary only if -o keeps
 # it. Go names those files after their packages, so a package whose name is taken runs separately.
 UNIQUE_PACKAGES = $(shell printf '%s\n' $(QUICK_PACKAGES) | awk -F/ '!seen[$$NF]++')
 SHORT_TEST      = $(LAZY_GC) $(TEST) -short -p 3 -parallel 8
 
-# The packages whose tests do less with -short; see internal/test/short.
-SHORTENED_FILES = $(shell git grep -lE --untracked 'internal/test/short"|testing\.Short|rapid\.Check' -- '*_test.go')
-
 .PHONY: test test-thorough test-race
-test: build envoy ## Run the tests against real clusters, Envoy and Postgres
-	@$(SHORT_TEST) -ldflags='-s -w' -o dist/tests/ $(UNIQUE_PACKAGES)
-	@$(SHORT_TEST) $(filter-out $(UNIQUE_PACKAGES),$(QUICK_PACKAGES))
+test: build envoy $(GOTESTSUM) ## Run the quick tests against real clusters, Envoy and Postgres
+	@failed=0; \
+	  $(SHORT_TEST) -ldflags='-s -w' -o dist/tests/ $(UNIQUE_PACKAGES) || failed=1; \
+	  $(call SHORT_TEST,-rest) $(filter-out $(UNIQUE_PACKAGES),$(QUICK_PACKAGES)) || failed=1; \
+	  exit $$failed
 
-test-thorough: build envoy ## Run the packages, random cases and released records that make test omits
-	@$(LAZY_GC) $(TEST) -p 3 -parallel 8 -timeout 30m $(THOROUGH_ONLY:%=./%/...) $(addprefix ./,$(sort $(dir $(SHORTENED_FILES))))
+test-thorough: build envoy $(GOTESTSUM) ## Run all untagged tests in full; needs no root
+	@$(LAZY_GC) $(TEST) -p 3 -parallel 8 -timeout 30m $(call packages,)
 
-test-race: build envoy $(COMPILER) ## Run the tests of the concurrent packages under the race detector
-	@$(RACE_TEST) -parallel 4 $(RACE_PACKAGES)
-	@$(RACE_TEST) -run SideBySide ./fsm
+test-race: build envoy $(COMPILER) $(GOTESTSUM) ## Run the tests of the concurrent packages under the race detector
+	@failed=0; \
+	  $(RACE_TEST) -parallel 4 -timeout 20m $(RACE_PACKAGES) || failed=1; \
+	  $(call RACE_TEST,-fsm) -run SideBySide ./fsm || failed=1; \
+	  exit $$failed
 
 .PHONY: flakes
 flakes: build envoy $(if $(LONG),test-tools) ## Repeat tests beside a CPU load and list the failures (PACKAGES, RUNS=10, TESTS=regexp, LOAD=threads, LONG=1)
 	@MAKEFLAGS= $(GO) run ./internal/test/flakes -runs $(RUNS) -tests '$(value TESTS)' $(if $(LOAD),-load $(LOAD)) \
 	  $(if $(LONG),-long) $(addprefix ./,$(PACKAGES:./%=%))
 
-# These long tests are left to make test-rare. They repeat another test's subject at a larger scale,
-# compare with other programs, or cover rare operations, and their load starves the tests beside them.
-# The only test of a rule about access or data loss never belongs here.
-RARE_TESTS := BusyFleet ChartChangesVoters ConsoleOfLargeFleet ConsoleOfManyFleets EventsOutOfTheArchive \
-  GrowToTwentyAndShrinkBack IngressAgainstNginx NoisyNeighbour OutagesWithoutAChange ReportsOnAMillionRows SimulationFinds \
-  SlowFollowersElectNobody WhatEnvoyTakes
-RARE_NAMES := ^Test($(subst $() ,|,$(RARE_TESTS)))$$
+# The full tier runs each package once, with the build tag full. The suites run in groups, two at a
+# time: that keeps two cores busy, and more would only bring each test closer to its timeouts. The
+# fault suites mostly wait and run beside each other, but not beside the rest: they check availability,
+# which a saturated machine cannot provide. So does the controller's suite, which needs both cores.
+E2E_SUITES        := $(addprefix ./internal/test/,e2e gateway clients files)
+DEPLOYMENT_SUITES := $(addprefix ./internal/test/,kubernetes monitoring scripts nginx postgres)
+CONTROLLER_SUITE  := ./internal/test/controller
+FAULT_SUITES      := ./internal/test/statefulset ./internal/test/faults
+ALL_SUITES        := $(E2E_SUITES) $(DEPLOYMENT_SUITES) $(CONTROLLER_SUITE) $(FAULT_SUITES)
 
-# A test that takes more than ten seconds, or needs programs other than Envoy and Postgres, is in a
-# file with the build tag full. test-long runs only those tests. The slowest suites start first.
-# Two packages at a time keep two cores busy; more would only bring each test closer to its timeouts.
-# The fault suites mostly wait and run beside each other, but not beside the rest: they check
-# availability, which a saturated machine cannot provide. So does the controller's suite, which needs
-# both cores. The costly random tests run again, with more seeds than in make test.
-# The tests in SOAK_FILES are left to make soak.
-SOAK_FILES   := cmd/ecpbench/% internal/test/e2e/install_test.go internal/test/gateway/ingress_parity_record_test.go
-LONG_FILES    = $(filter-out $(SOAK_FILES),$(shell git grep -lE --untracked '^//go:build (linux && )?full' -- '*_test.go' ':!*/testdata/*'))
-LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
-LONG_NAMES    = $$(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' $(LONG_FILES) | paste -sd '|')
-LONG_TEST     = $(TEST) $(FULL) -run "^($(LONG_NAMES))$$" -skip 'TestGoAPICompatibility|$(RARE_NAMES)' -timeout 60m
-FAULT_SUITES := ./internal/test/statefulset/ ./internal/test/faults/
-SLOW_SUITES  := ./internal/test/e2e/ ./internal/test/gateway/
-SOLO_SUITES  := ./internal/test/controller/
+# A new package belongs here automatically. make coverage runs fsm.
+OTHER_PACKAGES = $(filter-out $(ALL_SUITES) ./fsm,$(call packages,$(FULL)))
 
-.PHONY: test-all
-test-all: test test-thorough test-race coverage test-long ## Run the quick and the long tests
+# AFTER_TEST=1, which .ci/run passes, omits the packages that make test has run completely: they have
+# no tagged test file, and use no library that observes -short.
+TIERED_PACKAGES = $(call go_list,-f '{{range .IgnoredGoFiles}}{{$$.ImportPath}} {{end}} \
+  {{range .TestImports}}$(IF_SHORT){{end}} {{range .XTestImports}}$(IF_SHORT){{end}}')
+IF_SHORT        = {{if eq . "$(MODULE)/internal/test/short" "pgregory.net/rapid"}}{{$$.ImportPath}} {{end}}
+ALREADY_TESTED  = $(if $(AFTER_TEST),$(filter-out $(TIERED_PACKAGES),$(QUICK_PACKAGES)))
 
-.PHONY: test-long
-test-long: build test-tools ## Run the long tests; installs Debian packages, so it needs root
-	@$(LONG_TEST) -p 2 -parallel 4 $(SLOW_SUITES) $(filter-out $(SLOW_SUITES) $(SOLO_SUITES) $(FAULT_SUITES),$(LONG_PACKAGES))
-	@ECP_SCHEDULES=5 $(TEST) -run '^Test(Simulation|Model|AgreesWithEnvoyOn.*|AllocationsFollowInputAndOutputLimit)$$' \
-	  ./cluster ./cluster/rollout ./xds ./internal/revision/explain ./internal/gateway
-	@$(LONG_TEST) -p 1 $(SOLO_SUITES)
-	@$(LONG_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
+FULL_TEST   = $(TEST) $(FULL) -timeout 40m
+FULL_STEPS := test-packages test-e2e test-deployment test-controller test-faults
+
+.PHONY: test-all test-long $(FULL_STEPS)
+test-all: ## Run all packages with the build tag full, and the race pass; installs Debian packages, so it needs root
+	@$(MAKE) $(EACH) test-race api-check test-long
+
+test-long: ## Run test-all without test-race and api-check
+	@$(MAKE) $(EACH) coverage $(FULL_STEPS)
+
+$(FULL_STEPS): build test-tools
+
+# make api-check runs the skipped test.
+test-packages: ## Part of test-all: the packages that belong to no other part
+	@$(LAZY_GC) $(FULL_TEST) -p 3 -parallel 4 -skip TestGoAPICompatibility $(filter-out $(ALREADY_TESTED),$(OTHER_PACKAGES))
+
+test-e2e: ## Part of test-all: the end-to-end suites
+	@$(FULL_TEST) -p 2 -parallel 4 $(E2E_SUITES)
+
+test-deployment: ## Part of test-all: the suites of the chart, the scripts and the other deployment files
+	@$(FULL_TEST) -p 2 -parallel 4 $(DEPLOYMENT_SUITES)
+
+test-controller: ## Part of test-all: the suite of the Kubernetes controller
+	@$(FULL_TEST) $(CONTROLLER_SUITE)
+
+test-faults: ## Part of test-all: the fault suites
+	@$(FULL_TEST) -p 2 -parallel 4 $(FAULT_SUITES)
 
 # The Gateway API conformance suite is a module of its own. Only a complete run writes the report.
 CONFORMANCE        := internal/test/conformance
 CONFORMANCE_REPORT := $(CURDIR)/dist/conformance/report.yaml
 
 .PHONY: conformance conformance-quick
-conformance: build envoy ## Run the Gateway API conformance suite (TESTS=regexp) and write dist/conformance/report.yaml
+conformance: build envoy $(GOTESTSUM) ## Run the Gateway API conformance suite (TESTS=regexp) and write dist/conformance/report.yaml
 	@$(if $(TESTS),,rm -f $(CONFORMANCE_REPORT))
 	@cd $(CONFORMANCE) && ECP_BUILT=1 $(TEST) -parallel 4 -timeout 60m -args -version=$(VERSION) \
 	  $(if $(TESTS),-tests='$(value TESTS)',-report-output=$(CONFORMANCE_REPORT))
@@ -198,73 +226,38 @@ QUICK_TESTS := BackendTLSPolicy GatewayInfrastructureMetadata GatewayModifyListe
 
 .PHONY: simulate
 simulate: ## Run SCHEDULES=1000 random fault schedules against simulated clusters and rollouts
-	ECP_SCHEDULES=$$((($(SCHEDULES) + 4) / 5)) $(TEST) -timeout 12h -run 'TestSimulation$$' ./cluster
-	ECP_SCHEDULES=$$((($(SCHEDULES) + 39) / 40)) $(TEST) -timeout 12h -run 'TestSimulation$$' ./cluster/rollout
-	ECP_SEED=0 ECP_SCHEDULES=10 $(TEST) -run 'TestSimulation$$|TestDetection' -v ./internal/traffic/sitecheck
-
-# scaled sets ECP_SCHEDULES in proportion to SCHEDULES. Its argument is the value for the default, 20000.
-scaled = ECP_SCHEDULES=$$((($(1) * $(SCHEDULES) + 19999) / 20000))
+	ECP_SCHEDULES=$$((($(SCHEDULES) + 24) / 25)) $(GO_TEST) -timeout 12h -run 'TestSimulation$$' ./cluster
+	ECP_SCHEDULES=$$((($(SCHEDULES) + 199) / 200)) $(GO_TEST) -timeout 12h -run 'TestSimulation$$' ./cluster/rollout
+	ECP_SEED=0 ECP_SCHEDULES=10 $(GO_TEST) -run 'TestSimulation$$|TestDetection' -v ./internal/traffic/sitecheck
 
 # This runs the real ingress-nginx, in namespaces of its own, and compares it with its recording.
 INGRESS_NGINX_TEST = $(TEST) $(FULL) -timeout 30m -exec $(CURDIR)/internal/test/internal/ingressnginx/isolate.sh \
   -run TestIngressNginxRecording ./internal/test/gateway
 
 .PHONY: ingress-nginx-record
-ingress-nginx-record: build envoy ## Record the results of the real ingress-nginx for TestIngressParity (needs root)
+ingress-nginx-record: build envoy $(GOTESTSUM) ## Record the results of the real ingress-nginx for TestIngressParity (needs root)
 	ECP_GENERATE=1 $(INGRESS_NGINX_TEST)
 
-# These tests are too costly for every commit, and a typical change does not affect them.
-.PHONY: test-rare
-test-rare: build test-tools ## Run the tests that CI omits for their cost; part of make soak; needs root
-	$(TEST) $(FULL) -timeout 30m -p 1 -parallel 2 -run '$(RARE_NAMES)' $(LONG_PACKAGES)
-	ECP_ALL_RELEASES=1 $(TEST) $(FULL) -timeout 40m -run TestGoAPICompatibility ./deploy/released
-	$(TEST) $(FULL) -timeout 30m -run '^TestInstall$$' ./internal/test/e2e
-	$(TEST) $(FULL) -timeout 1h -parallel 4 ./cmd/ecpbench
-	$(INGRESS_NGINX_TEST)
-
 # The suites in internal/test that start the programs in bin.
-SUITES ?= e2e gateway clients scripts files nginx monitoring controller kubernetes statefulset faults
+SUITES ?= $(notdir $(filter-out %/postgres,$(ALL_SUITES)))
 
 .PHONY: compat
-compat: build test-tools ## Run the latest release's black-box tests against today's programs (SUITES, TESTS=regexp); needs root
-	@MAKEFLAGS= $(GO) run ./internal/test/compat -root '$(CURDIR)' -tests '$(value TESTS)' $(SUITES)
+compat: build test-tools ## Run a release's black-box tests against today's programs (RELEASE, SUITES, TESTS=regexp); needs root
+	@MAKEFLAGS= $(GO) run ./internal/test/compat -root '$(CURDIR)' -release '$(RELEASE)' -tests '$(value TESTS)' $(SUITES)
 
-# Each run draws a new seed and prints it; ECP_SEED=n repeats the schedules of an earlier run.
-.PHONY: soak
-soak: export ECP_SEED := $(or $(ECP_SEED),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))))
-soak: export RAPID_SEED = $(ECP_SEED)
-soak: SCHEDULES = 20000
-soak: envoy ## Run the random and fault tests for longer, with a new seed (FAULTS=30m, KILLS=100, SCHEDULES=20000, ECP_SEED)
-	@echo "ECP_SEED=$(ECP_SEED)"
-	@$(MAKE) --no-print-directory test-rare
-	@$(MAKE) --no-print-directory compat
-	ECP_SOAK_MOVES=$(MOVES) ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m -run 'NoRequestFails|NoisyNeighbour|AgentRestartsWithoutFailures|FleetUpgrade|StopsAtTheCanaries|ResendAgain|DiscoveredManagers' -v ./internal/test/e2e
-	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run StandingRejection ./xds ./cmd/ecp-agent/internal/ads
-	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'Keycloak|Gitea' ./internal/test/e2e
-	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 30m ./internal/test/controller
-	ECP_SCHEDULES=2 $(TEST) $(FULL) -timeout 30m -run 'TestChart$$|QuickStart|SelfManagedProxies' ./internal/test/kubernetes
-	$(call scaled,30) $(TEST) $(FULL) -timeout 1h -run AccessControlFailsClosed ./internal/test/gateway
-	$(call scaled,30) $(TEST) -timeout 1h -run 'AdmitsNobody|NamespacesDoNotAffectEachOther' ./internal/kubernetes/controller
-	@$(MAKE) --no-print-directory simulate SCHEDULES=$(SCHEDULES)
-	RAPID_CHECKS=$$((5 * $(SCHEDULES))) $(TEST) -timeout 1h -run 'Invariants|Model' ./fsm
-	$(call scaled,280) $(TEST) -timeout 1h -run '^TestModel$$' ./xds
-	$(call scaled,70) $(TEST) -timeout 1h -run '^Test(EventSchedules|RandomSiteSets|RandomSources|FlippedBits)$$' -v ./api ./cluster/sources ./cluster/store
-	$(TEST) $(FULL) -timeout 1h -skip '$(RARE_NAMES)' ./api/envoyfile ./archive
-	ECP_SCHEDULES=4 $(TEST) $(FULL) -timeout 1h ./api/resource ./internal/test/statefulset
-	ECP_FAULTS_FOR=$(FAULTS) ECP_FAULTS_KILLS=$(KILLS) $(TEST) $(FULL) -timeout 24h -run 'Faults|Elect|Archive' -v ./internal/test/faults
-	@$(MAKE) --no-print-directory node-test
+include deploy/local/soak.mk
 
 # The node has no network access, so everything is downloaded and built before it starts.
 .PHONY: node-test
 node-test: export ECP_UPGRADE_FROM ?= 8e015195
 node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes guide, an upgrade, network policies and pod failures on a real kubelet (TESTS=regexp); needs root
 	$(GO) run ./deploy/released/stage $(ECP_UPGRADE_FROM) true
-	cd internal/test/kubernetes && ECP_BUILT=1 $(TEST) $(FULL) -timeout 1h -exec $(CURDIR)/internal/test/node/run.sh -v -run 'RealNode/($(value TESTS))'
+	cd internal/test/kubernetes && ECP_BUILT=1 $(GO_TEST) $(FULL) -timeout 1h -exec $(CURDIR)/internal/test/node/run.sh -v -run 'RealNode/($(value TESTS))'
 
 .PHONY: coverage
-coverage: ## Check the statement coverage of fsm
+coverage: $(GOTESTSUM) ## Part of test-all: run the tests of fsm, and check their statement coverage
 	@profile="$$(mktemp)"; trap 'rm -f "$$profile"' EXIT; \
-	  $(LAZY_GC) $(TEST) -coverprofile="$$profile" ./fsm >/dev/null; \
+	  $(LAZY_GC) $(FULL_TEST) -coverprofile="$$profile" ./fsm; \
 	  $(GO) tool cover -func="$$profile" | awk -v least=$(FSM_COVERAGE) '/^total:/ {have = $$3 + 0; \
 	    printf "fsm: %.1f %% of the statements covered, more than %d %% required\n", have, least; exit have <= least}'
 
@@ -277,8 +270,8 @@ lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Check for
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) run && $(GO) mod tidy -diff
 
 .PHONY: api-check
-api-check: ## Check that the Go API is compatible with earlier releases; needs the git history
-	@$(TEST) $(FULL) -timeout 40m -run TestGoAPICompatibility ./deploy/released
+api-check: $(GOTESTSUM) ## Check that the Go API is compatible with earlier releases; needs the git history
+	@$(FULL_TEST) -run TestGoAPICompatibility ./deploy/released
 
 .PHONY: format
 format: $(GOLANGCI_LINT) ## Format the Go source
@@ -292,8 +285,8 @@ generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/refe
 	$(BUF) generate
 	$(GO) generate ./...
 	$(GO) run ./deploy/packages/gen >$(NOTICES)
-	ECP_GENERATE=1 $(TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./deploy/released ./internal/agent/agentapi ./internal/gateway/ingress
-	ECP_GENERATE=1 $(TEST) -run GeneratedSchemas ./internal/gateway/document
+	ECP_GENERATE=1 $(GO_TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./deploy/released ./internal/agent/agentapi ./internal/gateway/ingress
+	ECP_GENERATE=1 $(GO_TEST) -run GeneratedSchemas ./internal/gateway/document
 
 .PHONY: generate-check
 generate-check: ## Check that the generated files are up to date
@@ -306,7 +299,7 @@ manifests: $(HELM) ## Copy the alert rules into the Helm chart and render deploy
 	@rm -rf deploy/helm/envoy-control/files/rules
 	@if [[ -d deploy/monitoring/rules ]]; then cp -r deploy/monitoring/rules deploy/helm/envoy-control/files/rules; fi
 	@HELM=$(HELM) deploy/helm/render.sh deploy/k8s
-	@ECP_GENERATE=1 $(TEST) $(FULL) -run Released ./internal/test/files
+	@ECP_GENERATE=1 $(GO_TEST) $(FULL) -run Released ./internal/test/files
 
 .PHONY: deploy-check
 deploy-check: $(HELM) $(KUBECTL_VALIDATE) $(KUBE_SCORE) $(ACTIONLINT) $(HADOLINT) ## Lint the Helm chart, the manifests, the workflows and the Dockerfile

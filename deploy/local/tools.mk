@@ -8,6 +8,7 @@ GATEWAY_API_VERSION      := v1.6.3
 GATEWAY_API_NEXT_VERSION := v1.7.1
 GOLANGCI_LINT_VERSION    := v2.15.0
 GORELEASER_VERSION       := v2.17.0
+GOTESTSUM_VERSION        := v1.13.0
 GOVULNCHECK_VERSION      := v1.9.0
 HELM_VERSION             := v3.22.0
 KEYCLOAK_VERSION         := 26.4.0
@@ -31,6 +32,7 @@ BUF              := $(TOOLS)/buf/$(BUF_VERSION)/buf
 ESBUILD          := $(TOOLS)/esbuild/$(ESBUILD_VERSION)/esbuild
 GOLANGCI_LINT    := $(TOOLS)/golangci-lint/$(GOLANGCI_LINT_VERSION)/golangci-lint
 GORELEASER       := $(TOOLS)/goreleaser/$(GORELEASER_VERSION)/goreleaser
+GOTESTSUM        := $(TOOLS)/gotestsum/$(GOTESTSUM_VERSION)/gotestsum
 GOVULNCHECK      := $(TOOLS)/govulncheck/$(GOVULNCHECK_VERSION)/govulncheck
 GRPCIO           := $(TOOLS)/grpcio/$(call checksum,internal/test/e2e/grpcio-requirements.txt)
 HADOLINT         := $(TOOLS)/hadolint/$(call checksum,internal/test/image/hadolint-requirements.txt)/bin/hadolint
@@ -162,7 +164,7 @@ releases: ## Build the earlier releases that the long tests run and print their 
 .PHONY: tools test-tools
 tools: $(GOLANGCI_LINT) $(BUF) $(ESBUILD) $(ACTIONLINT) $(HADOLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) test-tools ## Install the tools that .ci/run needs
 
-test-tools: envoys releases $(OIDC_PROVIDER)/node_modules/.package-lock.json $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS)
+test-tools: envoys releases $(GOTESTSUM) $(OIDC_PROVIDER)/node_modules/.package-lock.json $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS)
 
 $(CONSOLE_LIBRARIES): api/console/package-lock.json | $(NODE)
 	@npm ci --prefix api/console --silent
@@ -182,6 +184,9 @@ $(GOLANGCI_LINT):
 
 $(GORELEASER):
 	GOBIN=$(@D) $(GO) install -ldflags '-s -w' github.com/goreleaser/goreleaser/v2@$(GORELEASER_VERSION)
+
+$(GOTESTSUM):
+	GOBIN=$(@D) $(GO) install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
 $(GOVULNCHECK):
 	GOBIN=$(@D) $(GO) install golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION)
