@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
   schedule:
     # Run daily, because new vulnerabilities are published between pushes.
     - cron: "17 4 * * *"
@@ -16,61 +17,33 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  lint:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # api-check reads earlier releases.
-          fetch-depth: 0
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: go.mod
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cache/envoy-control-plane
-          key: tools-lint-${{ hashFiles('deploy/local/tools.mk') }}
-      - run: make lint api-check generate-check deploy-check
-
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - group: checks
+          - group: quick
+          # These create network namespaces and install Debian packages.
+          - {group: full, root: true}
+          - {group: deploy-test, root: true}
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.12"
-      - uses: actions/cache@v4
+          # The compatibility and upgrade tests read earlier releases.
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+      - if: ${{ !matrix.root }}
+        uses: actions/cache@v4
         with:
           path: ~/.cache/envoy-control-plane
-          key: tools-test-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*requirements*.txt') }}
-      - run: make test test-thorough test-race
-
-  # Runs as root, because the tests create network namespaces and install Debian packages.
-  test-long:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The upgrade test builds an earlier commit.
-          fetch-depth: 0
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: go.mod
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.12"
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: |
-          git config --global --add safe.directory "$PWD"
-          sudo env "PATH=$PATH" "HOME=$HOME" CI=true make coverage test-long deploy-test
+          key: tools-${{ matrix.group }}-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*requirements*.txt') }}
+      - if: ${{ !matrix.root }}
+        run: .ci/run ${{ matrix.group }}
+      - if: ${{ matrix.root }}
+        run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.group }}
 
   vulnerabilities:
     runs-on: ubuntu-24.04
@@ -79,7 +52,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
       - run: make vulnerabilities
 
   image:

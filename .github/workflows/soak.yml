@@ -1,0 +1,55 @@
+name: Soak
+
+on:
+  schedule:
+    - cron: "43 1 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  parts:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v4
+      # node-test needs cgroup v1, which hosted runners lack.
+      - id: list
+        shell: bash
+        run: |
+          parts="$(make soak-parts | jq -Rnc '[inputs] - ["node-test", "soak-ingress-nginx"]')"
+          echo "parts=$parts" >> "$GITHUB_OUTPUT"
+
+  soak:
+    needs: parts
+    runs-on: ubuntu-24.04
+    # This includes building the tools and the earlier releases.
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.parts) }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.part }}
+
+  # This part needs the nginx modules of Debian 12, and creates namespaces.
+  ingress-nginx:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - run: |
+          git config --global --add safe.directory "$PWD"
+          apt-get update
+          apt-get install --yes --no-install-recommends python3-pip
+          .ci/run soak-ingress-nginx
