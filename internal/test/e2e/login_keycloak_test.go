@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
