@@ -2,17 +2,20 @@ package local
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 // FindDebian returns the path of a program. If it is missing, it installs the
 // Debian package, which needs root and prints to standard error. It does not
-// start the services of the package.
+// start the services of the package. A package named lib* is a module of the
+// program, and is installed even if the program exists.
 func FindDebian(ctx context.Context, program, pkg string) (string, error) {
-	if path, ok := lookProgram(program); ok {
+	if path, ok := lookProgram(program); ok && !moduleMissing(ctx, pkg) {
 		return path, nil
 	}
 	// apt-get itself does not wait for another one that updates its lists.
@@ -21,7 +24,7 @@ func FindDebian(ctx context.Context, program, pkg string) (string, error) {
 		return "", err
 	}
 	defer lock.Close()
-	if path, ok := lookProgram(program); ok {
+	if path, ok := lookProgram(program); ok && !moduleMissing(ctx, pkg) {
 		return path, nil
 	}
 	for _, args := range [][]string{{"update"}, {"install", "--yes", "--no-install-recommends", pkg}} {
@@ -38,6 +41,16 @@ func FindDebian(ctx context.Context, program, pkg string) (string, error) {
 		return path, nil
 	}
 	return "", fmt.Errorf("the package %s has no program %s", pkg, program)
+}
+
+// moduleMissing reports whether pkg is a module that dpkg has not installed. Without dpkg, the program
+// is assumed to include it.
+func moduleMissing(ctx context.Context, pkg string) bool {
+	if !strings.HasPrefix(pkg, "lib") {
+		return false
+	}
+	status, err := exec.CommandContext(ctx, "dpkg-query", "--show", "--showformat=${db:Status-Status}", pkg).Output()
+	return !errors.Is(err, exec.ErrNotFound) && string(status) != "installed"
 }
 
 // lookProgram also looks where Debian puts servers: in folders that only root has
