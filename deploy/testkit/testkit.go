@@ -66,7 +66,7 @@ func Seed(t TB) uint64 {
 }
 
 // Scale returns the factor by which a test multiplies its repetitions or its duration:
-// ECP_SCHEDULES, by default 1. `make soak` raises it.
+// ECP_SCHEDULES, by default 1. `make simulate` raises it.
 func Scale(t TB) uint64 {
 	t.Helper()
 	return envNumber(t, "ECP_SCHEDULES", 1)
