@@ -16,9 +16,11 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
+	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 
 func TestAPI(t *testing.T) {
+	tier.Soak(t)
 	bin, err := local.Binaries(t.Context())
 	if err != nil {
 		t.Fatal(err)
