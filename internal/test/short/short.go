@@ -5,6 +5,7 @@ package short
 import (
 	"iter"
 	"maps"
+	"os"
 	"slices"
 	"testing"
 
@@ -43,5 +44,14 @@ func Skip(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("too expensive for -short")
+	}
+}
+
+// Soak skips a test outside "make soak", which sets ECP_SOAK. It is for tests that are too costly for
+// every commit. The only test of a rule about access or data loss never calls it.
+func Soak(t *testing.T) {
+	t.Helper()
+	if os.Getenv("ECP_SOAK") == "" {
+		t.Skip("runs in make soak, or with ECP_SOAK=1")
 	}
 }
