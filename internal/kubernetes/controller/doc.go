@@ -20,6 +20,8 @@
 // The Gateways in [Config.IngressGateways] also get Ingresses (ingress_selection.go). One with access
 // annotations fails closed too (ingress_stub.go).
 //
+// Changes that replace a listener are batched while managed proxies are short of memory (pacing.go).
+//
 // A new leader needs nothing from the previous one: it compares the cluster with the tenant, and
 // finds the held changes in the labels of the fleets.
 package controller

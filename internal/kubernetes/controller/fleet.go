@@ -24,6 +24,7 @@ type fleet struct {
 	bisection
 	reporter reporter
 	sites    siteCheck
+	pacer    pacer
 
 	name string
 	// exists means that the tenant has the fleet, with the controller's label.
@@ -111,6 +112,7 @@ func (l *leader) syncFleet(ctx context.Context, name string) error {
 	} else if !p.failed && p.To == f.handled && p.To > 0 { // a paused rollout has resumed
 		f.base, f.plan, f.handled, f.rolledBack = f.stored, nil, 0, false
 	}
+	f.updatePacing(ctx)
 	if f.dirty.Swap(false) || f.plan == nil {
 		f.exempted = readExemptions(remote.Labels)
 		if err := f.makePlan(ctx); err != nil {
@@ -337,8 +339,8 @@ func (f *fleet) advance(ctx context.Context, remote *wire.Fleet, p progress) err
 		return f.retranslate(ctx)
 	}
 	f.rolledBack = false
-	if changes := f.nextChanges(); len(changes) > 0 || !f.plan.documents.equal(f.stored) ||
-		f.unsentProviders(f.plan.documents) != nil {
+	changes := f.pace(f.nextChanges(), func(changes []string) bool { return f.replacesListener(ctx, changes) })
+	if len(changes) > 0 || !f.plan.documents.equal(f.stored) || f.unsentProviders(f.plan.documents) != nil {
 		return f.write(ctx, p, changes)
 	}
 	return nil
@@ -364,24 +366,7 @@ func (f *fleet) write(ctx context.Context, p progress, changes []string) error {
 	if err != nil {
 		return err
 	}
-	set := wire.ChangeSet{
-		ExpectRevision: new(f.revision), Semantics: wire.SemanticsKubernetes,
-		// Endpoints and secrets are written separately, and retried if that fails.
-		With: &wire.LiveNames{Secrets: f.usableSecrets()}, OIDCProviders: f.unsentProviders(target.documents),
-		KeepValid: f.edits(changes),
-	}
-	var upserted []string
-	for id, o := range target.documents {
-		if !same(o, f.stored[id]) {
-			upserted, set.Documents = append(upserted, id), append(set.Documents, o.document)
-		}
-	}
-	for id := range f.stored {
-		if target.documents[id] == nil {
-			set.DeleteDocuments = append(set.DeleteDocuments, id)
-		}
-	}
-	set.Message = cmp.Or(summarize(slices.Concat(upserted, set.DeleteDocuments)), "OIDC discovery")
+	set, upserted := f.changeSet(target, changes)
 	t := f.newTrial(p, changes)
 	if t.immediate = len(changes) == 0 && (f.rolledBack || f.plan.gateway == nil); t.immediate {
 		set.Strategy = &wire.Strategy{Preset: "now"}
@@ -423,19 +408,47 @@ func (f *fleet) write(ctx context.Context, p progress, changes []string) error {
 	return nil
 }
 
-// prepare selects the documents for a write, and writes the endpoints that they add.
-func (f *fleet) prepare(ctx context.Context, changes []string) (*selection, error) {
-	if len(changes) == 0 {
-		return f.plan.selection, nil
+// changeSet returns the request that turns the stored documents into target, and the IDs of its documents.
+func (f *fleet) changeSet(target *selection, changes []string) (wire.ChangeSet, []string) {
+	set := wire.ChangeSet{
+		ExpectRevision: new(f.revision), Semantics: wire.SemanticsKubernetes,
+		// Endpoints and secrets are written separately, and retried if that fails.
+		With: &wire.LiveNames{Secrets: f.usableSecrets()}, OIDCProviders: f.unsentProviders(target.documents),
+		KeepValid: f.edits(changes),
 	}
+	var upserted []string
+	for id, o := range target.documents {
+		if !same(o, f.stored[id]) {
+			upserted, set.Documents = append(upserted, id), append(set.Documents, o.document)
+		}
+	}
+	for id := range f.stored {
+		if target.documents[id] == nil {
+			set.DeleteDocuments = append(set.DeleteDocuments, id)
+		}
+	}
+	set.Message = cmp.Or(summarize(slices.Concat(upserted, set.DeleteDocuments)), "OIDC discovery")
+	return set, upserted
+}
+
+// with returns the selection that accepts some of the postponed changes.
+func (p *plan) with(changes []string) *selection {
 	accepted := map[string]bool{}
 	for _, id := range changes {
 		accepted[id] = true
 	}
 	// A new Service or policy that only a change leads to is part of that change.
-	target := selectDocuments(f.plan.view, f.plan.gateway, f.plan.previous, func(id string) bool {
-		return accepted[id] || f.plan.postponed[id] == nil
+	return selectDocuments(p.view, p.gateway, p.previous, func(id string) bool {
+		return accepted[id] || p.postponed[id] == nil
 	})
+}
+
+// prepare selects the documents for a write, and writes the endpoints that they add.
+func (f *fleet) prepare(ctx context.Context, changes []string) (*selection, error) {
+	if len(changes) == 0 {
+		return f.plan.selection, nil
+	}
+	target := f.plan.with(changes)
 	// The target has more dependencies, and one of them may have changed since it was read.
 	f.dependencies.Store(nil)
 	f.dirty.Store(true)

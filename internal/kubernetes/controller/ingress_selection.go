@@ -54,6 +54,9 @@ func (f *fleet) findIngresses(v *view, gateway *object, previous documents) {
 			}
 		}
 	}
+	if f.pacer.active {
+		g.addTombstones(v, previous)
+	}
 }
 
 // ingressVersions returns the current and previous versions of the fleet's Ingresses.
@@ -97,6 +100,9 @@ func (f *fleet) markIngresses(v *view, previous documents) {
 		}
 	}
 	for id, o := range v.ingresses {
+		if v.tombstones[id] != nil { // it has nothing to protect, and its Secret is often deleted with it
+			continue
+		}
 		problem := cmp.Or(unprotected, v.extensions.closedIngresses[id])
 		v.ingresses[id] = f.markIngress(v, v.withServicePorts(o), problem)
 		if old := previous[id]; old != nil {

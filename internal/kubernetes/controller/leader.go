@@ -144,6 +144,9 @@ func (l *leader) changed(old, now *object) {
 	edited := !same(old, now) || !maps.Equal(o.Labels, latest.Labels) || !maps.Equal(o.Annotations, latest.Annotations)
 	switch o.kind {
 	case kindIdentity, kindAccount, kindDeployment, kindBudget: // see [leader.queueProxies]
+		if f := l.fleet(o.Annotations[annotationFleet]); f != nil && o.memory != latest.memory {
+			l.fleetQueue.Add(f.name) // more memory can end a pause
+		}
 		return
 	case kindSlice:
 		for _, version := range versions {

@@ -101,10 +101,8 @@ func (m model) settle(t *testing.T, base documents) *fleet {
 	return f
 }
 
-// responses translates documents, and describes the response for each URL. It starts with "open" if an
-// anonymous request reaches a backend without any check or limit.
-func (m model) responses(t *testing.T, docs documents, urls ...string) map[string]string {
-	in := gateway.Input{KubernetesSemantics: true, Environment: m, Validator: validator()}
+func (m model) translate(t *testing.T, docs documents, features ...string) []*fsmpb.Resource {
+	in := gateway.Input{KubernetesSemantics: true, Environment: m, Validator: validator(), Features: features}
 	for _, o := range docs {
 		if in.Documents = append(in.Documents, admit(t, o)); admit(t, o) == nil {
 			t.Fatalf("the nodes refuse %s", o.document)
@@ -114,8 +112,14 @@ func (m model) responses(t *testing.T, docs documents, urls ...string) map[strin
 	if err != nil {
 		t.Fatal(err)
 	}
+	return result.Resources
+}
+
+// responses translates documents, and describes the response for each URL. It starts with "open" if an
+// anonymous request reaches a backend without any check or limit.
+func (m model) responses(t *testing.T, docs documents, urls ...string) map[string]string {
 	proxies := explain.Fleet{
-		Revision: fsm.NewRevision(&fsmpb.Revision{}, result.Resources), HasSecret: m.HasSecret, Endpoints: func(string) []byte { return nil },
+		Revision: fsm.NewRevision(&fsmpb.Revision{}, m.translate(t, docs)), HasSecret: m.HasSecret, Endpoints: func(string) []byte { return nil },
 	}
 	out := map[string]string{}
 	for _, url := range urls {

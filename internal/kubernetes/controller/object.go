@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/kubernetes/controller/workload"
 )
 
 // The kinds that the code refers to by name.
@@ -64,6 +65,8 @@ type object struct {
 	parameters string
 	// ca is the CA in a Secret, for the Ingresses that validate clients with it.
 	ca string
+	// memory has the settings of a Deployment's proxies.
+	memory workload.Memory
 	// typed holds the fields that the controller itself reads. Its type depends on the kind.
 	typed any
 }

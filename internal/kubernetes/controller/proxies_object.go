@@ -77,6 +77,8 @@ func fromProxyObject(kind string, u *unstructured.Unstructured) *object {
 	case kindDeployment:
 		replicas, _, _ := unstructured.NestedInt64(u.Object, "spec", "replicas")
 		paused, _, _ := unstructured.NestedBool(u.Object, "spec", "paused")
+		containers, _, _ := unstructured.NestedFieldNoCopy(u.Object, "spec", "template", "spec", "containers")
+		o.memory = workload.MemoryOf(decode[[]corev1.Container](encode(containers)))
 		o.typed = &appsv1.Deployment{
 			Spec:   appsv1.DeploymentSpec{Replicas: new(int32(replicas)), Paused: paused},
 			Status: decode[appsv1.DeploymentStatus](encode(u.Object["status"])),

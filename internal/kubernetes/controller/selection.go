@@ -39,6 +39,8 @@ type view struct {
 	// ingresses are those of ingressGateway, which is nil unless the Gateway serves any.
 	ingresses      documents
 	ingressGateway *object
+	// tombstones are the ingresses that stand for deleted ones.
+	tombstones documents
 	// problems and held say, by ID, why a policy is invalid, and why an access policy is held. The
 	// Gateway counts as one if its defaults for Ingresses control access.
 	problems, held map[string]string
