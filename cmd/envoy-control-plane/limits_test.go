@@ -112,6 +112,10 @@ state budget by 256 MiB for every further 6,000 sites, and [size the nodes](../d
 **Add or remove many sites in one change**, with a [list of sites](ecpctl.md#ecpctl-sites-apply). After each such change, Envoy keeps the previous version of
 the HTTPS listener for its drain time, which is 10 minutes by default. That takes about 5 MiB for every 1,000 sites, so 100 separate changes
 within that time need 500 MiB among 1,000 sites. A new backend or certificate does not replace the listener.
+
+**With Ingresses, each previous version takes about 13 MiB for every 1,000 TLS hosts**, or 25 MiB if they have policies such as a body limit.
+The Kubernetes controller [batches such changes](../kubernetes/managed-proxies.md#bursts-of-changes) for managed proxies. Give other proxies
+enough memory for the changes of one drain time.
 `
 
 // TestLimitsReference makes docs/reference/limits.md of the limits in the source.
