@@ -107,7 +107,8 @@ func (w *world) checkQueue(before *fsm.State) {
 func TestCrashesBesideAQueue(t *testing.T) {
 	t.Parallel()
 	fleets := []string{"aaaaa", "aaaaaaabbbcc", "a", "aa", "aab", "aaabbb"}
-	for seed := range short.Seeds(t, 24) {
+	schedules := short.Tiers{Quick: 4, Full: 24, Soak: 2400}
+	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, seed, fleets[seed%uint64(len(fleets))], func(w *world) {
@@ -141,7 +142,8 @@ type writers struct {
 
 func TestManyWriters(t *testing.T) {
 	t.Parallel()
-	for seed := range short.Seeds(t, 24) {
+	schedules := short.Tiers{Quick: 4, Full: 24, Soak: 2400}
+	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			inWorld(t, seed, "aaaaaaaaaaaa", func(w *world) {

@@ -50,7 +50,8 @@ async function previewUndo(base: string, r: Rollout): Promise<Changed> {
   const now = await get<{ rollback_of?: number; by: string }>(`${base}/revisions/${r.to}`);
   const { items } = await get<RolloutList>(base + "/rollouts");
   const reverted = items.find((old) => old.reverted_by === r.to);
-  if (reverted) throw new Error(`There is nothing to undo: revision ${reverted.to} broke a site, and the control plane has already reverted it.`);
+  const failure = reverted?.cause === "rejected" ? "was part of a rejected rollout" : "broke a site";
+  if (reverted) throw new Error(`There is nothing to undo: revision ${reverted.to} ${failure}, and the control plane has already reverted it.`);
   const retried = items.some((old) => old.to === now.rollback_of && old.state === "Degraded");
   if (now.rollback_of && !retried) { // the revision before is what was taken back
     throw new Error(`There is nothing to undo: ${now.by} has already rolled the fleet back to revision ${now.rollback_of}. To roll back to another revision, use the History tab.`);
