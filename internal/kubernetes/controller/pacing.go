@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -123,7 +122,7 @@ func (f *fleet) chooseWaiting(changes []string, replacesListener func(changes []
 			return all
 		}
 	}
-	maps.Copy(waiting, f.plan.related(f.plan.scopes(waiting), all))
+	waiting = f.plan.related(f.plan.scopes(waiting), all)
 	if len(urgent) > 0 {
 		// An urgent write takes along the changes that may replace what it removes. If that costs a copy,
 		// the others are free.
@@ -132,10 +131,31 @@ func (f *fleet) chooseWaiting(changes []string, replacesListener func(changes []
 		}
 		return waiting
 	}
-	if rest := without(changes, waiting); len(rest) > 0 && replacesListener(rest) {
+	rest := without(changes, waiting)
+	if len(rest) == 0 || !replacesListener(rest) {
+		return waiting
+	}
+	if len(f.groups) > 0 {
 		return all
 	}
-	return waiting
+	for _, id := range narrowDown(rest, replacesListener) {
+		waiting[id] = all[id]
+	}
+	return f.plan.related(f.plan.scopes(waiting), all)
+}
+
+// narrowDown halves changes that replace a listener for as long as only one half does. A complete search
+// could take a dry run for each change, and would delay urgent ones.
+func narrowDown(changes []string, replacesListener func(changes []string) bool) []string {
+	for len(changes) > 1 {
+		halves := split(changes, 2)
+		halves = slices.DeleteFunc(halves, func(half []string) bool { return !replacesListener(half) })
+		if len(halves) != 1 {
+			break
+		}
+		changes = halves[0]
+	}
+	return changes
 }
 
 // replacesListener asks the nodes whether some changes would leave a copy behind. After an error, it

@@ -106,6 +106,15 @@ func TestWaitingChangeIsTriedAndReportedOnce(t *testing.T) {
 	}
 }
 
+func TestPacingFindsTheChangeThatReplacesAListener(t *testing.T) {
+	f := pacedFleet(t)
+	f.edit(t, plainIngress("a", "a", ""), plainIngress("b", "b", ""), plainIngress("c", "c", ""), plainIngress("d", "b", ""))
+	got := f.pace(f.nextChanges(), func(changes []string) bool { return slices.Contains(changes, "Ingress/shop/b") })
+	if want := []string{"Ingress/shop/a", "Ingress/shop/c"}; !slices.Equal(got, want) {
+		t.Errorf("wrote %q, want %q", got, want)
+	}
+}
+
 func TestPacingKeepsTheGroupOfASearchTogether(t *testing.T) {
 	f := pacedFleet(t)
 	f.edit(t, tlsIngress("a", "a", ""), plainIngress("b", "b", ""))
