@@ -185,10 +185,10 @@ func (p *plan) urgentScopes(base documents) (all []changeScope) {
 // related returns the changes that overlap one of some scopes, directly or through each other.
 func (p *plan) related(to []changeScope, changes documents) documents {
 	found, remaining := documents{}, p.scopes(changes)
-	for i := 0; i < len(to); i++ {
+	for ; len(to) > 0; to = to[1:] {
 		unrelated := remaining[:0]
 		for _, s := range remaining {
-			if s.overlaps(to[i]) {
+			if s.overlaps(to[0]) {
 				found[s.id] = changes[s.id]
 				to = append(to, s)
 			} else {
