@@ -40,7 +40,11 @@ func (t *tenantCheckup) addSites(ctx context.Context, report sitelist.Report) {
 		case sitelist.NoMetrics:
 			t.Add(diagnosis.NotChecked, subject, p.Cause, t.ecpctl("sites", "--fleet", p.Fleet))
 		case sitelist.SiteFailing:
-			t.Add(diagnosis.SiteFailing, subject, p.Cause, t.ecpctl("sites", p.Subject, "--fleet", p.Fleet))
+			next := t.ecpctl("sites", p.Subject, "--fleet", p.Fleet)
+			if p.Origin == sitelist.FromProbe {
+				next = t.ecpctl("sites", "probe", p.Subject, "--fleet", p.Fleet)
+			}
+			t.Add(diagnosis.SiteFailing, subject, p.Cause, next)
 		default:
 			if p.Subject == p.Fleet {
 				t.addUnchecked(subject, p.Cause, t.ecpctl("sites", "--fleet", p.Fleet))

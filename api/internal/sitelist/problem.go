@@ -69,6 +69,8 @@ const (
 	// FromEndpoints is a service with an empty list of endpoints.
 	FromEndpoints
 	FromRedirectLoop
+	// FromProbe is a requested probe of an idle site, whose row therefore shows no failure.
+	FromProbe
 )
 
 // Add adds a fleet's judgement.
@@ -114,7 +116,9 @@ func (r *Report) AddProbes(fleet string, targets []preflight.Target, results []p
 		case i >= len(results), results[i].Condition == preflight.Inconclusive, results[i].Condition == preflight.Unsupported:
 			unchecked = append(unchecked, target.Site)
 		case results[i].Condition != preflight.Responding:
-			r.Problems = append(r.Problems, Problem{Kind: SiteFailing, Fleet: fleet, Subject: target.Site, Cause: results[i].Detail})
+			r.Problems = append(r.Problems, Problem{
+				Kind: SiteFailing, Fleet: fleet, Subject: target.Site, Cause: results[i].Detail, Origin: FromProbe,
+			})
 			lastFailing = target.Site
 		default:
 			for _, b := range results[i].Backends {

@@ -65,6 +65,7 @@ func TestStatus(t *testing.T) {
 	s.awaitProxy()
 	shows("ecpctl status", "no problems")
 	shows("ecpctl status --probe", deadBackend+" refused")
+	shows("ecpctl status --probe", "next: ecpctl sites probe ")
 
 	testkit.Until(t, "the certificate is issued", func() bool {
 		var x struct{ Status struct{ State string } }
