@@ -58,8 +58,17 @@ func usesAnyHost(o *object, hosts map[string]bool) bool {
 	redirects := in.Annotations[kinds.NginxPrefix+"from-to-www-redirect"] != ""
 	return slices.ContainsFunc(in.hosts(), func(host string) bool {
 		hasOtherName := hosts["www."+host] || hosts[strings.TrimPrefix(host, "www.")]
-		return hosts[host] || redirects && hasOtherName
+		return hosts[host] || hasWildcardFor(host, hosts) || redirects && hasOtherName
 	})
+}
+
+func hasWildcardFor(host string, hosts map[string]bool) bool {
+	for i, c := range host {
+		if c == '.' && hosts["*"+host[i:]] {
+			return true
+		}
+	}
+	return false
 }
 
 // canKeepChain reports whether an Ingress has a filter chain that its tombstone would have too. With

@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -87,10 +89,10 @@ func (f *fleet) pace(changes []string, replacesListener func(changes []string) b
 		}
 	}
 	f.pacer.waiting = waiting
-	if len(waiting)+len(f.plan.view.tombstones) == 0 {
+	if len(waiting)+len(f.plan.view.tombstones) > 0 {
+		f.pacer.since = cmp.Or(f.pacer.since, time.Now())
+	} else if len(f.groups) == 0 { // the later groups of a search are still waiting
 		f.pacer.since = time.Time{}
-	} else if f.pacer.since.IsZero() {
-		f.pacer.since = time.Now()
 	}
 	return without(changes, waiting)
 }
@@ -102,6 +104,9 @@ func (f *fleet) chooseWaiting(changes []string, replacesListener func(changes []
 	}
 	all, waiting := documents{}, documents{}
 	served := servedHosts(f.base)
+	if f.delaysUrgentChange(changes, served) {
+		return nil
+	}
 	urgent := f.plan.urgentScopes(f.base)
 	for _, id := range changes {
 		old, o := f.plan.previous[id], f.plan.postponed[id]
@@ -142,6 +147,22 @@ func (f *fleet) chooseWaiting(changes []string, replacesListener func(changes []
 		waiting[id] = all[id]
 	}
 	return f.plan.related(f.plan.scopes(waiting), all)
+}
+
+// delaysUrgentChange reports whether a change that must not wait can only follow the given ones, as it does
+// during a search.
+func (f *fleet) delaysUrgentChange(changes []string, served hostSets) bool {
+	later := maps.Clone(f.plan.postponed)
+	for _, id := range changes {
+		delete(later, id)
+	}
+	for id, o := range later {
+		isHeld := f.holds.current[id].object != nil
+		if !isHeld && !f.plan.view.mayWait(f.plan.previous[id], o, served) {
+			return true
+		}
+	}
+	return false
 }
 
 // narrowDown halves changes that replace a listener for as long as only one half does. A complete search

@@ -82,6 +82,16 @@ func servedHosts(groups ...documents) hostSets {
 	return sets
 }
 
+// overlaps reports whether any request for a hostname, which may be a pattern, matches one of the hosts.
+func (s hostSets) overlaps(host string) bool {
+	for other := range s.all {
+		if coversHost(other, host) || coversHost(host, other) {
+			return true
+		}
+	}
+	return false
+}
+
 // addsChain recognizes the usual reason for replacing a listener, a new HTTPS host, without a dry run.
 // A dry run could not tell it from the harmless changes beside it.
 func addsChain(o *object, served hostSets) bool {
@@ -91,13 +101,13 @@ func addsChain(o *object, served hostSets) bool {
 // mayWait reports whether a change can wait for minutes. Backends must not, and neither must access
 // control for a host that is in service.
 func (v *view) mayWait(old, o *object, served hostSets) bool {
-	if policyOf(o).access || changesAccessRules(old, o) {
+	if policyOf(o).access {
 		return false
 	}
-	if old != nil && mayRevoke(old, o) {
+	if old != nil && mayWithdraw(old, o) {
 		return false
 	}
-	isServed := slices.ContainsFunc(hostsOf(o), func(host string) bool { return served.all[host] })
+	isServed := slices.ContainsFunc(hostsOf(o), served.overlaps)
 	switch {
 	case o.kind == kindIngress:
 		protectsHost := isServed && ingressOf(o).Protected
@@ -106,6 +116,18 @@ func (v *view) mayWait(old, o *object, served hostSets) bool {
 		return !isServed || !v.isProtected(o)
 	}
 	return slices.Contains([]string{kindGateway, policyapi.KindBackendTrafficPolicy, policyapi.KindClientTrafficPolicy}, o.kind)
+}
+
+// mayWithdraw reports whether an edit may keep clients out, or drops a host or a Secret. Even the removal of
+// an access setting can keep clients out, if that setting trusts their headers.
+func mayWithdraw(old, o *object) bool {
+	changesAccess := policyOf(old).access || changesAccessRules(old, o) || changesAccessRules(o, old)
+	dropsHost := lacksOne(hostsOf(o), hostsOf(old), func(host, pattern string) bool { return coversHost(pattern, host) })
+	dropsSecret := slices.ContainsFunc(old.refs, func(ref reference) bool {
+		isKept := slices.ContainsFunc(o.refs, func(other reference) bool { return other.id == ref.id })
+		return ref.kind == kindSecret && !isKept
+	})
+	return changesAccess || dropsHost || dropsSecret || mayRevoke(old, o)
 }
 
 // changesOnlyTLS reports whether an edit keeps the routing of an Ingress, as the arrival of its Secret does.

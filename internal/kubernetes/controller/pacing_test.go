@@ -71,7 +71,7 @@ func TestPacingChoosesChanges(t *testing.T) {
 		"unrelated deletion":          {edits: []string{oldIngress}},
 		"renaming":                    {edits: []string{oldIngress, tlsIngress("x", "old", "")}, written: "x"},
 		"successor with TLS":          {edits: []string{"Ingress/shop/plain", tlsIngress("x", "plain", "")}, written: "new x"},
-		"edit that loses its backend": {edits: []string{"Service/shop/web", tlsIngress("old", "x", "")}, written: "new old"},
+		"edit that loses its backend": {edits: []string{"Service/shop/web", tlsIngress("plain", "plain", "")}, written: "new plain"},
 		"end of an ACME challenge":    {edits: []string{"Ingress/shop/solver", tlsIngress("plain", "plain", "")}},
 	} {
 		f := pacedFleet(t, tlsIngress("old", "old", ""), plainIngress("plain", "plain", ""), plainIngress("solver", "plain", ""))
@@ -83,6 +83,32 @@ func TestPacingChoosesChanges(t *testing.T) {
 		if got := strings.Join(written, " "); got != c.written {
 			t.Errorf("%s: wrote %q, want %q", name, got, c.written)
 		}
+	}
+}
+
+func TestChangesThatNeverWait(t *testing.T) {
+	const policy = "ClientTrafficPolicy/infra/clients spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]"
+	site := tlsIngress("x", "x", "")
+	for name, c := range map[string]struct{ served, edit string }{
+		"protection below a wildcard": {plainIngress("all", "*", ""), tlsIngress("x", "x", allowOffice)},
+		"less trust in headers":       {policy + ", clientIPDetection: {xForwardedFor: {numTrustedHops: 1}}}", policy + "}"},
+		"removal of a host":           {site, tlsIngress("x", "y", "")},
+		"another certificate":         {site, strings.Replace(site, "secretName: site", "secretName: other", 1)},
+	} {
+		f := pacedFleet(t, c.served, "Secret/shop/other type: kubernetes.io/tls")
+		f.edit(t, c.edit)
+		if got := f.pace(f.nextChanges(), func([]string) bool { return true }); len(got) != 1 {
+			t.Errorf("%s: wrote %q", name, got)
+		}
+	}
+}
+
+func TestPacedSearchDelaysNoAccessRule(t *testing.T) {
+	f := pacedFleet(t, tlsIngress("old", "old", ""))
+	f.groups = [][]string{{"Ingress/shop/new"}}
+	f.edit(t, tlsIngress("new", "new", ""), tlsIngress("old", "old", allowOffice))
+	if got := f.pace(f.groups[0], func([]string) bool { return true }); len(got) == 0 {
+		t.Error("the search waits, and the access rule behind it")
 	}
 }
 
@@ -167,6 +193,7 @@ func TestTombstoneKeepsListeners(t *testing.T) {
 func TestTombstoneYields(t *testing.T) {
 	for _, edit := range []string{
 		plainIngress("successor", "old", ""),
+		plainIngress("wildcard", "*", ""),
 		"HTTPRoute/shop/successor spec: {parentRefs: [{namespace: infra, name: edge}], hostnames: [old.test]}",
 		edgeFor("", ""),
 		edge,
