@@ -131,9 +131,9 @@ func (t *tenantCheckup) sumUpUnusedCertificates() {
 		return unused[p.Subject.Name] && t.certificates[p.Subject.Name] == p
 	})
 	example := slices.Min(slices.Collect(maps.Keys(unused)))
-	cause := "the unused certificate " + example + " is not being renewed, and can be deleted"
+	cause := "the unused certificate " + example + " is not being renewed; no revision or source names it"
 	if len(unused) > 1 {
-		cause = fmt.Sprintf("%d unused certificates, such as %s, are not being renewed, and can be deleted", len(unused), example)
+		cause = fmt.Sprintf("%d unused certificates, such as %s, are not being renewed; no revision or source names them", len(unused), example)
 	}
 	t.Add(diagnosis.CertificatesUnused, diagnosis.Subject{Tenant: t.tenant, Name: t.tenant}, cause, t.certificates[example].Next)
 	maps.DeleteFunc(t.certificates, func(name string, _ *diagnosis.Problem) bool { return unused[name] })

@@ -69,7 +69,14 @@ func (c *condition) follow(leader *clusterpb.Condition) {
 func (c *condition) message() *clusterpb.Condition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := &clusterpb.Condition{Findings: c.findings}
+	out := &clusterpb.Condition{}
+	for _, f := range c.findings {
+		if f.Fleet == "" {
+			out.Findings = append(out.Findings, f)
+		} else {
+			out.ProxyFindings = append(out.ProxyFindings, f)
+		}
+	}
 	for node, since := range c.unavailableSince {
 		if c.observedAt.Sub(since) >= restartGrace {
 			out.DownNodes = append(out.DownNodes, node)
@@ -122,7 +129,7 @@ func (n *Node) Diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]d
 			Restarting: withinGrace && !isAvailable(info) && !info.GetOutOfRaft(),
 			Older:      info != nil && info.Condition == nil,
 		}
-		for _, f := range info.GetCondition().GetFindings() {
+		for _, f := range slices.Concat(info.GetCondition().GetFindings(), info.GetCondition().GetProxyFindings()) {
 			proxy := diagnosis.Subject{Tenant: f.Tenant, Fleet: f.Fleet, Name: f.Proxy}
 			node.Findings = append(node.Findings, diagnosis.Finding{Code: diagnosis.Code(f.Code), Cause: f.Cause, Proxy: proxy})
 		}

@@ -1439,7 +1439,9 @@ type Condition struct {
 	// The node's own problems.
 	Findings []*Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	// The nodes that have been unavailable for longer than a restart takes. Only the leader knows.
-	DownNodes     []string `protobuf:"bytes,2,rep,name=down_nodes,json=downNodes,proto3" json:"down_nodes,omitempty"`
+	DownNodes []string `protobuf:"bytes,2,rep,name=down_nodes,json=downNodes,proto3" json:"down_nodes,omitempty"`
+	// The problems of proxies. Older nodes would list them as the node's own, and show them to all tenants.
+	ProxyFindings []*Finding `protobuf:"bytes,3,rep,name=proxy_findings,json=proxyFindings,proto3" json:"proxy_findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1484,6 +1486,13 @@ func (x *Condition) GetFindings() []*Finding {
 func (x *Condition) GetDownNodes() []string {
 	if x != nil {
 		return x.DownNodes
+	}
+	return nil
+}
+
+func (x *Condition) GetProxyFindings() []*Finding {
+	if x != nil {
+		return x.ProxyFindings
 	}
 	return nil
 }
@@ -2715,11 +2724,12 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x12ignored_recoveries\x18H \x03(\tR\x11ignoredRecoveries\x12;\n" +
 	"\vquorum_span\x18I \x01(\v2\x1a.ecp.cluster.v1.QuorumSpanR\n" +
 	"quorumSpan\x127\n" +
-	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\"_\n" +
+	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\"\x9f\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
-	"down_nodes\x18\x02 \x03(\tR\tdownNodes\"w\n" +
+	"down_nodes\x18\x02 \x03(\tR\tdownNodes\x12>\n" +
+	"\x0eproxy_findings\x18\x03 \x03(\v2\x17.ecp.cluster.v1.FindingR\rproxyFindings\"w\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -2867,53 +2877,54 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	12, // 10: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
 	15, // 11: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
 	16, // 12: ecp.cluster.v1.Condition.findings:type_name -> ecp.cluster.v1.Finding
-	5,  // 13: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
-	14, // 14: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
-	39, // 15: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
-	25, // 16: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	27, // 17: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
-	25, // 18: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	40, // 19: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	41, // 20: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	42, // 21: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
-	25, // 22: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	43, // 23: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	11, // 24: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
-	10, // 25: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
-	17, // 26: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
-	19, // 27: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
-	20, // 28: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
-	21, // 29: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
-	26, // 30: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
-	28, // 31: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
-	30, // 32: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	32, // 33: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	34, // 34: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	24, // 35: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	22, // 36: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	23, // 37: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 38: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 39: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	14, // 40: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	18, // 41: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	25, // 42: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	25, // 43: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	25, // 44: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	27, // 45: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	29, // 46: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	31, // 47: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	33, // 48: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	35, // 49: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	27, // 50: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	25, // 51: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	25, // 52: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	25, // 53: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 54: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	40, // [40:55] is the sub-list for method output_type
-	25, // [25:40] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	16, // 13: ecp.cluster.v1.Condition.proxy_findings:type_name -> ecp.cluster.v1.Finding
+	5,  // 14: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
+	14, // 15: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
+	39, // 16: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	25, // 17: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	27, // 18: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
+	25, // 19: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	40, // 20: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	41, // 21: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	42, // 22: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	25, // 23: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	43, // 24: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	11, // 25: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
+	10, // 26: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
+	17, // 27: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
+	19, // 28: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
+	20, // 29: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
+	21, // 30: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
+	26, // 31: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
+	28, // 32: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
+	30, // 33: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
+	32, // 34: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	34, // 35: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	24, // 36: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	22, // 37: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	23, // 38: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 39: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 40: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	14, // 41: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	18, // 42: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	25, // 43: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	25, // 44: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	25, // 45: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	27, // 46: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	29, // 47: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	31, // 48: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	33, // 49: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	35, // 50: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	27, // 51: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	25, // 52: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	25, // 53: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	25, // 54: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 55: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	41, // [41:56] is the sub-list for method output_type
+	26, // [26:41] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_cluster_proto_init() }
