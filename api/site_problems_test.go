@@ -50,7 +50,7 @@ func TestProbesOfIdleSites(t *testing.T) {
 	r.change(web, rawSites(names...))
 	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
 	known, probed := r.server.SiteReports(peerwait.With(t.Context(), time.Second))
-	want := []sitelist.Problem{{Fleet: "edge", Subject: "wiki.test", Cause: "10.0.0.5:80 refused the connection"}}
+	want := []sitelist.Problem{{Fleet: "edge", Subject: "wiki.test", Cause: "10.0.0.5:80 refused the connection", Origin: sitelist.FromProbe}}
 	if known.Sites != 62 || len(known.Problems) > 0 || !slices.Equal(probed.Problems, want) {
 		t.Errorf("known: %+v, probed: %+v", known, probed)
 	}
