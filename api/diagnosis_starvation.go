@@ -29,11 +29,10 @@ func (t *tenantCheckup) checkStarvation(f *fsmpb.Fleet) {
 	t.Add(diagnosis.RolloutStarved, diagnosis.Fleet(t.tenant, f.GetName()), cause, next)
 }
 
-// queueWouldHelp reports whether only the setting for independent changes keeps a fleet's revisions from queuing.
+// queueWouldHelp reports whether the setting for independent changes would let a fleet's revisions wait longer.
 func queueWouldHelp(f *fsmpb.Fleet, s *fsmpb.Strategy) bool {
 	if fsm.HasIndependentChanges(f) || f.GetLabels()[kinds.LabelManagedBy] != "" {
 		return false
 	}
-	bakes := slices.ContainsFunc(s.GetSteps(), func(step *fsmpb.StrategyStep) bool { return step.GetBakeMs() > 0 })
-	return bakes && !slices.ContainsFunc(s.GetSteps(), (*fsmpb.StrategyStep).GetApproval)
+	return s.GetPreset() != "now" && !slices.ContainsFunc(s.GetSteps(), (*fsmpb.StrategyStep).GetApproval)
 }

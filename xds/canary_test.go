@@ -49,6 +49,8 @@ func TestCanaryIsReportedByName(t *testing.T) {
 			t.Errorf("after the ACK: %v", p)
 		}
 
+		f.advance()
+
 		// Routes alone need no time to settle.
 		time.Sleep(time.Minute)
 		f.replace(cluster(t, "a", 2), listener(t, "l", 80), route(t, "r", "b"))

@@ -18,6 +18,10 @@ import (
 // completely.
 const maxUndoAttempts = 10
 
+// maxStepWait is how long a step can hold up newer revisions, unless the changes are independent. One
+// unresponsive proxy would otherwise delay each change until the step's timeout.
+const maxStepWait = 5 * time.Second
+
 // searchTime is how long a node may take to find the invalid resource if Envoy's error names none.
 const searchTime = time.Second
 
@@ -25,11 +29,28 @@ func (d *Driver) protects(before, after *fsm.Revision) bool {
 	return d.Protects == nil || d.Protects(before, after)
 }
 
-// judgeQueue returns the verdict that starts a fleet's queued revisions if they add a protection, or nil.
+// queueDeadline returns when a fleet's queued revisions stop waiting, or the zero time.
+func queueDeadline(st *fsm.State, f *fsmpb.Fleet) time.Time {
+	running, ok := st.RunningRollout(f)
+	isQueued := ok && running.To != f.Revision
+	if !isQueued || fsm.HasIndependentChanges(f) {
+		return time.Time{}
+	}
+	return time.Unix(0, running.Steps[running.Step].Since).Add(maxStepWait)
+}
+
+// judgeQueue returns the verdict that starts a fleet's queued revisions if they add a protection or have
+// reached their deadline, and otherwise nil.
 func (d *Driver) judgeQueue(st *fsm.State, f *fsmpb.Fleet, w *watch) *fsmpb.RolloutVerdict {
 	running, ok := st.RunningRollout(f)
 	if !ok || running.To == f.Revision {
 		return nil
+	}
+	start := &fsmpb.RolloutVerdict{
+		Tenant: f.Tenant, Fleet: f.Name, To: running.To, Step: running.Step, Action: fsmpb.RolloutVerdict_START_QUEUED,
+	}
+	if deadline := queueDeadline(st, f); !deadline.IsZero() && !deadline.After(time.Now()) {
+		return start
 	}
 	started, _ := st.Revision(f.Tenant, f.Name, running.To)
 	queued, _ := st.Revision(f.Tenant, f.Name, f.Revision)
@@ -37,9 +58,7 @@ func (d *Driver) judgeQueue(st *fsm.State, f *fsmpb.Fleet, w *watch) *fsmpb.Roll
 		w.mayQueue = queued.Info
 		return nil
 	}
-	return &fsmpb.RolloutVerdict{
-		Tenant: f.Tenant, Fleet: f.Name, To: running.To, Step: running.Step, Action: fsmpb.RolloutVerdict_START_QUEUED,
-	}
+	return start
 }
 
 // proposeUndo is like propose for the verdict on a rejection. It allows a partial undo unless that would

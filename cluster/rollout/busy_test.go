@@ -88,6 +88,22 @@ func TestEveryChangeArrivesWithinFivePeriods(t *testing.T) {
 	}
 }
 
+func TestUnresponsiveProxyDelaysChangesOnlyBriefly(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 1, "aaaa", func(w *world) {
+		w.change()
+		canary := w.canary()
+		w.envoys[slices.IndexFunc(w.envoys, func(e *envoy) bool { return e != canary })].silent = true
+		for n := range 10 {
+			revision := w.put(fsm.TypeCluster, fmt.Sprint(n), "x").Revision
+			w.sleep(maxStepWait + 2*askFor)
+			if canary.accepted != revision {
+				w.t.Fatalf("revision %d still waits for %v", revision, w.rollout())
+			}
+		}
+	})
+}
+
 // checkQueue checks what holds after every command, however many revisions are queued or undone.
 func (w *world) checkQueue(before *fsm.State) {
 	for _, e := range w.envoys {

@@ -208,6 +208,7 @@ func (d *Driver) drive(ctx context.Context, key fleet, w *watch) (next time.Time
 			return d.propose(ctx, &fsmpb.RolloutVerdict{Tenant: key.tenant, Fleet: key.name, To: baking, Action: fsmpb.RolloutVerdict_BAKED})
 		}
 	}
+	next = earliest(next, queueDeadline(st, f))
 	r, ok := st.RunningRollout(f)
 	paused := r.GetState() == fsmpb.Rollout_PAUSED && r.GetRecovers() && !r.GetWaits()
 	if !ok || f.GetRevision() == 0 || r.SpreadAt > 0 || r.State != fsmpb.Rollout_PROGRESSING && !paused {
@@ -246,10 +247,16 @@ func (d *Driver) drive(ctx context.Context, key fleet, w *watch) (next time.Time
 		return d.propose(ctx, v)
 	case c.pending > 0:
 		return time.Now()
-	case next.IsZero() || !until.IsZero() && until.Before(next):
-		return until
 	}
-	return next
+	return earliest(next, until)
+}
+
+// earliest returns the earlier of two times. The zero time means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // recovery returns the verdict about a paused rollout, nil if it still waits for the same. v is what
