@@ -118,7 +118,7 @@ without  = $(filter-out $(1:%=./%) $(1:%=./%/%),$(2))
 # in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
 # detector looks for missing synchronization, so it finds races without parallelism too.
 RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
-RACE_TEST      = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
+RACE_TEST      = ECP_RACE=1 CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
 
 # These targets build first, so the test packages need not (see local.Binaries).
 test flakes ingress-nginx-record: export ECP_BUILT := 1

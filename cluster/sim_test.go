@@ -299,7 +299,7 @@ func simulate(t *testing.T, seed uint64, plan simPlan, artifacts string) (err er
 // trace of all messages, faults, calls and log lines is in simArtifacts. make simulate
 // SCHEDULES=n runs more schedules.
 func TestSimulation(t *testing.T) {
-	schedules := short.Tiers{Quick: 1, Full: 25, Soak: 4000} // in each of five parts of the soak
+	schedules := short.Tiers{Quick: 1, Race: 5, Full: 25, Soak: 4000} // in each of five parts of the soak
 	for seed := range schedules.Seeds(t) {
 		t.Run("seed="+strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()

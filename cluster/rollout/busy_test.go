@@ -123,7 +123,7 @@ func (w *world) checkQueue(before *fsm.State) {
 func TestCrashesBesideAQueue(t *testing.T) {
 	t.Parallel()
 	fleets := []string{"aaaaa", "aaaaaaabbbcc", "a", "aa", "aab", "aaabbb"}
-	schedules := short.Tiers{Quick: 4, Full: 24, Soak: 2400}
+	schedules := short.Tiers{Quick: 4, Race: 4, Full: 24, Soak: 2400}
 	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -158,7 +158,7 @@ type writers struct {
 
 func TestManyWriters(t *testing.T) {
 	t.Parallel()
-	schedules := short.Tiers{Quick: 4, Full: 24, Soak: 2400}
+	schedules := short.Tiers{Quick: 4, Race: 4, Full: 24, Soak: 2400}
 	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -17,7 +17,7 @@ import (
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	fleets := []string{"a", "aa", "aaa", "aaaaa", "ab", "aab", "aaabbb", "aaaaaaabbbcc"}
-	schedules := short.Tiers{Quick: 8, Full: 200, Soak: 20000}
+	schedules := short.Tiers{Quick: 8, Race: 40, Full: 200, Soak: 20000}
 	for seed := range schedules.Seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

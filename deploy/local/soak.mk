@@ -98,7 +98,7 @@ soak-statefulset:
 soak-ingress-nginx:
 	@$(INGRESS_NGINX_TEST)
 
-# All untagged tests run under the race detector, with the counts of the full tier.
+# All untagged tests run under the race detector, with the counts of make test-race.
 SOAK_RACE_TEST = $(RACE_TEST) -parallel 4 -timeout 1h
 
 soak-race-api soak-race-fsm soak-race-internal: soak-race-%:

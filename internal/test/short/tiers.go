@@ -10,8 +10,9 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// Tiers is a test's number of random cases or repetitions in each tier. Quick and Soak default to Full.
-type Tiers struct{ Quick, Full, Soak uint64 }
+// Tiers is a test's number of random cases or repetitions in each tier, and in the race pass, which sets
+// ECP_RACE. The other counts default to Full.
+type Tiers struct{ Quick, Race, Full, Soak uint64 }
 
 // Count returns the number for the current tier, multiplied by testkit.Scale.
 func (c Tiers) Count(t testkit.TB) uint64 {
@@ -29,6 +30,9 @@ func (c Tiers) choose(t testkit.TB, quick bool) uint64 {
 	t.Helper()
 	if quick {
 		return cmp.Or(c.Quick, c.Full)
+	}
+	if c.Race > 0 && os.Getenv("ECP_RACE") != "" {
+		return c.Race
 	}
 	if !Soaking() {
 		return c.Full

@@ -29,6 +29,13 @@ func TestCountOfEachTier(t *testing.T) {
 	}
 }
 
+func TestCountOfTheRacePass(t *testing.T) {
+	t.Setenv("ECP_RACE", "1")
+	if got := (Tiers{Race: 5, Full: 25}).choose(t, false); got != 5 {
+		t.Errorf("got %d", got)
+	}
+}
+
 func TestSchedulesMultiplyTheCountOnce(t *testing.T) {
 	t.Setenv("ECP_SEED", "7")
 	t.Setenv("ECP_SCHEDULES", "2")
