@@ -16,8 +16,9 @@ const (
 	// minEarlierSuccesses is the number of successes from which their rate is known. More make it
 	// more exact, up to ampleSuccesses.
 	minEarlierSuccesses, ampleSuccesses = 30 - half, 90 - half
-	// Below quietRate successes per second, half a minute with few of them can be chance.
-	quietRate = .45
+	// Traffic that has lasted less than steadyTime looks quieter than it is, because it fills its few
+	// slots only in part.
+	steadyTime = 3 * traffic.MinWindow
 	// A collapse is suspected, confirmed and over at these shares of the earlier rate of successes.
 	suspectedShare, collapsedShare, recoveredShare = 2. / 3, 1. / 3, 1. / 2
 	// The new errors must number between these multiples of the missing successes.
@@ -44,12 +45,9 @@ func (c *course) last(d time.Duration) (successes, errors float64) {
 	return c.between(c.reported.Add(-d), c.reported)
 }
 
-// currentRates returns the successes and errors per second. For a quiet rule, it looks further back.
+// currentRates returns the successes and errors per second.
 func (c *course) currentRates(x *trafficpb.Incident) (successes, errors float64) {
-	period := traffic.MinWindow
-	if x.SuccessRate < quietRate {
-		period = time.Duration(minEarlierSuccesses / x.SuccessRate * float64(time.Second))
-	}
+	period := max(traffic.MinWindow, time.Duration(x.Period))
 	successes, errors = c.last(period)
 	return successes / period.Seconds(), errors / period.Seconds()
 }
@@ -66,11 +64,10 @@ func (c *course) hasFallenTo(share float64, x *trafficpb.Incident) bool {
 	return successes < share*x.SuccessRate && similar
 }
 
-// ratesBefore returns the rates in the shortest period with ample successes, or zeros. A longer one
-// could include a past peak. Slots are weighted by their successes, because the first and the last may
-// lie mostly outside of the time in which the rule worked.
-func (c *course) ratesBefore(end time.Time) (successRate, errorRate float64) {
-	total := 0.
+// ratesBefore returns the rates and the successes in the shortest period with ample successes, or zeros.
+// A longer one could include a past peak. Slots are weighted by their successes, because the first and
+// the last may lie mostly outside of the time in which the rule worked.
+func (c *course) ratesBefore(end time.Time) (successRate, errorRate, total float64) {
 	for range len(c.counted) {
 		start := end.Add(-traffic.MinWindow)
 		successes, errors := c.between(start, end)
@@ -84,16 +81,30 @@ func (c *course) ratesBefore(end time.Time) (successRate, errorRate float64) {
 		end = start
 	}
 	if total < minEarlierSuccesses {
-		return 0, 0
+		return 0, 0, 0
 	}
-	return successRate / total, errorRate / total
+	return successRate / total, errorRate / total, total
+}
+
+// setBaseline keeps the rates before a time in x. For steady traffic, it allows for random arrivals.
+func (c *course) setBaseline(x *trafficpb.Incident, end time.Time) {
+	var successes float64
+	x.SuccessRate, x.ErrorRate, successes = c.ratesBefore(end)
+	x.Period = 0
+	if successes <= x.SuccessRate*steadyTime.Seconds() {
+		return
+	}
+	// The weights favour lucky slots, which on average adds one success to each slot.
+	x.SuccessRate -= 1 / traffic.MinWindow.Seconds()
+	// A pause of the visitors can be chance, unless it should have had about thirty successes.
+	x.Period = int64(minEarlierSuccesses / x.SuccessRate * float64(time.Second))
 }
 
 // suspect looks for earlier rates from which the current ones have fallen, and keeps them in x.
 func (c *course) suspect(x *trafficpb.Incident) bool {
 	// The newest complete slot comes last, because the errors may have begun in it.
 	for _, skipped := range []time.Duration{traffic.MinWindow, 2 * traffic.MinWindow, 0} {
-		x.SuccessRate, x.ErrorRate = c.ratesBefore(c.reported.Truncate(traffic.MinWindow).Add(-skipped))
+		c.setBaseline(x, c.reported.Truncate(traffic.MinWindow).Add(-skipped))
 		if c.hasFallenTo(suspectedShare, x) {
 			x.Since = c.now.UnixNano()
 			return true

@@ -102,7 +102,8 @@ func (l *Live) watch(cluster string) { l.watched = append(l.watched, l.clusterSt
 
 // lacksCluster lasts without further requests, because the configuration shows the repair.
 func (l *Live) lacksCluster(x *trafficpb.Incident, site *explain.Site, r *rule) bool {
-	if l.hasCluster(x.Cluster) || !isConfirmed(x) && !l.countsNoCluster(site) {
+	hasEvidence := isConfirmed(x) || l.countsNoCluster(site)
+	if !hasEvidence || l.hasCluster(x.Cluster) {
 		return false
 	}
 	// The listener's count may be another route's, while this cluster is in the bootstrap.
@@ -137,7 +138,7 @@ func (l *Live) cannotConnect(x *trafficpb.Incident, site *explain.Site, r *rule)
 		}
 	}
 	mostlyWorks := l.isOngoing(use.ConnectedAt) && share < traffic.NotableShare
-	return isConfirmed(x) && !mostlyWorks && l.stillFails(x, use.ConnectedAt)
+	return isConfirmed(x) && !mostlyWorks && l.stillFails(x, use.ConnectedAt, l.Routes.Interval+metricsGrace)
 }
 
 func (l *Live) lacksKeys(x *trafficpb.Incident, site *explain.Site, r *rule) bool {
@@ -150,7 +151,9 @@ func (l *Live) lacksKeys(x *trafficpb.Incident, site *explain.Site, r *rule) boo
 	if l.isOngoing(x.FailedAt) {
 		x.Cause = requestlog.ReasonNoKeys
 	}
-	return isConfirmed(x) && l.stillFails(x, max(invalid, l.Routes.LastReports(r.statistics).Success))
+	// Probes have no token, so only visitors show this outage. A quiet rule's visitors are minutes apart.
+	workedAt := max(invalid, l.Routes.LastReports(r.statistics).Success)
+	return isConfirmed(x) && l.stillFails(x, workedAt, traffic.MaxWindow)
 }
 
 // isOngoing reports whether an event is so recent that the proxies' next reports may repeat it.
@@ -160,11 +163,11 @@ func (l *Live) age(at int64) time.Duration { return time.Duration(l.Now.UnixNano
 
 // stillFails bridges the pauses between failures, and the loss of a node's metrics, unless something has
 // worked in the meantime.
-func (l *Live) stillFails(x *trafficpb.Incident, workedAt int64) bool {
+func (l *Live) stillFails(x *trafficpb.Incident, workedAt int64, maxPause time.Duration) bool {
 	if max(workedAt, x.RepairedAt) > x.FailedAt {
 		return l.isOngoing(x.FailedAt)
 	}
-	return l.age(x.FailedAt) < l.Routes.Interval+metricsGrace
+	return l.age(x.FailedAt) < maxPause
 }
 
 // noteRepair lets a rule's alarm and incidents end without waiting for visitors' successes.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
+	"github.com/org/envoy-control-plane/internal/test/short"
 	"github.com/org/envoy-control-plane/internal/traffic"
 )
 
@@ -159,22 +160,74 @@ func TestBriefErrorsAreNoCollapse(t *testing.T) {
 	}
 }
 
-func TestScannerBesideRandomVisitors(t *testing.T) {
-	for _, rate := range []float64{.15, .5, 1} {
-		random := rand.New(rand.NewPCG(1, 2))
-		s := newSimulation(t, 0)
-		s.visitors = func(s *simulation) {
-			for range 10 {
-				if random.Float64() < rate/10 {
-					s.succeed("a", 1)
-				}
-			}
-			if s.second%600 > 400 {
-				s.fail(1.5 * rate)
+// scannedVisitors arrive at random. A scanner adds as many errors as an outage would, once in ten minutes.
+func scannedVisitors(rate float64) func(*simulation) {
+	random := rand.New(rand.NewPCG(1, 2))
+	return func(s *simulation) {
+		for range 10 {
+			if random.Float64() < rate/10 {
+				s.succeed("a", 1)
 			}
 		}
+		if s.second%600 > 400 {
+			s.fail(1.5 * rate)
+		}
+	}
+}
+
+func TestScannerBesideRandomVisitors(t *testing.T) {
+	for _, rate := range []float64{.15, .5, 1} {
+		s := newSimulation(t, 0)
+		s.visitors = scannedVisitors(rate)
 		s.stays(3*3600, false)
 	}
+}
+
+// If a quiet rule's visitors pause for long enough during a scan, the figures are those of an outage.
+func TestScansOfQuietRulesAreRarelyMistaken(t *testing.T) {
+	short.Skip(t)
+	const scans = 500
+	for _, rate := range []float64{.15, .4} {
+		s := newSimulation(t, 0)
+		s.visitors = scannedVisitors(rate)
+		mistaken := 0
+		for range scans * 600 {
+			wasDown := s.isDown()
+			s.step()
+			if s.isDown() && !wasDown {
+				mistaken++
+			}
+		}
+		t.Logf("at %g requests per second, %d of %d scans caused a problem", rate, mistaken, scans)
+		if mistaken > 2 {
+			t.Error("want at most two")
+		}
+	}
+}
+
+func TestCollapseSoonAfterTrafficBegins(t *testing.T) {
+	for worked := 30; worked <= 100; worked += 10 {
+		for offset := 0; offset < 30; offset += 5 {
+			s := newSimulation(t, offset)
+			s.succeed("a", 2)
+			s.stays(60, false)
+			s.visitors = allSucceed
+			s.stays(worked, false)
+			s.visitors = databaseDown
+			s.becomes(60, true)
+			s.stays(120, true)
+		}
+	}
+}
+
+func TestMissingKeysOfQuietRule(t *testing.T) {
+	s := newSimulation(t, 0)
+	for range 3 {
+		s.noKeysAt = s.now().UnixNano()
+		s.becomes(10, true)
+		s.stays(240, true)
+	}
+	s.becomes(90, false) // no probe has a token, so nothing else would end the outage
 }
 
 func TestEndOfCollapse(t *testing.T) {

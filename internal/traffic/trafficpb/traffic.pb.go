@@ -588,8 +588,10 @@ type Incident struct {
 	ErrorRate   float64 `protobuf:"fixed64,10,opt,name=error_rate,json=errorRate,proto3" json:"error_rate,omitempty"`
 	// Since when a collapsed rule has had more successes than errors, or 0.
 	RecoveringSince int64 `protobuf:"varint,11,opt,name=recovering_since,json=recoveringSince,proto3" json:"recovering_since,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The nanoseconds over which a quiet rule's current rates are measured. At least 30 seconds are used.
+	Period        int64 `protobuf:"varint,12,opt,name=period,proto3" json:"period,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Incident) Reset() {
@@ -695,6 +697,13 @@ func (x *Incident) GetErrorRate() float64 {
 func (x *Incident) GetRecoveringSince() int64 {
 	if x != nil {
 		return x.RecoveringSince
+	}
+	return 0
+}
+
+func (x *Incident) GetPeriod() int64 {
+	if x != nil {
+		return x.Period
 	}
 	return 0
 }
@@ -2785,7 +2794,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\x05watch\x18\r \x01(\v2\x15.ecp.traffic.v1.WatchR\x05watch\x12\x1e\n" +
 	"\n" +
 	"unmeasured\x18\x0e \x01(\rR\n" +
-	"unmeasured\"\x9c\x03\n" +
+	"unmeasured\"\xb4\x03\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x121\n" +
@@ -2800,7 +2809,8 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"\n" +
 	"error_rate\x18\n" +
 	" \x01(\x01R\terrorRate\x12)\n" +
-	"\x10recovering_since\x18\v \x01(\x03R\x0frecoveringSince\"D\n" +
+	"\x10recovering_since\x18\v \x01(\x03R\x0frecoveringSince\x12\x16\n" +
+	"\x06period\x18\f \x01(\x03R\x06period\"D\n" +
 	"\x04Kind\x12\f\n" +
 	"\bCOLLAPSE\x10\x00\x12\x11\n" +
 	"\rNO_CONNECTION\x10\x01\x12\x0e\n" +
