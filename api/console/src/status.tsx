@@ -16,9 +16,8 @@ export function StatusCard({ tenant, failing }: { tenant: string; failing: boole
   if (error) return <section class="card checkup warning" aria-label="Problems"><p>Cannot check for problems: {error.message}</p></section>;
   if (!data) return null;
   const { problems, notes, checked, omitted = 0 } = data;
-  const look = problems[0]?.severity === "critical" ? "attention" : problems[0]?.severity ?? (failing || silent.value ? "warning" : "");
   return (
-    <section class={`card checkup ${look}`} aria-label="Problems">
+    <section class={`card checkup ${cardLook(problems[0], failing)}`} aria-label="Problems">
       <div class="row">
         <h2>{problems.length ? count(problems.length + omitted, "problem") : <NoProblems failing={failing} />}</h2>
         <small>Checked {count(checked.nodes, "node")}, {count(checked.proxies, "proxy", "proxies")} and {count(checked.sites, "site")}</small>
@@ -28,6 +27,11 @@ export function StatusCard({ tenant, failing }: { tenant: string; failing: boole
       {notes.length > 0 && <details open={failing && notes.length <= shown}><summary>{count(notes.length, "note")}</summary><Entries tenant={tenant} of={notes} /></details>}
     </section>
   );
+}
+
+function cardLook(worst: StatusProblem | undefined, failing: boolean): string {
+  if (worst?.severity === "critical") return "attention";
+  return worst || failing || silent.value ? "warning" : "";
 }
 
 function NoProblems({ failing }: { failing: boolean }) {
@@ -44,7 +48,7 @@ function pageOf(tenant: string, p: StatusProblem): string {
   if (!p.fleet) return link(tenant, "fleets");
   if (/^(Agents|Envoy|UpgradeStopped)/.test(p.code)) return link(tenant, "fleets", p.fleet, "machines");
   // Some codes apply to sites, stream routes and whole fleets alike.
-  const namesSite = / sites (?!--)/.test(p.next);
+  const namesSite = / sites (?!--)/.test(p.next.replace(/ --(tenant|fleet) \S+/g, ""));
   if (namesSite) return link(tenant, "sites", p.fleet, p.subject);
   return p.subject === p.fleet ? link(tenant, "fleets", p.fleet) : link(tenant, "fleets", p.fleet, "routes");
 }
