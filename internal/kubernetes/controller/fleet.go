@@ -419,7 +419,8 @@ func (f *fleet) changeSet(target *selection, changes []string) (wire.ChangeSet, 
 	var upserted []string
 	for id, o := range target.documents {
 		if !same(o, f.stored[id]) {
-			upserted, set.Documents = append(upserted, id), append(set.Documents, o.document)
+			upserted = append(upserted, id)
+			set.Documents = append(set.Documents, o.document)
 		}
 	}
 	for id := range f.stored {

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -60,8 +59,7 @@ func hasCertificate(o *object) bool {
 }
 
 func coversHost(pattern, host string) bool {
-	suffix, wildcard := strings.CutPrefix(pattern, "*")
-	return pattern == "" || pattern == host || wildcard && strings.HasSuffix(host, suffix)
+	return pattern == "" || coversHostname(pattern, host)
 }
 
 // hostSets has the hostnames of some documents, and those of them with a certificate.
