@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
@@ -164,8 +165,24 @@ func TestExpiredCertificateIsNamed(t *testing.T) {
 		return nil
 	})
 	c.says("ecpctl bootstrap edge-1 --fleet edge --pki pki --out edge-1", "proxies", "edge-1")
+	awaitListed := func(want bool) {
+		for _, url := range c.urls {
+			testkit.Eventually(t, "the status agrees", func() error {
+				var status wire.Status
+				if err := get(url+"/api/v1/status", &status); err != nil {
+					return err
+				}
+				if listed := strings.Contains(fmt.Sprint(status.Problems), "ProxiesRefused"); listed != want {
+					return fmt.Errorf("the problems are %+v", status.Problems)
+				}
+				return nil
+			})
+		}
+	}
+	awaitListed(true)
 	certify("1h")
 	testkit.Eventually(t, "the proxy is back", func() error { return c.synced("edge-1", 1) })
+	awaitListed(false)
 }
 
 // TestEnvoyChecksTheNode: Envoy connects only to nodes of its own cluster, whoever else the authority certifies.
