@@ -58,6 +58,7 @@ func TestAmtoolAcceptsTheRoutes(t *testing.T) {
 // TestAlertsFireAndStaySilent runs the unit tests of tests/. Each alert needs a
 // test in which it fires and one in which it does not.
 func TestAlertsFireAndStaySilent(t *testing.T) {
+	t.Parallel()
 	files := glob(t, "tests/*.yaml")
 	tool(t, promtool, append([]string{"test", "rules"}, files...)...)
 	fires, silent := map[string]bool{}, map[string]bool{}

@@ -17,6 +17,7 @@ var commandText = regexp.MustCompile("`((?:ecpctl|envoy-control-plane) [^`]+)`")
 // TestRunbookCommandsExist: our programs accept each of their commands in the
 // runbooks. The test does not check that a command reaches a server.
 func TestRunbookCommandsExist(t *testing.T) {
+	t.Parallel()
 	tried := 0
 	for _, file := range glob(t, filepath.Join(runbooks, "*.md")) {
 		text, err := os.ReadFile(file)

@@ -216,6 +216,7 @@ func (s *stage) connected(c *local.Cluster) int {
 // fails. During the switch all writes are refused; afterwards only green accepts
 // them.
 func TestBlueGreen(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	state := filepath.Join(t.TempDir(), "state")
 	s.script("deploy", state, "--dry-run").must(t)
@@ -243,6 +244,7 @@ func TestBlueGreen(t *testing.T) {
 
 // TestBlueGreenNeedsTheBackup: no proxy moves to a green that has started empty.
 func TestBlueGreenNeedsTheBackup(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	s.forgetsBackup = true
 	code, out := s.script("deploy", filepath.Join(t.TempDir(), "state")).run(t)
@@ -257,6 +259,7 @@ func TestBlueGreenNeedsTheBackup(t *testing.T) {
 // TestBlueGreenGoesBack: if green fails after the switch, everything moves back
 // to blue, which accepts writes again.
 func TestBlueGreenGoesBack(t *testing.T) {
+	t.Parallel()
 	s := newStage(t)
 	output := filepath.Join(t.TempDir(), "output")
 	log, err := os.Create(output)

@@ -66,6 +66,7 @@ func commands(t *testing.T, do func(path string, query url.Values) error) (post 
 // TestBackupAndRestore backs up state and archive to a folder and a bucket, and
 // restores them, twice. It also checks what the scripts must refuse.
 func TestBackupAndRestore(t *testing.T) {
+	t.Parallel()
 	database, empty := local.TestDatabase(t), local.TestDatabase(t)
 	c := startCluster(t, "node", database, nil)
 	ports, err := local.FreePorts(1)
@@ -170,6 +171,7 @@ func drained(t *testing.T, c *local.Cluster) error {
 // TestSmokeTests: the smoke tests pass on a healthy cluster, leave nothing
 // behind, and fail when a node is down.
 func TestSmokeTests(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, "node", "", nil)
 	smoke := func(args ...string) script {
 		return script{name: "run-smoke-tests.sh", args: append([]string{"--server", servers(c)}, args...)}
@@ -233,6 +235,7 @@ func awaitHealthy(t *testing.T, c *local.Cluster, flags ...string) (leader strin
 // TestRollingUpdate: the script updates each node once, the leader last, while
 // writes go on. It stops at a node that does not come back.
 func TestRollingUpdate(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, "node", "", func(_ int, o *local.NodeOptions) { o.Args = []string{"--drain-time", "1s"} })
 	awaitHealthy(t, c)
 	var updated []string

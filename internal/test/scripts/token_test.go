@@ -14,6 +14,7 @@ import (
 
 // TestRollingUpdateWithoutToken: the script stops when its token ends during the update, and blames no node.
 func TestRollingUpdateWithoutToken(t *testing.T) {
+	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("s", 64)), 0o600); err != nil {
 		t.Fatal(err)
