@@ -2,17 +2,19 @@
 # The tests state their own counts; see internal/test/short.
 
 # Together, these parts run every package, with the costly tests.
-PACKAGE_PARTS := $(addprefix soak-,packages api cluster-1 rollout fsm sitecheck kubernetes ecpbench \
+PACKAGE_PARTS := $(addprefix soak-,packages api cluster-1 rollout fsm-1 sitecheck kubernetes ecpbench \
   e2e-1 e2e-2 e2e-3 gateway deployment controller statefulset faults-1 faults-2 ingress-nginx)
 
-# These parts share the schedules of the cluster's simulation. Each starts at another seed.
+# These parts share the schedules of the cluster's simulation, and the cases of fsm's property tests.
+# Each starts at another seed.
 CLUSTER_PARTS := $(addprefix soak-cluster-,1 2 3 4 5)
+FSM_PARTS     := $(addprefix soak-fsm-,1 2 3 4)
 RACE_PARTS    := $(addprefix soak-race-,api fsm internal rest)
 COMPAT_PARTS  := $(addprefix soak-compat-,e2e faults rest)
-SEEDED_PARTS  := $(sort $(PACKAGE_PARTS) $(CLUSTER_PARTS) $(RACE_PARTS))
+SEEDED_PARTS  := $(sort $(PACKAGE_PARTS) $(CLUSTER_PARTS) $(FSM_PARTS) $(RACE_PARTS))
 SOAK_PARTS    := $(SEEDED_PARTS) $(COMPAT_PARTS) conformance node-test
 
-.PHONY: soak soak-parts soak-seed test-rare $(SOAK_PARTS)
+.PHONY: soak soak-parts soak-seed soak-fsm test-rare $(SOAK_PARTS)
 soak: ## Run the costly tests, and the others for longer with a new seed (FAULTS=30m, KILLS=100, SCHEDULES=20000, ECP_SEED); needs root
 	@$(MAKE) $(EACH) $(SOAK_PARTS)
 
@@ -55,7 +57,12 @@ soak-rollout:
 	@$(SOAK_TEST) ./cluster/rollout
 
 soak-fsm:
-	@RAPID_CHECKS=$$((100 + $(SCHEDULES) / 10)) $(LAZY_GC) $(SOAK_TEST) ./fsm
+	@$(MAKE) $(EACH) $(FSM_PARTS)
+
+# The seeds of rapid's cases are far apart, so those of the parts must be too.
+$(FSM_PARTS): soak-fsm-%:
+	@RAPID_SEED=$$((RAPID_SEED + ($* << 40))) RAPID_CHECKS=$$((100 + 5 * $(SCHEDULES) / $(words $(FSM_PARTS)))) \
+	  $(LAZY_GC) $(SOAK_TEST) ./fsm
 
 # The seed is fixed, because these tests assert rates that an unlucky sample can miss.
 soak-sitecheck:
