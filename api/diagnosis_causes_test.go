@@ -104,11 +104,15 @@ func TestSiteShowsExpiredClientCA(t *testing.T) {
 			"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext",
 			"common_tls_context":{"tls_certificate_sds_secret_configs":[{"name":"shop.test","sds_config":{"ads":{}}}],%s}}},`,
 			!c.optional, c.validation)
-		x.change(web, strings.Replace(rawSites("shop"), `"filters":`, socket+`"filters":`, 1))
-		got := decoded[wire.Site](x.get(fleetPath+"/sites/shop.test"), 200).Traffic
-		named := strings.Count(got.Reason, `the client CA "CN=staff" expired`) == 1
-		if named != c.named || (got.Health == wire.TrafficFailing) != c.failing {
-			t.Errorf("%s: %+v", name, got)
+		forwarding := strings.Replace(rawSites("shop"), `"filters":`, socket+`"filters":`, 1)
+		redirecting := strings.ReplaceAll(forwarding, `"route":{"cluster":"web"}`, `"redirect":{"host_redirect":"other.test"}`)
+		for _, listener := range []string{forwarding, redirecting} {
+			x.change(web, listener)
+			got := decoded[wire.Site](x.get(fleetPath+"/sites/shop.test"), 200).Traffic
+			named := strings.Count(got.Reason, `the client CA "CN=staff" expired`) == 1
+			if named != c.named || (got.Health == wire.TrafficFailing) != c.failing {
+				t.Errorf("%s: %+v", name, got)
+			}
 		}
 	}
 }

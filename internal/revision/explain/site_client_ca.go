@@ -88,6 +88,9 @@ func (ca *clientCA) expiry(st *fsm.State, tenant, fleet string) (bundle bundleEx
 func (s *Site) ClientCAProblem(st *fsm.State, tenant, fleet string, now time.Time) (problem string, blocksAll bool) {
 	blocked := 0
 	for _, ca := range s.clientCAs {
+		if ca == nil {
+			continue
+		}
 		bundle := ca.expiry(st, tenant, fleet)
 		if bundle.first.IsZero() || bundle.first.After(now) {
 			continue

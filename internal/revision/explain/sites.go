@@ -70,8 +70,9 @@ type Site struct {
 
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs, otherRouteConfigs []string
-	// clientCAs has an item for each of Listeners that forwards requests and verifies its clients.
-	clientCAs []*clientCA
+	// clientCAs has an item for each of Listeners, and otherClientCAs for each of OtherListeners. The item
+	// is nil unless the listener verifies its clients.
+	clientCAs, otherClientCAs []*clientCA
 }
 
 // Find returns the one site with a host, or none.
@@ -200,10 +201,9 @@ func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection []s
 		s.Listeners = append(s.Listeners, in.listener.GetName())
 		s.RouteConfigs = append(s.RouteConfigs, routeConfig)
 		s.ListenerStatistics = append(s.ListenerStatistics, g.statistics)
-		if g.clientCA != nil {
-			s.clientCAs = append(s.clientCAs, g.clientCA)
-		}
+		s.clientCAs = append(s.clientCAs, g.clientCA)
 	} else {
+		s.otherClientCAs = append(s.otherClientCAs, g.clientCA)
 		s.OtherListeners = append(s.OtherListeners, in.listener.GetName())
 		s.otherRouteConfigs = append(s.otherRouteConfigs, routeConfig)
 	}
@@ -274,6 +274,7 @@ func (s *Site) finish() {
 	if s.URLs == nil {
 		s.URLs = s.otherURLs
 		s.Listeners = s.OtherListeners
+		s.clientCAs = s.otherClientCAs
 		s.RouteConfigs = s.otherRouteConfigs
 	}
 	for _, list := range []*[]string{&s.URLs, &s.Protection, &s.Policies, &s.Credentials, &s.Clusters, &s.Secrets, &s.Statistics} {
