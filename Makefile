@@ -351,13 +351,15 @@ bench: ## Run the Go benchmarks (BENCH=pattern)
 	$(GO) test $(FULL) -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
 .PHONY: fuzz
-fuzz: ## Run each fuzz target briefly (FUZZTIME=20s)
-	@grep -rl --include='*_test.go' --exclude-dir=.tools '^func Fuzz' . | sort | while read -r file; do \
+fuzz: ## Run each fuzz target briefly (FUZZTIME=20s), and list those that fail
+	@failed=; \
+	for file in $$(grep -rl --include='*_test.go' --exclude-dir=.tools '^func Fuzz' . | sort); do \
 	  for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' "$$file"); do \
-	    echo "$$(dirname "$$file") $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$(dirname "$$file")" < /dev/null; \
+	    echo "$${file%/*} $$target"; \
+	    $(GO_TEST) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$${file%/*}" || failed+=" $${file%/*}:$$target"; \
 	  done; \
-	done
+	done; \
+	[[ -z "$$failed" ]] || { echo "failed:$$failed"; exit 1; }
 
 .PHONY: clean
 clean: ## Remove build output; tools and .dev/ are kept
