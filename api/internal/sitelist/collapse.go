@@ -19,6 +19,8 @@ const (
 	// Traffic that has lasted less than steadyTime looks quieter than it is, because it fills its few
 	// slots only in part.
 	steadyTime = 3 * traffic.MinWindow
+	// Below quietRate successes per second, even such traffic is quiet.
+	quietRate = .45
 	// A collapse is suspected, confirmed and over at these shares of the earlier rate of successes.
 	suspectedShare, collapsedShare, recoveredShare = 2. / 3, 1. / 3, 1. / 2
 	// The new errors must number between these multiples of the missing successes.
@@ -47,7 +49,11 @@ func (c *course) last(d time.Duration) (successes, errors float64) {
 
 // currentRates returns the successes and errors per second.
 func (c *course) currentRates(x *trafficpb.Incident) (successes, errors float64) {
-	period := max(traffic.MinWindow, time.Duration(x.Period))
+	period := traffic.MinWindow
+	if x.Steady || x.SuccessRate < quietRate {
+		// A pause of the visitors can be chance, unless it should have had about thirty successes.
+		period = max(period, time.Duration(minEarlierSuccesses/x.SuccessRate*float64(time.Second)))
+	}
 	successes, errors = c.last(period)
 	return successes / period.Seconds(), errors / period.Seconds()
 }
@@ -90,14 +96,10 @@ func (c *course) ratesBefore(end time.Time) (successRate, errorRate, total float
 func (c *course) setBaseline(x *trafficpb.Incident, end time.Time) {
 	var successes float64
 	x.SuccessRate, x.ErrorRate, successes = c.ratesBefore(end)
-	x.Period = 0
-	if successes <= x.SuccessRate*steadyTime.Seconds() {
-		return
+	x.Steady = successes > x.SuccessRate*steadyTime.Seconds()
+	if x.Steady { // the weights favour lucky slots, which on average adds one success to each slot
+		x.SuccessRate -= 1 / traffic.MinWindow.Seconds()
 	}
-	// The weights favour lucky slots, which on average adds one success to each slot.
-	x.SuccessRate -= 1 / traffic.MinWindow.Seconds()
-	// A pause of the visitors can be chance, unless it should have had about thirty successes.
-	x.Period = int64(minEarlierSuccesses / x.SuccessRate * float64(time.Second))
 }
 
 // suspect looks for earlier rates from which the current ones have fallen, and keeps them in x.

@@ -152,8 +152,13 @@ func (l *Live) lacksKeys(x *trafficpb.Incident, site *explain.Site, r *rule) boo
 		x.Cause = requestlog.ReasonNoKeys
 	}
 	// Probes have no token, so only visitors show this outage. A quiet rule's visitors are minutes apart.
+	maxPause := traffic.MaxWindow
+	hidesSuccesses := len(r.statistics) == 0
+	if hidesSuccesses || !slices.Contains(site.Protection, "jwt") {
+		maxPause = l.Routes.Interval + metricsGrace
+	}
 	workedAt := max(invalid, l.Routes.LastReports(r.statistics).Success)
-	return isConfirmed(x) && l.stillFails(x, workedAt, traffic.MaxWindow)
+	return isConfirmed(x) && l.stillFails(x, workedAt, maxPause)
 }
 
 // isOngoing reports whether an event is so recent that the proxies' next reports may repeat it.

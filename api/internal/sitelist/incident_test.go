@@ -222,12 +222,18 @@ func TestCollapseSoonAfterTrafficBegins(t *testing.T) {
 
 func TestMissingKeysOfQuietRule(t *testing.T) {
 	s := newSimulation(t, 0)
+	s.site.Protection = []string{"jwt"}
 	for range 3 {
 		s.noKeysAt = s.now().UnixNano()
 		s.becomes(10, true)
 		s.stays(240, true)
 	}
 	s.becomes(90, false) // no probe has a token, so nothing else would end the outage
+
+	s.noKeysAt = s.now().UnixNano()
+	s.becomes(10, true)
+	s.site.Protection = nil
+	s.becomes(90, false)
 }
 
 func TestEndOfCollapse(t *testing.T) {

@@ -588,8 +588,8 @@ type Incident struct {
 	ErrorRate   float64 `protobuf:"fixed64,10,opt,name=error_rate,json=errorRate,proto3" json:"error_rate,omitempty"`
 	// Since when a collapsed rule has had more successes than errors, or 0.
 	RecoveringSince int64 `protobuf:"varint,11,opt,name=recovering_since,json=recoveringSince,proto3" json:"recovering_since,omitempty"`
-	// The nanoseconds over which a quiet rule's current rates are measured. At least 30 seconds are used.
-	Period        int64 `protobuf:"varint,12,opt,name=period,proto3" json:"period,omitempty"`
+	// Set if the earlier traffic has lasted long enough for success_rate to be reliable.
+	Steady        bool `protobuf:"varint,12,opt,name=steady,proto3" json:"steady,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -701,11 +701,11 @@ func (x *Incident) GetRecoveringSince() int64 {
 	return 0
 }
 
-func (x *Incident) GetPeriod() int64 {
+func (x *Incident) GetSteady() bool {
 	if x != nil {
-		return x.Period
+		return x.Steady
 	}
-	return 0
+	return false
 }
 
 // Note is a failure of a site that does not prove an outage.
@@ -2810,7 +2810,7 @@ const file_internal_traffic_trafficpb_traffic_proto_rawDesc = "" +
 	"error_rate\x18\n" +
 	" \x01(\x01R\terrorRate\x12)\n" +
 	"\x10recovering_since\x18\v \x01(\x03R\x0frecoveringSince\x12\x16\n" +
-	"\x06period\x18\f \x01(\x03R\x06period\"D\n" +
+	"\x06steady\x18\f \x01(\bR\x06steady\"D\n" +
 	"\x04Kind\x12\f\n" +
 	"\bCOLLAPSE\x10\x00\x12\x11\n" +
 	"\rNO_CONNECTION\x10\x01\x12\x0e\n" +
