@@ -107,7 +107,6 @@ func named(t *testing.T, files ...string) map[string]string {
 // TestConfigurations: a server starts with each configuration and accepts all
 // settings. The SQL file gives an existing server the same settings.
 func TestConfigurations(t *testing.T) {
-	t.Parallel()
 	for _, size := range []string{"4gb", "16gb"} {
 		t.Run(size, func(t *testing.T) {
 			conf, sql := "postgresql-"+size+".conf", "tuning-"+size+".sql"
@@ -162,7 +161,6 @@ func TestConfigurations(t *testing.T) {
 
 // TestTuningNeedsASuperuser: on a managed server, where nobody is one, the tuning ends with an error at its first statement.
 func TestTuningNeedsASuperuser(t *testing.T) {
-	t.Parallel()
 	p := start(t, nil, "")
 	runPsql(t, p, "-c", "CREATE USER owner PASSWORD 'x' CREATEDB CREATEROLE")
 	psql, err := local.FindDebian(t.Context(), "psql", "postgresql-client")

@@ -24,7 +24,6 @@ import (
 // TestReplica: the scripts set up a primary that archives its WAL, and a replica.
 // The replica follows the primary, and replaces it after a promotion.
 func TestReplica(t *testing.T) {
-	t.Parallel()
 	primary, dir, env := startPrimary(t)
 	conn := connect(t, primary.URL)
 	if slots := rows(t, conn, "SELECT slot_name::text FROM pg_replication_slots ORDER BY 1"); !slices.Equal(slots, []string{"replica_1", "replica_2"}) {
@@ -144,7 +143,6 @@ func awaitArchived(t *testing.T, conn *pgx.Conn, dir string) {
 // TestPointInTimeRecovery: a base backup and the archived segments restore the
 // data of one moment, without later changes.
 func TestPointInTimeRecovery(t *testing.T) {
-	t.Parallel()
 	primary, dir, env := startPrimary(t)
 	base := filepath.Join(dir, "base")
 	args := asPostgres("pg_basebackup", "-D", base, "-X", "none", "--checkpoint=fast", "--no-password", "-U", "replicator")

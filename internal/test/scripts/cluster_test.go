@@ -276,7 +276,7 @@ func TestRollingUpdate(t *testing.T) {
 	updated = nil
 	broken = true
 	awaitHealthy(t, c)
-	update.args[3] = "5"
+	update.args[3] = "15"
 	if code, out := update.run(t); code != 1 || len(updated) != 1 || !strings.Contains(out, updated[0]+" did not become healthy") {
 		t.Errorf("with a broken node: %d, updated %v\n%s", code, updated, out)
 	}
