@@ -33,11 +33,14 @@ func (t *transition) replaceCanary(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 		return false
 	}
 	var gone, silent []string
+	outdated := false
 	for _, id := range r.Trial.Canaries {
 		switch connected := t.isConnected(r, id); {
 		case connected && slices.Contains(v.Silent, id):
 			silent = append(silent, id)
-		case connected || !slices.Contains(v.Gone, id):
+		case connected:
+		case !slices.Contains(v.Gone, id):
+			outdated = outdated || slices.Contains(v.Silent, id)
 		case absenceOf(r.Trial, id) < 0:
 			return t.reassign(f, r, id)
 		case t.stamp-r.Trial.Absent[absenceOf(r.Trial, id)].Since >= int64(timeoutOf(r)):
@@ -47,6 +50,8 @@ func (t *transition) replaceCanary(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 	switch {
 	case len(r.Trial.Canaries) == 0: // all members of the step had left before it began
 		return t.reassign(f, r, "")
+	case outdated && t.level >= LevelLastingLosses:
+		return false // a silent canary has disconnected since the verdict, and may be the second loss
 	case len(gone) > 0:
 		return t.replaceLost(f, r, gone, silent, v.Reason)
 	case len(silent) == 0:

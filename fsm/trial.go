@@ -202,6 +202,10 @@ func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, dismissed 
 	if known && (ended.Since < r.Trial.Absent[i].Since || t.stamp-ended.Since < int64(briefReturn)) || !known && !suspicious {
 		return
 	}
+	untried := p.LastOffered < r.Trial.First && slices.Contains(r.Trial.Canaries, p.Id)
+	if untried && t.level >= LevelLastingLosses {
+		return // a stream that never had the revision does not show that the canary survives it
+	}
 	full := len(r.Trial.Absent) >= maxAbsent
 	absent := slices.DeleteFunc(slices.Clone(r.Trial.Absent), func(a *fsmpb.Absence) bool {
 		return a.Proxy == p.Id || full && t.isConnected(r, a.Proxy) && !slices.Contains(r.Trial.Canaries, a.Proxy)
