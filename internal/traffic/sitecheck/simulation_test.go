@@ -13,8 +13,22 @@ import (
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 )
 
-// overdueSuccessor may still be down near the final call. It can be found broken, but is never reverted.
-const overdueSuccessor = "stopped backend with an overdue successor"
+const (
+	// overdueSuccessor may still be down near the final call.
+	overdueSuccessor = "stopped backend with an overdue successor"
+	// lateSuccessor is up by then, but no probe can show that, and its last errors are in a recent report.
+	lateSuccessor = "stopped backend with a late successor"
+	ownErrors     = "the application's own 500s"
+)
+
+// looksUnreachable reports whether all evidence may say that the proxies can use neither backend. The
+// site can then be found broken, but is never reverted.
+func looksUnreachable(hazards []string) bool {
+	has := func(hazard string) bool { return slices.Contains(hazards, hazard) }
+	recoveryIsUnseen := has(lateSuccessor) && has("traffic stops")
+	logIsMisleading := has("sampled log") && has("proxy without a network")
+	return has(overdueSuccessor) || recoveryIsUnseen || has(ownErrors) && logIsMisleading
+}
 
 func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
 
@@ -28,7 +42,7 @@ func TestSimulation(t *testing.T) {
 		synctest.Test(t, func(bubble *testing.T) { // its own failure would skip the other seeds
 			r, hazards := goodChange(bubble, seed)
 			results[r.Sites.Result]++
-			blamed := r.Sites.Result == fsmpb.SiteCheck_BROKEN && !slices.Contains(hazards, overdueSuccessor)
+			blamed := r.Sites.Result == fsmpb.SiteCheck_BROKEN && !looksUnreachable(hazards)
 			if blamed || r.State == fsmpb.Rollout_DEGRADED {
 				t.Errorf("seed %d with %q: %v", seed, hazards, r)
 			}
@@ -110,9 +124,11 @@ func addCoincidence(w *world) (hazard string) {
 		w.setBackend("new", journal.Unreachable, delay)
 		if delay > 45*time.Second {
 			hazard = overdueSuccessor
+		} else if delay > 35*time.Second && !w.canProbe.Load() {
+			hazard = lateSuccessor
 		}
 	case 1:
-		hazard = "the application's own 500s"
+		hazard = ownErrors
 		w.setBackend("old", journal.Failed, time.Hour)
 		w.setBackend("new", journal.Failed, time.Hour)
 	case 2:
