@@ -518,12 +518,9 @@ func TestSlowReader(t *testing.T) {
 	slow := r.events("?since=0")
 	mute := r.socket("?tenant=default&since=0", nil)
 	const n = 200 // 20 MB: more than two sockets hold
-	go func() {
-		for i := range n {
-			r.ledger.note("default", strconv.Itoa(i)+big)
-		}
-	}()
 	for i := range n {
+		// The writer keeps in step, so that the quick reader has no backlog even on a busy machine.
+		r.ledger.note("default", strconv.Itoa(i)+big)
 		d, err := quick.next()
 		if err != nil || d.event(t).TenantSeq != uint64(i+1) {
 			t.Fatalf("event %d: %v", i, err)

@@ -143,7 +143,8 @@ func (s shape) check(t *testing.T, multiple int) (refused bool) {
 	if err != nil && !errors.Is(err, ErrTooLarge) {
 		t.Fatal(err)
 	}
-	if limit := 50*size + multiple*maxGeneratedBytes; got > limit {
+	// The race detector makes sync.Pool drop items, so regular expressions keep allocating their buffers.
+	if limit := 50*size + multiple*maxGeneratedBytes; got > limit && !short.Racing() {
 		t.Errorf("%+v: %d KiB of documents allocated %d MiB, want at most %d", s, size>>10, got>>20, limit>>20)
 	}
 	return err != nil

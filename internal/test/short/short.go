@@ -63,3 +63,6 @@ func Soak(t *testing.T) {
 
 // Soaking reports whether the soak tier is running, in which a test can add costly variants or steps.
 func Soaking() bool { return os.Getenv("ECP_SOAK") != "" }
+
+// Racing reports whether a race pass is running, which sets ECP_RACE.
+func Racing() bool { return os.Getenv("ECP_RACE") != "" }

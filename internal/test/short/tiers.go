@@ -10,8 +10,8 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// Tiers is a test's number of random cases or repetitions in each tier, and in the race pass, which sets
-// ECP_RACE. The other counts default to Full.
+// Tiers is a test's number of random cases or repetitions in each tier, and in the race pass.
+// The other counts default to Full.
 type Tiers struct{ Quick, Race, Full, Soak uint64 }
 
 // Count returns the number for the current tier, multiplied by testkit.Scale.
@@ -31,7 +31,7 @@ func (c Tiers) choose(t testkit.TB, quick bool) uint64 {
 	if quick {
 		return cmp.Or(c.Quick, c.Full)
 	}
-	if c.Race > 0 && os.Getenv("ECP_RACE") != "" {
+	if c.Race > 0 && Racing() {
 		return c.Race
 	}
 	if !Soaking() {
