@@ -92,8 +92,8 @@ const (
 	// LevelQueues lets revisions queue behind an overdue rollout. It adds the fleet setting for independent
 	// changes, with which a rejection undoes only some of the unfinished revisions.
 	LevelQueues = 32
-	// LevelLastingLosses keeps a canary's loss on record if it returns only to the stable revision, and
-	// ignores a verdict about a silent canary that has since disconnected.
+	// LevelLastingLosses keeps a proxy's loss on record if it returns without the revision on trial, and
+	// ignores a verdict about canaries that have since connected or disconnected.
 	LevelLastingLosses = 33
 	// SupportedLevel is the highest that this binary knows.
 	SupportedLevel = 33

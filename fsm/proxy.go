@@ -239,7 +239,7 @@ func (t *transition) proxyDisconnected(tenant, id string, s *fsmpb.Stream, c *fs
 	}
 	t.noteOffer(p, c)
 	t.store(p)
-	t.noteAbsence(p, s, c.Dismissed)
+	t.noteAbsence(p, s, c)
 	t.emitProxyEvent(p, &fsmpb.Event{Data: &fsmpb.Event_ProxyDisconnected{ProxyDisconnected: &fsmpb.ProxyDisconnected{
 		Proxy: p.Id, Stream: s, Reason: c.Reason, StreamsLeft: uint32(len(p.Streams)),
 	}}})

@@ -29,18 +29,15 @@ const lastProxyWait = 2 * time.Minute
 
 // replaceCanary handles one overdue canary, and reports whether that changed anything. r is a copy.
 func (t *transition) replaceCanary(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.RolloutVerdict) bool {
-	if stepOf(r).Reach.All {
+	if stepOf(r).Reach.All || t.level >= LevelLastingLosses && t.isOutdated(r, v) {
 		return false
 	}
 	var gone, silent []string
-	outdated := false
 	for _, id := range r.Trial.Canaries {
 		switch connected := t.isConnected(r, id); {
 		case connected && slices.Contains(v.Silent, id):
 			silent = append(silent, id)
-		case connected:
-		case !slices.Contains(v.Gone, id):
-			outdated = outdated || slices.Contains(v.Silent, id)
+		case connected || !slices.Contains(v.Gone, id):
 		case absenceOf(r.Trial, id) < 0:
 			return t.reassign(f, r, id)
 		case t.stamp-r.Trial.Absent[absenceOf(r.Trial, id)].Since >= int64(timeoutOf(r)):
@@ -50,8 +47,6 @@ func (t *transition) replaceCanary(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 	switch {
 	case len(r.Trial.Canaries) == 0: // all members of the step had left before it began
 		return t.reassign(f, r, "")
-	case outdated && t.level >= LevelLastingLosses:
-		return false // a silent canary has disconnected since the verdict, and may be the second loss
 	case len(gone) > 0:
 		return t.replaceLost(f, r, gone, silent, v.Reason)
 	case len(silent) == 0:
@@ -63,6 +58,14 @@ func (t *transition) replaceCanary(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 		}
 	}
 	return t.waitFor(r, v.Reason)
+}
+
+// isOutdated reports whether an overdue canary has connected or disconnected since a verdict. Acting on the
+// remaining ones could treat two losses as one.
+func (t *transition) isOutdated(r *fsmpb.Rollout, v *fsmpb.RolloutVerdict) bool {
+	connected := func(id string) bool { return t.isConnected(r, id) }
+	disconnected := func(id string) bool { return !connected(id) }
+	return slices.ContainsFunc(v.Gone, connected) || slices.ContainsFunc(v.Silent, disconnected)
 }
 
 // reassign replaces a canary whose departure says nothing about the revision. The canary leaves the

@@ -190,7 +190,7 @@ func (t *transition) onTrial(p *fsmpb.Proxy) *fsmpb.Rollout {
 }
 
 // noteAbsence updates the trial after one of a proxy's streams has ended.
-func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, dismissed bool) {
+func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, end *fsmpb.ProxyReport_Disconnected) {
 	r := t.onTrial(p)
 	// Only a newer stream shows that the proxy is alive. An older one may be on a node that has died.
 	if r == nil || connectedAt(p) > ended.Since {
@@ -198,13 +198,13 @@ func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, dismissed 
 	}
 	i := absenceOf(r.Trial, p.Id)
 	known := i >= 0
-	suspicious := !dismissed && p.LastOffered >= r.Trial.First && !t.outlastedPause(r, ended)
+	mayHaveCrashed := !end.Dismissed && p.LastOffered >= r.Trial.First
+	// Only a stream that is known to have had the revision can clear a proxy. After any other, the
+	// absence starts again, so that the proxy has time to return.
+	uncleared := known && end.Offered < r.Trial.First && t.level >= LevelLastingLosses
+	suspicious := (mayHaveCrashed || uncleared) && !t.outlastedPause(r, ended)
 	if known && (ended.Since < r.Trial.Absent[i].Since || t.stamp-ended.Since < int64(briefReturn)) || !known && !suspicious {
 		return
-	}
-	untried := p.LastOffered < r.Trial.First && slices.Contains(r.Trial.Canaries, p.Id)
-	if untried && t.level >= LevelLastingLosses {
-		return // a stream that never had the revision does not show that the canary survives it
 	}
 	full := len(r.Trial.Absent) >= maxAbsent
 	absent := slices.DeleteFunc(slices.Clone(r.Trial.Absent), func(a *fsmpb.Absence) bool {
@@ -215,7 +215,7 @@ func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, dismissed 
 	}
 	r = proto.CloneOf(r)
 	if suspicious {
-		if len(absent) == 0 {
+		if len(absent) == 0 && mayHaveCrashed {
 			r.Trial.Suspect = t.digest(r, p.LastOffered)
 		}
 		absent = append(absent, &fsmpb.Absence{Proxy: p.Id, Since: t.stamp})
