@@ -387,7 +387,8 @@ func (m *model) checkNothingIsSent() {
 // TestModel runs random schedules. To repeat one of them, use -run 'TestModel/seed=7$'.
 func TestModel(t *testing.T) {
 	seeds := []uint64{ // these have found bugs
-		203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 32999, 791038571, 900002921,
+		203, 299, 1246, 1247, 1571, 1675, 1697, 3202, 3477, 3850, 5242, 6815, 10385, 32999,
+		791038571, 853659755, 853670819, 900002921,
 	}
 	schedules := short.Tiers{Quick: 10, Full: 250, Soak: 14000}
 	seeds = slices.AppendSeq(seeds, schedules.Seeds(t))

@@ -248,13 +248,26 @@ func (s *Session) reportFaults(t *typeState, iso *isolation) {
 	case hidesRejection(t.kind):
 		r.Version = t.parked.NewestVersion() // unlike a digest, it outlasts changes of the neighbours
 	}
-	known := iso.reported != nil && iso.reported.Detail == r.Detail && slices.Equal(iso.reported.Resources, r.Resources)
-	if iso.searching == iso.reportedSearch && (known || iso.searching && iso.reported != nil) {
+	if iso.hasReported(t.kind, r) {
 		return
 	}
 	iso.reported = &fsmpb.ProxyReport_Rejected{Detail: r.Detail, Resources: r.Resources}
 	iso.reportedSearch = iso.searching
 	s.learn(Rejected{Kind: t.kind, Known: t.earlierRejection != nil, ProxyReport_Rejected: r})
+}
+
+// hasReported reports whether the last report makes r unnecessary.
+func (iso *isolation) hasReported(k *content.Kind, r *fsmpb.ProxyReport_Rejected) bool {
+	last := iso.reported
+	switch {
+	case last == nil || iso.searching != iso.reportedSearch:
+		return false
+	case iso.searching:
+		// A change during the search can add clusters or listeners that the proxy applies but never claims.
+		// Its next stream can remove them only if it knows their names.
+		return !k.SentWhole || len(content.Without(r.Resources, last.Resources)) == 0
+	}
+	return last.Detail == r.Detail && slices.Equal(last.Resources, r.Resources)
 }
 
 // mustRevalidate reports whether the next response may repeat a certificate that the proxy has rejected.
