@@ -29,7 +29,8 @@ const lastProxyWait = 2 * time.Minute
 
 // replaceCanary handles one overdue canary, and reports whether that changed anything. r is a copy.
 func (t *transition) replaceCanary(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.RolloutVerdict) bool {
-	if stepOf(r).Reach.All || t.level >= LevelLastingLosses && t.isOutdated(r, v) {
+	outdated := t.level >= LevelLastingLosses && t.isOutdated(r, v)
+	if stepOf(r).Reach.All || outdated {
 		return false
 	}
 	var gone, silent []string

@@ -199,9 +199,10 @@ func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, end *fsmpb
 	i := absenceOf(r.Trial, p.Id)
 	known := i >= 0
 	mayHaveCrashed := !end.Dismissed && p.LastOffered >= r.Trial.First
-	// Only a stream that is known to have had the revision can clear a proxy. After any other, the
-	// absence starts again, so that the proxy has time to return.
-	uncleared := known && end.Offered < r.Trial.First && t.level >= LevelLastingLosses
+	// A stream without the revision cannot clear a proxy. The absence starts again instead, so that the
+	// proxy has time to return. A dead node reports no revision, and must not count against a good change.
+	untried := end.Offered > 0 && end.Offered < r.Trial.First
+	uncleared := known && untried && t.level >= LevelLastingLosses
 	suspicious := (mayHaveCrashed || uncleared) && !t.outlastedPause(r, ended)
 	if known && (ended.Since < r.Trial.Absent[i].Since || t.stamp-ended.Since < int64(briefReturn)) || !known && !suspicious {
 		return

@@ -18,8 +18,8 @@ func (w *world) dropNode(e *envoy) {
 
 func TestReturnWithoutTheRevisionDoesNotExcuseALoss(t *testing.T) {
 	t.Parallel()
-	for name, leave := range map[string]func(*world, *envoy){"killed": (*world).kill, "node dies": (*world).dropNode} {
-		t.Run(name, func(t *testing.T) {
+	for _, dismissed := range []bool{false, true} {
+		t.Run(fmt.Sprint("dismissed ", dismissed), func(t *testing.T) {
 			scripted(t, "aaabbb", func(w *world) {
 				hold := fsm.Preset("prove")
 				hold.Hold = true
@@ -33,7 +33,7 @@ func TestReturnWithoutTheRevisionDoesNotExcuseALoss(t *testing.T) {
 				w.start(canary)
 				canary.silent = true
 				w.sleep(15 * time.Second)
-				leave(w, canary)
+				w.disconnect(canary, dismissed)
 				w.sleep(time.Minute)
 
 				w.change()
@@ -46,7 +46,7 @@ func TestReturnWithoutTheRevisionDoesNotExcuseALoss(t *testing.T) {
 	}
 }
 
-func TestReturnedCanariesHaveTimeToReachAnotherNode(t *testing.T) {
+func TestDeadNodeDoesNotCountAgainstReturnedCanaries(t *testing.T) {
 	scripted(t, "aaabbb", func(w *world) {
 		w.setStrategy(custom(&fsmpb.StrategyStep{Proxies: 2, BakeMs: 120_000}))
 		w.change()
@@ -57,9 +57,8 @@ func TestReturnedCanariesHaveTimeToReachAnotherNode(t *testing.T) {
 		w.sleep(time.Minute)
 		for _, id := range ids {
 			w.dropNode(w.envoy(id))
-			w.after(20*time.Second, func() { w.connect(w.envoy(id)) })
 		}
-		w.arrives(55, 65)
+		w.arrives(120, 130)
 	})
 }
 
