@@ -179,7 +179,9 @@ func TestRandomSiteSets(t *testing.T) {
 		set.AcceptTerms, set.OIDCProviders = true, providers
 		body, _ := json.Marshal(set)
 		reply := r.putSites("?prune=true", string(body))
-		if strings.Contains(string(reply.raw), string(wire.CodeWouldShrink)) { // most of the ports have closed
+		// Two random sets can differ greatly in their ports and their size.
+		refused := func(code wire.Code) bool { return strings.Contains(string(reply.raw), string(code)) }
+		if refused(wire.CodeWouldShrink) || refused(wire.CodeWouldGrow) {
 			return r.putSites("?prune=true&force=true", string(body))
 		}
 		return reply
