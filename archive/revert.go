@@ -66,10 +66,16 @@ func (t timeline) cursorOf(ctx context.Context, q querier) (divergence.Cursor, e
 // selectMarks selects the marks of events, and one for the end of each gap. A gap of a single event
 // is left out, because the quarantine records those too (setAside).
 const selectMarks = `
-SELECT seq, log_index, at, kind, coalesce(request_id, '') FROM fleet_events
+SELECT seq, log_index, at, kind, coalesce(request_id, ''),
+	CASE WHEN coalesce(request_id, '') = '' AND jsonb_typeof(data) = 'object' THEN (
+		SELECT jsonb_object_agg(key, value #>> '{}')
+		FROM jsonb_each(data || jsonb_build_object('tenant', tenant, 'fleet', fleet))
+		WHERE jsonb_typeof(value) IN ('string', 'number')
+	) END
+FROM fleet_events
 WHERE cluster = $1 AND epoch = $2 AND seq BETWEEN $3 AND $4
 UNION ALL
-SELECT to_seq, 0, noticed_at, '', '' FROM archive_gaps
+SELECT to_seq, 0, noticed_at, '', '', NULL FROM archive_gaps
 WHERE cluster = $1 AND epoch = $2 AND to_seq BETWEEN $3 AND $4 AND from_seq < to_seq`
 
 // marks returns a reader of the timeline's stored events.

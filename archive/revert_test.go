@@ -254,6 +254,44 @@ func TestRevertWhileTheLogTimeStandsStill(t *testing.T) {
 	r.wantEpochs(2)
 }
 
+// Events that no request has caused then differ only in their content.
+func TestRevertOfEventsWithoutARequest(t *testing.T) {
+	t.Parallel()
+	elect := func(node string, term uint64) *fsmpb.Command {
+		members := []*fsmpb.Member{{ServerId: "a"}, {ServerId: "b"}}
+		record := &fsmpb.RecordMembership{Membership: &fsmpb.Membership{Leader: node, Term: term, Members: members}}
+		return &fsmpb.Command{Op: &fsmpb.Command_RecordMembership{RecordMembership: record}}
+	}
+	create := func(fleet string) *fsmpb.Command {
+		return &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: fleet}}}
+	}
+	for name, c := range map[string]struct {
+		lost, kept *fsmpb.Command
+		epochs     int
+	}{
+		"another node":                 {elect("a", 5), elect("b", 5), 2},
+		"another term":                 {elect("a", 5), elect("a", 6), 2},
+		"another fleet":                {create("a"), create("b"), 2},
+		"the same event":               {elect("a", 1<<63+1), elect("a", 1<<63+1), 1},
+		"a name that Postgres changes": {elect("a\x00", 5), elect("a\x00", 5), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRevertible(t, fsm.LevelTime)
+			old := r.copyDisks()
+			for _, command := range []*fsmpb.Command{c.lost, c.kept} {
+				r.revert(old)
+				r.log.advance(-time.Hour)
+				r.log.do(command)
+				r.archive()
+			}
+			r.wantEpochs(c.epochs)
+			open(t, r.dsn).want(fmt.Sprint(c.epochs),
+				"SELECT count(*) FROM fleet_events WHERE seq = $1", int64(old.log.State().Seq()+1))
+		})
+	}
+}
+
 // changeIn makes a change as a request with an ID.
 func (r *revertible) changeIn(request string) {
 	r.log.do(&fsmpb.Command{

@@ -3,10 +3,8 @@ package divergence
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // Cursor is the position of an epoch in the archive.
@@ -17,37 +15,6 @@ type Cursor struct {
 	Seq uint64
 	// Term is the Raft term of the last leader that claimed the cursor.
 	Term uint64
-}
-
-// Mark identifies a stored event. The log index and the time suffice unless the log time stands
-// still, as it does while the clock is behind it. The event's content is left out, because its
-// stored form depends on the version that wrote it.
-//
-// A mark with only Seq stands for an event that the outbox had dropped before it could be stored.
-// It matches no event: a state that still has an event with this number is not a successor of the
-// state that dropped it.
-type Mark struct {
-	Seq, Index uint64
-	At         time.Time
-	Kind       string
-	// RequestID is empty if no request caused the event, or if the archive does not have the ID
-	// unchanged.
-	RequestID string
-}
-
-// MarkOf returns the mark of an event.
-func MarkOf(ev *fsmpb.Event) Mark {
-	return Mark{
-		Seq: ev.Seq, Index: ev.Index, Kind: fsm.EventKind(ev), RequestID: ev.Origin.GetRequestId(),
-		At: time.Unix(0, ev.At).Truncate(time.Microsecond), // the precision of Postgres
-	}
-}
-
-func (m Mark) matches(ev *fsmpb.Event) bool {
-	own := MarkOf(ev)
-	sameEntry := m.Index == own.Index && m.At.Equal(own.At)
-	sameRequest := m.RequestID == "" || m.RequestID == own.RequestID
-	return sameEntry && sameRequest && m.Kind == own.Kind
 }
 
 // Marks returns the marks of an epoch's stored events from first through last, in any order. Some
