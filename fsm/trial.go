@@ -190,7 +190,7 @@ func (t *transition) onTrial(p *fsmpb.Proxy) *fsmpb.Rollout {
 }
 
 // noteAbsence updates the trial after one of a proxy's streams has ended.
-func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, end *fsmpb.ProxyReport_Disconnected) {
+func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, report *fsmpb.ProxyReport_Disconnected) {
 	r := t.onTrial(p)
 	// Only a newer stream shows that the proxy is alive. An older one may be on a node that has died.
 	if r == nil || connectedAt(p) > ended.Since {
@@ -198,10 +198,10 @@ func (t *transition) noteAbsence(p *fsmpb.Proxy, ended *fsmpb.Stream, end *fsmpb
 	}
 	i := absenceOf(r.Trial, p.Id)
 	known := i >= 0
-	mayHaveCrashed := !end.Dismissed && p.LastOffered >= r.Trial.First
+	mayHaveCrashed := !report.Dismissed && p.LastOffered >= r.Trial.First
 	// A stream without the revision cannot clear a proxy. The absence starts again instead, so that the
 	// proxy has time to return. A dead node reports no revision, and must not count against a good change.
-	untried := end.Offered > 0 && end.Offered < r.Trial.First
+	untried := report.Offered > 0 && report.Offered < r.Trial.First
 	uncleared := known && untried && t.level >= LevelLastingLosses
 	suspicious := (mayHaveCrashed || uncleared) && !t.outlastedPause(r, ended)
 	if known && (ended.Since < r.Trial.Absent[i].Since || t.stamp-ended.Since < int64(briefReturn)) || !known && !suspicious {
