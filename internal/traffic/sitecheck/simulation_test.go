@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// overdueSuccessor may still be down near the final call.
+	// overdueSuccessor may still be down near the final call. It can be found broken, but is never reverted.
 	overdueSuccessor = "stopped backend with an overdue successor"
 	// lateSuccessor is up by then, but no probe can show that, and its last errors are in a recent report.
 	lateSuccessor = "stopped backend with a late successor"
 	ownErrors     = "the application's own 500s"
 )
 
-// looksUnreachable reports whether all evidence may say that the proxies can use neither backend. The
-// site can then be found broken, but is never reverted.
+// looksUnreachable reports whether all evidence may say that the proxies can use neither backend,
+// although they can. The site may then be found broken in rare cases, but is never reverted.
 func looksUnreachable(hazards []string) bool {
 	has := func(hazard string) bool { return slices.Contains(hazards, hazard) }
 	recoveryIsUnseen := has(lateSuccessor) && has("traffic stops")
 	logIsMisleading := has("sampled log") && has("proxy without a network")
-	return has(overdueSuccessor) || recoveryIsUnseen || has(ownErrors) && logIsMisleading
+	return recoveryIsUnseen || has(ownErrors) && logIsMisleading
 }
 
 func pick[T any](w *world, from ...T) T { return from[w.rand.IntN(len(from))] }
@@ -38,17 +38,27 @@ func TestSimulation(t *testing.T) {
 	t.Parallel()
 	results := map[fsmpb.SiteCheck_Result]int{}
 	changes := short.Tiers{Quick: 200, Full: 1000, Soak: 10000}
+	var judged int
+	var misled []uint64
 	for seed := range changes.Seeds(t) {
+		judged++
 		synctest.Test(t, func(bubble *testing.T) { // its own failure would skip the other seeds
 			r, hazards := goodChange(bubble, seed)
 			results[r.Sites.Result]++
-			blamed := r.Sites.Result == fsmpb.SiteCheck_BROKEN && !looksUnreachable(hazards)
+			blamed := r.Sites.Result == fsmpb.SiteCheck_BROKEN && !slices.Contains(hazards, overdueSuccessor)
+			if blamed && looksUnreachable(hazards) {
+				misled = append(misled, seed)
+				blamed = false
+			}
 			if blamed || r.State == fsmpb.Rollout_DEGRADED {
 				t.Errorf("seed %d with %q: %v", seed, hazards, r)
 			}
 		})
 	}
 	t.Log(results)
+	if len(misled) > judged/2500 {
+		t.Errorf("the seeds %v were found broken, which is more than one change in 2,500", misled)
+	}
 	if 2*results[fsmpb.SiteCheck_PASSED] < results[fsmpb.SiteCheck_UNKNOWN] {
 		t.Error("the simulation proves little, because few changes were judged")
 	}
