@@ -102,19 +102,26 @@ func (c *pathChecks) limitParameters(i int, respelled []byte) []byte {
 	paths, sessionID := scope.WithSessionID()
 	var host routev3.VirtualHost
 	c.g.err = cmp.Or(c.g.err, proto.Unmarshal(respelled, &host))
-	for _, e := range host.Routes {
-		action := e.GetRoute()
-		replacesParameters := action.GetRegexRewrite() != nil
-		if replacesParameters || e.Match.GetSafeRegex().GetRegex() != withParameters {
-			continue
-		}
+	routes := slices.DeleteFunc(slices.Clone(host.Routes), func(e *routev3.Route) bool {
+		return e.Match.GetSafeRegex().GetRegex() != withParameters
+	})
+	// The routes must all match the same paths. Otherwise a spelling would skip some backends, whose
+	// share of the requests would go to the next one.
+	if slices.ContainsFunc(routes, replacesParameters) && !slices.ContainsFunc(routes, forwardsParameters) {
+		return respelled
+	}
+	for _, e := range routes {
 		e.Match.PathSpecifier = &routev3.RouteMatch_SafeRegex{SafeRegex: spellingsMatcher(paths)}
-		if action != nil {
-			action.RegexRewrite = &matcherv3.RegexMatchAndSubstitute{Pattern: spellingsMatcher(sessionID), Substitution: `\1`}
+		if forwardsParameters(e) {
+			e.GetRoute().RegexRewrite = &matcherv3.RegexMatchAndSubstitute{Pattern: spellingsMatcher(sessionID), Substitution: `\1`}
 		}
 	}
 	return c.g.marshal(&host)
 }
+
+func replacesParameters(e *routev3.Route) bool { return e.GetRoute().GetRegexRewrite() != nil }
+
+func forwardsParameters(e *routev3.Route) bool { return e.GetRoute() != nil && !replacesParameters(e) }
 
 // keepWithin refuses the requests for the match i that a backend may read as outside its scope.
 func (c *pathChecks) keepWithin(i int) {

@@ -39,26 +39,13 @@ func TestAgreesWithEnvoyOnDocuments(t *testing.T) {
 				in.Headers["access-control-request-headers"] = "x-grpc-web"
 			}
 			delete(in.Headers, "x-forwarded-proto") // behind a trusted hop, it would make the scheme depend on the client
-			if !ruleDependsOnChance(t, s.fleet, in) {
-				s.requests = append(s.requests, in)
-			}
+			s.requests = append(s.requests, in)
 		}
 		return s
 	})
 	if outcomes[wire.ExplainUnknown] > 0 || outcomes[wire.ExplainForward] == 0 {
 		t.Errorf("generated resources must be explainable: %v", outcomes)
 	}
-}
-
-// ruleDependsOnChance reports whether only some backends of a rule take a request, so that it has no single
-// explanation. A backend's own filters decide whether it takes preflight requests and paths with parameters.
-func ruleDependsOnChance(t *testing.T, fleet Fleet, in wire.ExplainRequest) bool {
-	t.Helper()
-	if in.Method != http.MethodOptions && !strings.Contains(in.URL, ";") {
-		return false
-	}
-	x := explainURL(t, fleet, in)
-	return x.Outcome == wire.ExplainUnknown && strings.Contains(x.Detail, "matches a random")
 }
 
 // TestGeneratedWeights checks the shares that the comparison with Envoy cannot observe.

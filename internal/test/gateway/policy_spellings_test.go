@@ -242,6 +242,11 @@ rules:
 - matches: [{path: {value: /old}}]
   to: a
   filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /new}}}]
+- matches: [{path: {value: /split}}]
+  filters: [` + mark + `]
+  backendRefs:
+  - {name: a, port: 80, weight: 99}
+  - {name: b, port: 80, filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /new}}}]}
 --- BackendTrafficPolicy limited
 target: below#limited
 rateLimit: {local: {rules: [{limit: {requests: 1000, unit: Second}}]}}
@@ -255,7 +260,7 @@ authorization: {defaultAction: Deny}`,
 				rewrite("/public;jsessionid=1?a=b", "/public?a=b"), rewrite("/@me;jsessionid=1", "/@me"),
 				rewrite("/limited;jsessionid=1", "/limited"), rewrite("/old;x/a", "/new/a"),
 			},
-			gets("x.test", "400", "/public;x", "/public;jsessionid=1/a"),
+			gets("x.test", "400", "/public;x", "/public;jsessionid=1/a", "/split;x"),
 		),
 	}, {
 		name: "a complex rewrite",
