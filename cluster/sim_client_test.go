@@ -173,7 +173,7 @@ func (c *simClient) propose(ctx context.Context, o *history.Operation, command *
 	}
 	o.Attempts = append(o.Attempts, fmt.Sprintf("%s: %v", x.host.id, err))
 	switch code := fsm.CodeOf(err); {
-	case x.crashed():
+	case x.crashed() || x.abandoned():
 		o.Attempts = append(o.Attempts, "which crashed")
 		return nil, history.Unknown
 	case err == nil:
@@ -220,7 +220,8 @@ func (c *simClient) readOnce(ctx context.Context, o *history.Operation, index *u
 		st, err = x.node.WaitApplied(ctx, *index)
 	}
 	o.Attempts = append(o.Attempts, fmt.Sprintf("%s: %v", x.host.id, err))
-	if err != nil || x.crashed() {
+	gone := x.crashed() || x.abandoned()
+	if err != nil || gone {
 		return nil
 	}
 	return st

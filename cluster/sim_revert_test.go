@@ -83,7 +83,7 @@ func (r *simReverts) surviving(ops []*history.Operation) []*history.Operation {
 }
 
 // abandoned reports whether all disks have been reverted since the node started. Its messages are
-// then dropped: no connection outlives the restart of all machines.
+// then dropped, also those to clients: no connection outlives the restart of all machines.
 func (x *simNode) abandoned() bool { return x.reverts != x.sim.reverts.count() }
 
 // simCopy is a copy of a host's disk, including the files in its data directory.
