@@ -68,10 +68,9 @@ func (t timeline) cursorOf(ctx context.Context, q querier) (divergence.Cursor, e
 const selectMarks = `
 SELECT seq, log_index, at, kind, coalesce(request_id, ''),
 	CASE WHEN coalesce(request_id, '') = '' AND jsonb_typeof(data) = 'object' THEN (
-		SELECT jsonb_object_agg(key, value #>> '{}')
-		FROM jsonb_each(data || jsonb_build_object('tenant', tenant, 'fleet', fleet))
-		WHERE jsonb_typeof(value) IN ('string', 'number')
-	) END
+		SELECT coalesce(jsonb_object_agg(key, value #>> '{}'), '{}') FROM jsonb_each(data)
+		WHERE jsonb_typeof(value) IN ('string', 'number') AND value #>> '{}' ~ '^[!-~]*$'
+	) || jsonb_build_object('tenant', tenant, 'fleet', fleet) END
 FROM fleet_events
 WHERE cluster = $1 AND epoch = $2 AND seq BETWEEN $3 AND $4
 UNION ALL

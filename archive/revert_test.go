@@ -265,6 +265,8 @@ func TestRevertOfEventsWithoutARequest(t *testing.T) {
 	create := func(fleet string) *fsmpb.Command {
 		return &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: fleet}}}
 	}
+	requested := create("b")
+	requested.Origin = &fsmpb.Origin{RequestId: "new"}
 	for name, c := range map[string]struct {
 		lost, kept *fsmpb.Command
 		epochs     int
@@ -272,6 +274,7 @@ func TestRevertOfEventsWithoutARequest(t *testing.T) {
 		"another node":                 {elect("a", 5), elect("b", 5), 2},
 		"another term":                 {elect("a", 5), elect("a", 6), 2},
 		"another fleet":                {create("a"), create("b"), 2},
+		"a request in its place":       {create("a"), requested, 2},
 		"the same event":               {elect("a", 1<<63+1), elect("a", 1<<63+1), 1},
 		"a name that Postgres changes": {elect("a\x00", 5), elect("a\x00", 5), 1},
 	} {

@@ -12,7 +12,8 @@
 //
 // Events that the outbox has dropped cannot be compared. A revert therefore goes unnoticed if,
 // before the database is reached, the cluster has passed the archive's cursor and term, and the
-// outbox has dropped all events up to that cursor.
+// outbox has dropped all events up to that cursor. While the log time stands still, a lost event
+// without a request ID is also mistaken for a new one that differs only outside of its [Mark].
 //
 // The package has no database code, so that the simulation in package cluster runs the same
 // decisions as package archive. It has no state, and any goroutine may call it.

@@ -22,21 +22,18 @@ type Mark struct {
 	// RequestID is empty if no request caused the event, or if the archive does not have the ID
 	// unchanged.
 	RequestID string
-	// Fields has the tenant, the fleet and the top-level strings and numbers in the data of an event
-	// without a request ID.
+	// Fields has the tenant, the fleet and the top-level strings and numbers in the event's data.
+	// Any of them may be missing. They are only needed for an event without a request ID.
 	Fields map[string]string
 }
 
 // MarkOf returns the mark of an event.
 func MarkOf(ev *fsmpb.Event) Mark {
-	m := Mark{
+	return Mark{
 		Seq: ev.Seq, Index: ev.Index, Kind: fsm.EventKind(ev), RequestID: ev.Origin.GetRequestId(),
-		At: time.Unix(0, ev.At).Truncate(time.Microsecond), // the precision of Postgres
+		At:     time.Unix(0, ev.At).Truncate(time.Microsecond), // the precision of Postgres
+		Fields: fieldsOf(ev),
 	}
-	if m.RequestID == "" {
-		m.Fields = fieldsOf(ev)
-	}
-	return m
 }
 
 func (m Mark) matches(ev *fsmpb.Event) bool {
@@ -47,7 +44,7 @@ func (m Mark) matches(ev *fsmpb.Event) bool {
 	return sameEntry && sameRequest && sameContent
 }
 
-// fieldsOf returns the tenant and the fleet of an event, and the top-level strings and counts in its data.
+// fieldsOf returns an event's tenant and fleet, and the top-level strings and counts in its data.
 func fieldsOf(ev *fsmpb.Event) map[string]string {
 	fields := map[string]string{}
 	event := ev.ProtoReflect()
@@ -65,8 +62,8 @@ func fieldsOf(ev *fsmpb.Event) map[string]string {
 }
 
 // conflict reports whether a stored event has another name or number than the state's own. A false
-// difference would start an epoch, so it ignores everything that can vary for the same event: another
-// version may add a field or reword a message, and the database may replace characters.
+// difference would start an epoch, so it ignores missing fields, which another version may not know,
+// and free text, in which the database may replace characters.
 func conflict(stored, own map[string]string) bool {
 	for name, value := range own {
 		other, ok := stored[name]
