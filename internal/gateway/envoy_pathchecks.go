@@ -107,7 +107,8 @@ func (c *pathChecks) limitParameters(i int, respelled []byte) []byte {
 	})
 	// The routes must all match the same paths. Otherwise a spelling would skip some backends, whose
 	// share of the requests would go to the next one.
-	if slices.ContainsFunc(routes, replacesParameters) && !slices.ContainsFunc(routes, forwardsParameters) {
+	allBackendsRewrite := slices.ContainsFunc(routes, replacesParameters) && !slices.ContainsFunc(routes, forwardsParameters)
+	if allBackendsRewrite {
 		return respelled
 	}
 	for _, e := range routes {

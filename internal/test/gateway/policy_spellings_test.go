@@ -246,7 +246,7 @@ rules:
   filters: [` + mark + `]
   backendRefs:
   - {name: a, port: 80, weight: 99}
-  - {name: b, port: 80, filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /new}}}]}
+  - {name: a, port: 80, filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /split}}}]}
 --- BackendTrafficPolicy limited
 target: below#limited
 rateLimit: {local: {rules: [{limit: {requests: 1000, unit: Second}}]}}
@@ -259,9 +259,22 @@ authorization: {defaultAction: Deny}`,
 			[]call{
 				rewrite("/public;jsessionid=1?a=b", "/public?a=b"), rewrite("/@me;jsessionid=1", "/@me"),
 				rewrite("/limited;jsessionid=1", "/limited"), rewrite("/old;x/a", "/new/a"),
+				rewrite("/split;jsessionid=1", "/split"),
 			},
 			gets("x.test", "400", "/public;x", "/public;jsessionid=1/a", "/split;x"),
 		),
+	}, {
+		name:       "an open rule with a rewrite and an invalid backend",
+		kubernetes: true,
+		documents: passThroughGateway + services("a") + `
+--- HTTPRoute app
+rules:
+- {name: closed, to: a}
+- matches: [{path: {value: /invalid}}]
+  filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /new}}}]
+  backendRefs: [{name: a, port: 80, weight: 1}, {name: a, namespace: closed, port: 80, weight: 1000000}]` + denied,
+		await: gets("x.test", "403", "/"),
+		calls: gets("x.test", "500", "/invalid", "/invalid;x"), // the valid backend's share is rounded to zero
 	}, {
 		name: "a complex rewrite",
 		documents: passThroughGateway + `--- HTTPRouteFilter complex
