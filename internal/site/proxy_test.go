@@ -61,7 +61,7 @@ func TestNormalizeProxyOptions(t *testing.T) {
 }
 
 func FuzzProxyOptions(f *testing.F) {
-	for _, seed := range []string{"1h30m", "99999h", "1.5 days", "::ffff:10.0.0.0/104", "none", "SPDY/3.1"} {
+	for _, seed := range []string{"1h30m", "99999h", "1.5 days", "::ffff:10.0.0.0/104", "none", "SPDY/3.1", "-0", "-10.0.0.1"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

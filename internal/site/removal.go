@@ -23,6 +23,7 @@ func cutRemovals(patch *wire.SitePatch, fail failFunc) (restore func()) {
 		if !slices.ContainsFunc(*items, isRemoval) {
 			continue
 		}
+		*items = slices.Clone(*items) // a copy of the patch must keep its signs
 		for i, item := range *items {
 			if !isRemoval(item) {
 				fail(f.Name, "must either list all items, or name only items to remove")
