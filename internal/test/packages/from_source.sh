@@ -44,8 +44,10 @@ online() {
 
 # describe_package prints the control fields and scripts of a .deb, and the mode, owner and name of its files.
 # It omits the version, in which goreleaser has no commit time if the checkout has no remote.
+# It also omits the variant amd64v1, which only goreleaser names, and which means any amd64 machine.
 describe_package() {
-  dpkg-deb --ctrl-tarfile "$1" | tar --extract --to-stdout --exclude md5sums | grep -Ev '^(Installed-Size:|Version:|$)' | sort
+  dpkg-deb --ctrl-tarfile "$1" | tar --extract --to-stdout --exclude md5sums |
+    grep -Ev '^(Installed-Size:|Version:|Architecture-Variant: amd64v1$|$)' | sort
   dpkg-deb --contents "$1" | awk '{print $6, $1, $2}' | sort
 }
 
