@@ -79,7 +79,7 @@ func TestConsoleThroughEcpctl(t *testing.T) {
 	if err := os.WriteFile(redirect, fmt.Appendf(nil, `<meta http-equiv="refresh" content="0;url=%s">`, first), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := openConsole(t, "about:blank").newTab("about:blank")
+	b := openConsole(t, "about:blank").emptyTab()
 	b.visit("file://" + redirect)
 	b.sees("ann, through ecpctl")
 	b.lacks("Sign out")

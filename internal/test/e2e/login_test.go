@@ -286,14 +286,19 @@ func (s *sso) useTabs(b *browser) {
 
 func (b *browser) newTab(url string) *browser {
 	b.t.Helper()
-	ctx, cancel := chromedp.NewContext(b.ctx)
-	b.t.Cleanup(cancel)
-	tab := &browser{t: b.t, ctx: ctx}
+	tab := b.emptyTab()
 	// Navigate would fail if the page left for the provider before it had loaded.
 	if _, err := tab.eval(fmt.Sprintf(`setTimeout(() => location.assign(%q), 100), ""`, url)); err != nil {
 		b.t.Fatal(err)
 	}
 	return tab
+}
+
+// emptyTab opens a tab for visit. The delayed navigation of newTab could replace the visited page.
+func (b *browser) emptyTab() *browser {
+	ctx, cancel := chromedp.NewContext(b.ctx)
+	b.t.Cleanup(cancel)
+	return &browser{t: b.t, ctx: ctx}
 }
 
 // session returns a field of the console's session.
