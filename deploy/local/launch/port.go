@@ -67,3 +67,18 @@ func canBind(socketType, port int) bool {
 	defer func() { _ = syscall.Close(fd) }()
 	return syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port}) == nil
 }
+
+// releasingListener frees its port as soon as it is closed. An ordinary listener keeps the port
+// while a child process that has not yet executed its program holds a copy of the socket.
+type releasingListener struct{ net.Listener }
+
+// Close shuts the socket down, which applies to all its copies, and then closes it. Systems other
+// than Linux may refuse the shutdown.
+func (l releasingListener) Close() error {
+	if socket, ok := l.Listener.(syscall.Conn); ok {
+		if raw, err := socket.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RD) })
+		}
+	}
+	return l.Listener.Close()
+}

@@ -3,6 +3,7 @@ package launch_test
 import (
 	"net"
 	"os/exec"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -32,9 +33,9 @@ func TestNobodyGetsTheSamePort(t *testing.T) {
 	group.Wait()
 }
 
-// Until it executes its program, a child process holds copies of its parent's sockets, including
-// those with which FreePorts probes a port.
-func TestPortIsFreeWhileProcessesStart(t *testing.T) {
+// keepStartingProcesses starts processes until the test ends. Until it executes its program, each
+// of them holds copies of the test's sockets.
+func keepStartingProcesses(t *testing.T) {
 	var starting sync.WaitGroup
 	t.Cleanup(starting.Wait)
 	for range 4 {
@@ -47,6 +48,10 @@ func TestPortIsFreeWhileProcessesStart(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPortIsFreeWhileProcessesStart(t *testing.T) {
+	keepStartingProcesses(t)
 	for range 200 {
 		ports, err := launch.FreePorts(1)
 		if err != nil {
@@ -57,5 +62,25 @@ func TestPortIsFreeWhileProcessesStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.Close()
+	}
+}
+
+func TestStoppedUpstreamFreesItsPortWhileProcessesStart(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs Linux to shut down a listening socket")
+	}
+	ports, err := launch.FreePorts(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keepStartingProcesses(t)
+	for range 2000 {
+		upstream, err := launch.StartUpstream(launch.Loopback(ports[0]), launch.UpstreamHandler("web"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := upstream.Stop(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -52,7 +52,7 @@ func StartUpstream(addr string, handler http.Handler) (*Upstream, error) {
 		server: &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second},
 		done:   make(chan error, 1),
 	}
-	go func() { u.done <- u.server.Serve(listener) }()
+	go func() { u.done <- u.server.Serve(releasingListener{listener}) }()
 	return u, nil
 }
 
