@@ -87,6 +87,9 @@ func newShopMachine(t *testing.T) *shopMachine {
 func envoyScript(t testing.TB, envoy, args string) string {
 	path := filepath.Join(t.TempDir(), "envoy")
 	script := fmt.Sprintf("#!/bin/sh\nexec '%s' %s \"$@\"\n", envoy, args)
+	// The script could not run while a child that another test has just forked holds it open.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	if err := os.WriteFile(path, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}

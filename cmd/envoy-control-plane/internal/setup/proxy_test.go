@@ -30,13 +30,11 @@ func (h *testHost) program(name string) string { return filepath.Join(h.root, "b
 
 func (h *testHost) lookPath(name string) (string, error) { return exec.LookPath(h.program(name)) }
 
-// install writes a file among the programs.
+// install writes a file among the programs. Tests that run programs must not be parallel: a
+// starting child process briefly holds the ports on which other tests restart their nodes.
 func (h *testHost) install(name, text string) {
 	noError(h.t, os.MkdirAll(h.program(""), 0o755))
-	// A shell writes it, because a file cannot run while a parallel test's child has it open.
-	cmd := exec.CommandContext(h.t.Context(), "sh", "-c", `cat > "$0" && chmod +x "$0"`, h.program(name))
-	cmd.Stdin = strings.NewReader(text)
-	noError(h.t, cmd.Run())
+	noError(h.t, os.WriteFile(h.program(name), []byte(text), 0o700))
 }
 
 // connectedStatus returns the status of an agent that is connected to a node at 127.0.0.1.
@@ -77,7 +75,6 @@ func (h *testHost) api() *client.Client {
 }
 
 func TestProxyPreconditions(t *testing.T) {
-	t.Parallel()
 	for want, prepare := range map[string]func(*testHost){
 		"install the ecp-agent package": func(h *testHost) { noError(t, os.Remove(h.program(agentProgram))) },
 		"needs Envoy":                   func(h *testHost) { noError(t, os.Remove(h.program("envoy"))) },
@@ -104,7 +101,6 @@ func TestProxyPreconditions(t *testing.T) {
 }
 
 func TestBindFollowsAdvertiseOnlyAfterProxy(t *testing.T) {
-	t.Parallel()
 	for commands, want := range map[string]string{
 		"--advertise=localhost --proxy":                                                   "127.0.0.1",
 		"--advertise=::1 --proxy":                                                         "::1",
@@ -140,7 +136,6 @@ func TestBindFollowsAdvertiseOnlyAfterProxy(t *testing.T) {
 }
 
 func TestProxyJoinsWithATemporaryToken(t *testing.T) {
-	t.Parallel()
 	h := newProxyHost(t)
 	wantFleets := func(want ...string) {
 		t.Helper()
